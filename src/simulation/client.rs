@@ -223,6 +223,8 @@ pub(crate) fn create_clients(
 }
 
 impl Client {
+    /// A client with defaults that `create_clients` then adjusts. Its session ids have its own id
+    /// in their upper 32 bits, so that no two clients share one.
     fn new(
         seed: u64,
         id: ClientId,
@@ -323,7 +325,8 @@ impl Client {
         actions.push(Action::Wake(due));
     }
 
-    /// Makes an administrator without an unfinished operation invoke this one now.
+    /// Makes an idle client invoke this operation now. It is used for administrators: the extra
+    /// clients that send membership changes.
     pub fn request(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
         assert!(!self.has_request(), "a client has one operation at a time");
         self.source = OperationSource::Single(Some(operation));
@@ -331,7 +334,7 @@ impl Client {
         actions.push(Action::Wake(now));
     }
 
-    /// Whether an administrator has an unfinished request.
+    /// Whether an operation is in progress, or was passed to `request` and is still to be invoked.
     pub const fn has_request(&self) -> bool {
         self.is_busy() || matches!(self.source, OperationSource::Single(Some(_)))
     }

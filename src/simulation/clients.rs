@@ -64,7 +64,8 @@ impl Clients {
         0..self.workload_size
     }
 
-    /// The indices of the administrators.
+    /// The indices of the extra clients that send membership changes and run an operator's
+    /// commands.
     pub fn administrators(&self) -> Range<usize> {
         self.workload_size..self.len()
     }
@@ -103,6 +104,7 @@ impl DerefMut for Clients {
 }
 
 impl Simulation {
+    /// Starts the workload of each client. No trace event leads to that, so the cause is 0.
     pub(super) fn start_clients(&mut self) {
         for index in 0..self.clients.len() {
             self.with_client(index, 0, Client::start);
@@ -121,6 +123,7 @@ impl Simulation {
         }
     }
 
+    /// Handles a client's timer, unless a later one has replaced it and so changed its `wake_id`.
     pub(super) fn wake_client(&mut self, client: u32, wake_id: u32) {
         let slot = &self.clients[client as usize];
         if slot.wake_id != wake_id {
@@ -185,8 +188,8 @@ impl Simulation {
         }
     }
 
-    /// Runs a client's code, and carries out its actions. Actions after a history event are caused
-    /// by it.
+    /// Runs a client's code, and carries out its actions. `cause` is the number of the trace event
+    /// that led to this, or 0 for none. Each history event becomes the cause of the later actions.
     pub(super) fn with_client(
         &mut self,
         index: usize,

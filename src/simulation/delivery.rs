@@ -180,7 +180,8 @@ impl Simulation {
         }
     }
 
-    /// Shows the frames of a message to the tap. `ends` has its sender and its receiver.
+    /// Passes the network frames of a message to the tap, the observer that captures the packets of
+    /// real programs. `ends` has the sender and the receiver.
     #[cold]
     fn tap_frames(&self, ends: [Endpoint; 2], content: &PacketContent) {
         let &PacketContent::Message(message) = content else { return };

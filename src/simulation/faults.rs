@@ -142,7 +142,8 @@ impl Faults {
         self.spans[fault_id as usize].unaffected.push(node);
     }
 
-    /// The spans of all faults. Active faults end with the run.
+    /// Takes the records of when each fault was active. Those that still are end with the run, at
+    /// `end`.
     pub fn take_spans(&mut self, end: Instant) -> Vec<FaultSpan> {
         let mut spans = std::mem::take(&mut self.spans);
         for span in &mut spans {
@@ -162,12 +163,15 @@ impl Simulation {
         self.options.fault(index).stream_id.unwrap_or_else(|| u64::from(index))
     }
 
+    /// The random numbers of one fault for one purpose, such as `TARGET_STREAM`. Separate streams
+    /// keep one random choice from shifting the others.
     fn fault_stream(&self, index: ScheduleIndex, part: u64) -> Stream {
         Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), part)
     }
 
-    /// Begins or arms a fault that is due. No fault begins in the recovery phase, because nothing
-    /// would heal it.
+    /// Begins a fault whose time has come, or makes it wait for its trigger. If it has no target
+    /// yet, such as a leader, it is retried for a while. No fault begins in the recovery phase,
+    /// because nothing would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
         let ScheduledFault { at, trigger, can_be_held_back, .. } = *self.options.fault(index);
         let counts_actions = matches!(trigger, Some(Trigger::Action { .. }));
@@ -196,8 +200,9 @@ impl Simulation {
         }
     }
 
-    /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its
-    /// target does not exist now, or if no administrator is free to send it.
+    /// Begins a fault, or drops it if it would violate an assumption of the system. Returns false
+    /// if the caller should try again later: its target does not exist now, or it is a membership
+    /// change or a command, and no client is free to send it.
     fn begin_fault(&mut self, index: ScheduleIndex) -> bool {
         let Some((fault, nodes)) = self.resolve_targets(index) else { return false };
         if fault.needs_administrator() && self.idle_administrator().is_none() {
@@ -217,6 +222,7 @@ impl Simulation {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
 
+        // Adding 0 successes lists the command, so that the report can say if it never succeeds.
         self.count_command(fault_id, 0);
         self.with_cause(self.faults.start_event(fault_id), |simulation| {
             simulation.apply_fault(fault_id, &fault, &nodes);
@@ -227,7 +233,8 @@ impl Simulation {
         true
     }
 
-    /// Begins a fault that is a step, and so is in no schedule.
+    /// Appends a fault to the schedule, and begins it at once. It is for the restarts and
+    /// membership changes of a stepped run, which are not planned in advance.
     pub(super) fn begin_fault_of_step(&mut self, fault: Fault) {
         let index = self.options.faults.len() as ScheduleIndex;
         self.options.faults.push(ScheduledFault::new(self.now, fault));
@@ -318,6 +325,8 @@ impl Simulation {
         self.with_cause(cause, |simulation| simulation.undo_fault(fault_id));
     }
 
+    /// Reverts the effect of a fault that has ended: heals its links or machines, starts the nodes
+    /// that it still keeps down, or abandons its request.
     fn undo_fault(&mut self, fault_id: FaultId) {
         let nodes = self.faults.injected[fault_id as usize].nodes.clone();
         let ScheduledFault { fault, lasts, .. } = self.scheduled_fault(fault_id).clone();
@@ -361,7 +370,8 @@ impl Simulation {
         })
     }
 
-    /// The faults that were due but never took effect, except those that the nemesis drew.
+    /// The faults that were due but never took effect. Random ones are left out, because they may
+    /// miss.
     pub(super) fn missed_faults(&self) -> Vec<MissedFault> {
         let mut missed = Vec::new();
         for (index, scheduled, took_effect) in self.due_faults() {

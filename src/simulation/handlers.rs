@@ -203,6 +203,8 @@ impl Simulation {
         }
     }
 
+    /// Carries out one output of a handler, such as a reply, a log line or an exit. `cause` is the
+    /// trace event that led to the handler. Messages to other nodes are sent by the caller.
     fn perform_effect(&mut self, node: NodeId, cause: u64, effect: Effect) {
         if self.node_of(node.into()).is_none() {
             return self.perform_effect_of_client(node, cause, effect);
@@ -327,6 +329,8 @@ impl Simulation {
         outcome.symptoms.entry(node).or_insert(symptoms);
     }
 
+    /// Fires a timer, unless it was cancelled or postponed, or the node has stopped since it set
+    /// it.
     pub(super) fn on_timer(&mut self, node: NodeId, incarnation: u32, timer: TimerKey) {
         let machine = &mut self.machines[node.index()];
         if !machine.is_running(incarnation) {

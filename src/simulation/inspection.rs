@@ -33,7 +33,8 @@ impl Simulation {
         detached.ok()?
     }
 
-    /// Runs all events up to `end`. The power failures that count are those up to `violation`.
+    /// Runs all events up to `end`, and returns each disk as it is then, and as its last power
+    /// failure up to the time `violation` has left it.
     #[must_use]
     pub fn disks(mut self, violation: Instant, end: Instant) -> RunDisks {
         let mut disks: SortedMap<NodeId, SimulatedDisk> = SortedMap::new();

@@ -255,6 +255,8 @@ impl Simulation {
         self.finish()
     }
 
+    /// The main loop: handles events in the order of time, until the run is over or reaches a
+    /// limit. A stepped run first plays its steps, and enters the loop only for its recovery phase.
     fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {
         self.begin();
 

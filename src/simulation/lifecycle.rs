@@ -73,7 +73,8 @@ impl Lifecycle {
     }
 }
 
-/// Whether a fault counts all actions of a node, which begin before any queued event.
+/// Whether a fault is triggered by a node's nth action since time 0. It must begin to count before
+/// the nodes start, which is earlier than any queued event.
 const fn is_armed_at_start(fault: &ScheduledFault) -> bool {
     matches!(fault, ScheduledFault { at: Instant::ZERO, trigger: Some(Trigger::Action { .. }), .. })
 }
@@ -113,7 +114,8 @@ impl Simulation {
         }
     }
 
-    /// Queues the roles, the faults and the phases.
+    /// Queues the events that the scenario schedules: the choice of nodes for its `roles`, its
+    /// faults, and the starts of the fault phase and of the recovery phase.
     fn plan(&mut self) {
         self.plan_roles();
         for index in 0..self.options.faults.len() {
@@ -189,7 +191,8 @@ impl Simulation {
         self.observer.early_stop_until = early_stop_until(options);
     }
 
-    /// The current time as a scenario states it.
+    /// The current time as a scenario states it. With real servers it counts from the end of their
+    /// set-up, and is 0 until then.
     pub(super) fn scenario_time(&self) -> Instant {
         if self.options.deployment.is_none() {
             return self.now;

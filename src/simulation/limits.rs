@@ -76,7 +76,8 @@ struct Pace {
 }
 
 impl Pace {
-    /// The pace that the scenario states, or else a generous estimate from its size and its load.
+    /// The limit on events per second of virtual time, which stops a livelock or a message storm.
+    /// It is the scenario's own, or else a generous estimate from its size and its load.
     fn of(options: &SimulationOptions) -> Self {
         if let Some(per_second) = options.limits.pace {
             let capacity = per_second.saturating_mul(BURST_SECONDS);
@@ -96,6 +97,7 @@ impl Pace {
 
         let nodes = options.cluster.size() as u64;
         let clients = workload.groups().count() as u64;
+        // An allowance for one operation: its request and reply, and its replication to each node.
         let operation_events = 20 + 10 * nodes;
         // Each node may also exchange messages with each other one, a hundred times a second.
         let of_nodes = nodes * (NODE_EVENTS_PER_SECOND + 200 * nodes);
@@ -119,6 +121,7 @@ impl Pace {
 }
 
 impl Budget {
+    /// The limits that the scenario states, with defaults that grow with its nodes and clients.
     pub fn new(options: &SimulationOptions) -> Self {
         let limits = options.limits;
         let nodes = options.cluster.size() as u64;
@@ -264,7 +267,8 @@ impl Simulation {
         messages as u64 * MESSAGE_BYTES + self.queue.count() as u64 * EVENT_BYTES
     }
 
-    /// Stops the run, and reports the commonest actions of its tally.
+    /// Stops the run at a limit, and notes the most frequent recent actions, which show what kept
+    /// it busy. It always returns `Break`.
     fn cut_off(&mut self, cause: StopCause) -> ControlFlow<()> {
         let tally = self.observer.tally.take();
         let counted_events = tally.as_ref().map_or(0, |tally| self.budget.events - tally.after);
@@ -273,7 +277,7 @@ impl Simulation {
         ControlFlow::Break(())
     }
 
-    /// Adds a timer that has fired to the tally.
+    /// Counts a fired timer by its name, so that a run that hits a limit can say what kept it busy.
     #[cold]
     pub(super) fn count_timer(&mut self, node: NodeId, timer: TimerKey) {
         let mut name = TraceText::default();

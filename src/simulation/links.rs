@@ -55,6 +55,7 @@ impl Simulation {
         }
     }
 
+    /// Sends the first packet of a new connection. It has no content, so its digest is 0.
     pub(super) fn send_hello(&mut self, from: NodeId, to: NodeId, cause: u64) {
         let envelope =
             Envelope { from: from.into(), to: to.into(), kind: HELLO, size: HELLO_BYTES };

@@ -194,6 +194,8 @@ impl SimulatedMachine {
         }
     }
 
+    /// Whether the process with this number still runs. Each start of the node takes the next
+    /// number, so events that were queued for an earlier process can be ignored.
     pub const fn is_running(&self, incarnation: u32) -> bool {
         self.is_up && self.incarnation == incarnation
     }
@@ -296,7 +298,8 @@ impl SimulatedMachine {
         self.recovering.clear();
     }
 
-    /// Whether effects are pending that would also exist if nobody looked at the run.
+    /// Whether the current handler still has effects to perform. Notes and captured calls do not
+    /// count: they exist only in an observed run, which must behave like any other.
     pub fn has_pending_actions(&self) -> bool {
         self.pending.iter().any(|later| !matches!(later.effect, Effect::Note(..) | Effect::Tap(_)))
     }

@@ -54,6 +54,9 @@ fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
     LeaderTerm { span, members: members(span, outcome, cluster), stalls: stall.collect() }
 }
 
+/// The inputs of the metrics that are known only at the end of a run. Healing is *forced* if the
+/// recovery phase has ended a fault that would have lasted for ever. A call to one of Maelstrom's
+/// services counts as two messages.
 pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotals {
     let service_calls = outcome.coverage.get(SERVICE_CALLED).copied().unwrap_or(0);
     let recovery = options.recovery_start();

@@ -129,7 +129,8 @@ impl Observer {
         }
     }
 
-    /// Begins or ends a tally.
+    /// Begins to count the messages, timers and disk operations of nodes, or ends that with `None`.
+    /// The counts explain a run that hits a limit.
     pub fn set_tally(&mut self, tally: Option<Tally>) {
         let needed =
             if tally.is_some() { Interest::SENT.and(Interest::DISK) } else { Interest::NONE };
@@ -181,6 +182,8 @@ impl Observer {
         });
     }
 
+    /// Counts the event for the report if it may hide a bug of real servers, such as an exit or a
+    /// killed client.
     fn count_notice(&mut self, event: &Event) {
         let Some((reader, servers)) = &mut self.notices else { return };
         let Some((kind, reason)) = reader.read(event) else { return };
@@ -355,7 +358,8 @@ impl Observer {
 }
 
 impl Outcome {
-    /// Lists a violation unless it is a repetition, and notes if it ends the run.
+    /// Lists a violation unless it is a repetition, and notes if it ends the run. `stop_at` names
+    /// the checker whose first new violation does so.
     fn add_violation(
         &mut self,
         property: Property,
@@ -400,7 +404,7 @@ impl Simulation {
         }
     }
 
-    /// Shows a system call or a frame of this machine to the run's tap.
+    /// Passes a system call or a network frame of this machine to the observer that captures them.
     pub(super) fn tap(&self, machine: Endpoint, item: &Tapped) {
         let tap = self.options.tap.as_ref().expect("only a tap asks for items");
         let clients = self.observer.client_groups.len();

@@ -158,7 +158,7 @@ impl SimulationOptions {
         self.deployment.as_ref()?.kind_of(node)
     }
 
-    /// Whether an administrator runs the command `check` in the recovery phase.
+    /// Whether the scenario has a command `check`, which tests its servers in the recovery phase.
     pub(crate) fn has_check(&self) -> bool {
         self.deployment.as_ref().is_some_and(|deployment| deployment.check.is_some())
     }
@@ -171,8 +171,8 @@ impl SimulationOptions {
         }
     }
 
-    /// The number of administrators. A client has one operation at a time, so each of their faults
-    /// may need its own.
+    /// The number of extra clients for membership changes and an operator's commands. A client has
+    /// one operation at a time, so each such fault may need its own.
     pub(super) fn administrators(&self) -> usize {
         let mut tasks =
             self.faults.iter().filter(|entry| entry.fault.needs_administrator()).count();
@@ -189,7 +189,8 @@ impl SimulationOptions {
         triggers.any(|trigger| matches!(trigger, Trigger::Event { filter, .. } if accepts(filter)))
     }
 
-    /// The clients as the network sees them, the administrators last.
+    /// The region and the id of the random stream of each client, for the network. The extra
+    /// clients for membership changes and commands come last, and have no region.
     pub(super) fn client_locations(&self) -> Vec<ClientLocation> {
         let regions = self.workload.groups().map(|group| self.workload.clients[group].near);
         (0..)

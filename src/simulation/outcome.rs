@@ -149,7 +149,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Keeps this aftermath if it is the longest so far.
+    /// Notes an effect that outlasts its fault, such as a backlog of work. Only the longest is
+    /// kept, because it may excuse a late recovery.
     pub(super) fn add_aftermath(&mut self, aftermath: Aftermath) {
         if self.aftermath.is_none_or(|longest| longest.lasts < aftermath.lasts) {
             self.aftermath = Some(aftermath);
@@ -306,7 +307,7 @@ impl PlayedSchedule {
     /// A longer list of steps explains nothing, so its run is explained like a timed one.
     const LISTED_MAX: usize = 100;
 
-    /// The steps, if an explanation lists them all.
+    /// The steps of a stepped run, if they are few enough to list in the explanation of a failure.
     #[must_use]
     pub fn short_list(&self) -> Option<&[PlayedStep]> {
         self.steps.as_deref().filter(|steps| steps.len() <= Self::LISTED_MAX)
@@ -392,7 +393,8 @@ impl FaultSpan {
         periods.map(move |period| (spans[&period.index], period.from..period.to))
     }
 
-    /// The same periods, for the [`Assumptions`](crate::world::assumptions::Assumptions).
+    /// The periods in which these faults were active, in the form that is checked against the
+    /// system's [`Assumptions`](crate::world::assumptions::Assumptions).
     #[must_use]
     pub fn past_faults<'a>(spans: &'a [Self], health: &'a Health) -> Vec<PastFault<'a>> {
         let past = |(span, period): (&'a Self, Range<Instant>)| PastFault {

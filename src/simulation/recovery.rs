@@ -93,7 +93,7 @@ pub(super) struct Recovery {
 }
 
 impl Simulation {
-    /// Ends the load and the faults, and begins the first step.
+    /// Ends the load and the faults, and begins to test whether the system works again.
     pub(super) fn begin_recovery(&mut self) {
         self.cause = self.record(0, None, Fact::PhaseBegan(Stage::Recovery));
         self.end_schedules();
@@ -116,6 +116,9 @@ impl Simulation {
         self.poll_recovery();
     }
 
+    /// The steps of the recovery phase: wait, read all data, send test updates (probes), read
+    /// again, and wait until the checkers are satisfied. Some seeds do it twice, to see that
+    /// recovery lasts.
     fn plan_steps(&self) -> Vec<Step> {
         let mut pass = vec![Step::Read];
         let checks_progress = self.observer.checkers.names().any(|name| name == PROGRESS.name);
@@ -154,7 +157,8 @@ impl Simulation {
         least.max(self.now.since(self.recovery.step_began) / PAUSE_DIVISOR)
     }
 
-    /// Goes on at once if this was the last client at work.
+    /// Continues the recovery phase without waiting for the next poll, once all clients are idle.
+    /// If one has given up, only a last pass of reads follows.
     pub(super) fn on_client_done(&mut self) {
         if !self.clients.are_done() {
             return;
@@ -176,7 +180,8 @@ impl Simulation {
         }
     }
 
-    /// Asks the checkers, and ends the current step if it is done.
+    /// Ends the current step of the recovery phase if it is done. That depends on its age, on the
+    /// clients, and on whether a checker still waits for something, such as a missing write.
     fn advance_recovery(&mut self) {
         let Some(&step) = self.recovery.steps.front() else { return };
         let awaited = self.observer.checkers.awaited(self.now);
@@ -238,6 +243,7 @@ impl Simulation {
         self.begin_step();
     }
 
+    /// Starts the first remaining step of the recovery phase, or ends the run if there is none.
     fn begin_step(&mut self) {
         self.recovery.step_began = self.now;
         self.recovery.first_round_ended = None;
@@ -262,7 +268,8 @@ impl Simulation {
         self.assign_final_reads();
     }
 
-    /// Gives the next probe to its client. Returns whether there was one.
+    /// Gives the next test update of the recovery phase to its client. Returns whether there was
+    /// one.
     fn assign_next_probe(&mut self) -> bool {
         let Some((index, probe)) = self.recovery.probes.pop_front() else { return false };
         self.with_client(index, 0, |client, now, actions| {
@@ -298,7 +305,8 @@ impl Simulation {
         suspects.push_back((client, Probe::Like(operation.clone())));
     }
 
-    /// Makes sure that no probe writes a value that the load has written.
+    /// Keeps the test updates of the recovery phase from writing a value that the workload's script
+    /// has written. Checkers may identify a write by its value.
     fn skip_used_values(&mut self) {
         let script = self.options.workload.script.clone().unwrap_or_default();
         self.skip_values_of(script.iter().map(|entry| &entry.operation));
@@ -313,7 +321,8 @@ impl Simulation {
         }
     }
 
-    /// The probes of the workload, in order; none if it has no updates.
+    /// The probes, in order: updates that must succeed after the faults, to show that the system
+    /// makes progress. Each comes with the index of its client. A read-only workload has none.
     pub(crate) fn plan_probes(&self) -> VecDeque<AssignedProbe> {
         if self.options.workload.script.is_some() {
             self.probes_of_script()
@@ -322,8 +331,8 @@ impl Simulation {
         }
     }
 
-    /// A probe like each update of the script, unless another one has its function, its keys and
-    /// its node.
+    /// The test updates for the recovery phase of a scripted workload: one like each update of the
+    /// script, unless an earlier one has the same function, keys and node.
     fn probes_of_script(&self) -> VecDeque<AssignedProbe> {
         let workload = &self.options.workload;
         let mut seen = SortedSet::new();
@@ -341,8 +350,9 @@ impl Simulation {
         probes
     }
 
-    /// A probe of each kind of update for each key. Each further group of clients, and each further
-    /// node that has clients of its own, gets one probe of each kind.
+    /// The test updates for the recovery phase of a random workload: one of each kind for each key,
+    /// or for a sample of many keys. Each further group of clients, and each further node that has
+    /// clients of its own, gets one of each kind.
     fn probes_of_generators(&self) -> VecDeque<AssignedProbe> {
         let mut places = SortedSet::new();
         let mut covered = SortedSet::new();
@@ -369,7 +379,7 @@ impl Simulation {
         probes
     }
 
-    /// Distributes a round of final reads among the clients that have not given up.
+    /// Distributes the reads of all data after the faults among the clients that have not given up.
     fn assign_final_reads(&mut self) {
         let reads = self.all_final_reads();
         let mut readers: Vec<usize> = self.clients.of_workload().collect();

@@ -42,6 +42,8 @@ impl Simulation {
         }
     }
 
+    /// Carries out one output of a client that is a real program. Its machine is not under test, so
+    /// its disk operations are not traced, and its log lines trigger no fault.
     pub(super) fn perform_effect_of_client(&mut self, machine: NodeId, cause: u64, effect: Effect) {
         let client = Some(ClientId(self.clients.index_of(machine.into()) as u32));
         match effect {
@@ -89,7 +91,8 @@ impl Simulation {
         }
     }
 
-    /// Starts a server again that has ended by itself, after the delay of its kind.
+    /// Starts a server again that has ended by itself, after the delay of its kind. One that keeps
+    /// exiting during the set-up ends the run.
     pub(super) fn supervise(&mut self, node: NodeId) {
         let kind = self.options.server_kind(node).expect("only servers are supervised");
         self.restart_at(node, self.now + kind.restart);
@@ -99,7 +102,8 @@ impl Simulation {
         }
     }
 
-    /// Ends the run unless the set-up is over. `limit` is a phrase for the message, or empty.
+    /// Ends the run as untested if the servers are still being set up. `limit` follows "the cluster
+    /// never formed" in the message, and names the timeout that has passed, or is empty.
     pub(super) fn give_up_setup(&mut self, limit: &str) {
         if self.lifecycle.is_setting_up() {
             // The first administrator takes the steps of the set-up.

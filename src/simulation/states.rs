@@ -158,6 +158,8 @@ impl Simulation {
         self.take_snapshot(node, self.effects.now);
     }
 
+    /// Saves the notes that the latest handler has written, to show them if it has caused a
+    /// violation.
     fn keep_notes(&mut self) {
         let notes = self.effects.list.iter().filter_map(|(_, effect)| match effect {
             Effect::Note(_, note) if note.kind != NoteKind::State => Some(note.text.clone()),
@@ -185,6 +187,8 @@ impl Simulation {
         self.observer.outcome.snapshot_gaps.last_mut().filter(|gap| gap.end == Instant::MAX)
     }
 
+    /// Saves the state and the timers of a node for the HTML report. If this time is skipped or the
+    /// memory for snapshots is used up, it records a gap instead.
     fn take_snapshot(&mut self, node: NodeId, at: Instant) {
         if self.observer.recording < RecordingLevel::Snapshots {
             return;

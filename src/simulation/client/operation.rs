@@ -163,7 +163,7 @@ impl Client {
         }
     }
 
-    /// Makes an administrator give up its request, and never repeat it.
+    /// Abandons the membership change that this client was given, and never repeats it.
     pub fn give_up(&mut self, now: Instant, actions: &mut Vec<Action>) {
         self.abandon(now, actions);
         self.to_reinvoke = None;
@@ -243,7 +243,8 @@ impl Client {
         self.send_attempt(now, actions);
     }
 
-    /// The next operation: a reinvocation, or else a follow-up, or else a new one from the source.
+    /// The next operation: the last one again if it still needs a definite answer, or else one that
+    /// the generator has derived from an answer, or else a new one. `None` if there are no more.
     fn take_operation(&mut self) -> Option<Operation> {
         if let Some(operation) = self.to_reinvoke.take() {
             return Some(operation);

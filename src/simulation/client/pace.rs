@@ -46,7 +46,8 @@ pub(crate) enum Occasion {
 }
 
 impl Occasion {
-    /// The occasion when the fault with this stream is due.
+    /// Decides at random how clients react to a fault that is due: with one immediate operation or,
+    /// rarely, with a burst of them. `stream_id` identifies the fault's random numbers.
     pub fn of_fault(seed: u64, stream_id: u64) -> Self {
         let stream = |id| Stream::new(seed, Purpose::Client, BURST_STREAMS, id);
         let mut of_run = stream(u64::MAX);
@@ -79,7 +80,8 @@ pub(super) struct ClientPace {
 }
 
 impl ClientPace {
-    /// Adapts the pace to the end of an operation.
+    /// Adapts the pace to the end of an operation. `is_definite` means that a node has answered
+    /// with success or failure. Otherwise a burst ends, and the client may slow down.
     pub fn on_completion(&mut self, is_definite: bool, invoked_at: Instant) {
         if is_definite {
             self.awaits_recovery = false;
@@ -119,7 +121,8 @@ impl Client {
         self.pace.backs_off_until.max(now + think)
     }
 
-    /// Cuts the pause before a random operation short.
+    /// Cuts the pause before the next random operation short, so that it coincides with a fault, an
+    /// election or a restart. A client with a fixed rate keeps its rate.
     pub fn hurry(&mut self, occasion: Occasion, now: Instant, actions: &mut Vec<Action>) {
         if self.schedule.is_some() {
             return;
@@ -132,6 +135,7 @@ impl Client {
             if now < self.pace.calm_until {
                 return;
             }
+            // Further faults are ignored for one think time, sampled at the middle random word.
             self.pace.calm_until = now + self.options.think.sample(u64::MAX / 2);
         }
         self.pace.occasion = Some(occasion);
@@ -144,7 +148,8 @@ impl Client {
         }
     }
 
-    /// Draws an operation, if possible a read or an update as the latest occasion asks for.
+    /// Chooses a random operation. After a restart or a fault it prefers a read (`true`), to see
+    /// stale or lost data. After an election it prefers an update, which the old leader misses.
     pub(super) fn draw_operation(&mut self) -> Option<Operation> {
         let stream = &mut self.workload_stream;
         let preferred = match self.pace.occasion.take() {

@@ -60,6 +60,8 @@ pub(super) struct RecoveryWork {
 }
 
 impl RecoveryWork {
+    /// Notes the time of the latest attempt, and of the first one since the client last made
+    /// progress.
     pub fn on_attempt(&mut self, now: Instant) {
         self.attempts.get_or_insert((now, now)).1 = now;
     }
@@ -72,6 +74,7 @@ impl RecoveryWork {
 
 impl Client {
     /// Ends the load, including the scripted operations with which the client has fallen behind.
+    /// From now on it retries until it is answered, or has made no progress for `limit`.
     pub fn begin_recovery(&mut self, limit: Duration) {
         self.retries_forever = true;
         self.recovery =
@@ -81,7 +84,8 @@ impl Client {
         }
     }
 
-    /// Gives the client a task, which follows the operations that it has begun.
+    /// Gives the client its share of the final reads, or a test update. It first finishes the
+    /// operations that it has begun.
     pub fn assign(&mut self, task: Task, now: Instant, actions: &mut Vec<Action>) {
         let work = self.recovery.as_mut().expect("only the recovery phase has tasks");
         assert!(work.task.is_none() && !work.is_unserved, "the client has finished its last task");
@@ -109,7 +113,8 @@ impl Client {
         reads.len() + generated_left.min(1)
     }
 
-    /// A timeout or a pause of the workload, as it has grown by now.
+    /// Lengthens the timeout or pause `stated` in proportion to the time without progress, so that
+    /// retries cannot overload a recovering system. Before the recovery phase, it stays as it is.
     pub(super) fn grown(&self, stated: Duration, now: Instant) -> Duration {
         match self.recovery {
             Some(RecoveryWork { attempts: Some((first, _)), .. }) => {
@@ -135,7 +140,9 @@ impl Client {
         pause.max(PAUSE) + generator_pause
     }
 
-    /// The next operation of the client's task; `None` if the task is done.
+    /// The next operation in the recovery phase: a final read, or an attempt at a probe, an update
+    /// that must succeed. If the data made the last attempt fail, an operation that changes the
+    /// data may come first. `None` if the task is done.
     pub(super) fn next_of_task(&mut self) -> Option<Operation> {
         let work = self.recovery.as_mut()?;
         let before = std::mem::take(&mut work.purpose);
@@ -178,7 +185,9 @@ impl Client {
         self.recovery.as_ref().is_some_and(|work| !matches!(work.purpose, Purpose::Other))
     }
 
-    /// Advances the task after an operation has ended, and the generator has learned of that.
+    /// Notes the end of an operation in the recovery phase. If less work is left than ever before
+    /// in this task, the client's time limit starts anew. The generator must have seen `ended`
+    /// already.
     pub(super) fn advance_task(&mut self, ended: &HistoryEvent) {
         let Some(work) = &mut self.recovery else { return };
         work.has_just_failed = !ended.is_served();

@@ -38,8 +38,8 @@ impl Schedule {
 }
 
 impl Client {
-    /// Drops the backlog of the warm-up. From now on, operations that the client cannot invoke in
-    /// time are late.
+    /// Skips the operations that a fixed-rate client has missed while the cluster was starting, so
+    /// that the start does not count as latency. Only the first call has an effect.
     pub fn end_warm_up(&mut self, now: Instant) {
         let Some(Schedule { interval, next, is_warming_up }) = &mut self.schedule else { return };
         if std::mem::take(is_warming_up)

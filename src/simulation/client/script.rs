@@ -51,14 +51,16 @@ impl Client {
         script.into_iter().flatten()
     }
 
-    /// Whether the client's next operation goes to a role that has no node yet.
+    /// Whether the next scripted operation must wait, because it is addressed to one of the
+    /// scenario's `roles` whose node has not been chosen yet.
     pub(super) fn needs_role(&mut self) -> bool {
         self.script_mut().next().is_some_and(|next| matches!(next.to, Some(NodeName::Role(_))))
             && self.to_reinvoke.is_none()
             && self.follow_up.is_none()
     }
 
-    /// Replaces a role in the client's script, and wakes the client if it has waited for one.
+    /// Fills in the node that was chosen for one of the scenario's `roles`, wherever the script has
+    /// the index `role`. Wakes the client if it has waited for such a choice.
     pub fn bind(&mut self, role: u32, nodes: &[NodeId], now: Instant, actions: &mut Vec<Action>) {
         self.script_mut().flat_map(|entry| &mut entry.to).for_each(|to| to.bind(role, nodes));
         if self.awaits_role {

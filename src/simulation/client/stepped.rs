@@ -23,6 +23,7 @@ impl Client {
         if self.backing_off { self.leader } else { None }
     }
 
+    /// Sends the current request again, to this node. An unanswered attempt may still take effect.
     pub fn resend_now(&mut self, to: NodeId, now: Instant, actions: &mut Vec<Action>) {
         assert!(self.can_resend(), "an update without a session is never sent twice");
 

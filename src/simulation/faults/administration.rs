@@ -27,8 +27,8 @@ static RECONFIGURE: Function = Function {
 };
 
 impl Simulation {
-    /// The first administrator that waits neither for an answer nor for a command. The set-up of
-    /// servers occupies them all.
+    /// The index of a free administrator, an extra client that sends membership changes and runs an
+    /// operator's commands. `None` if all are busy, as they are during the set-up of servers.
     pub(super) fn idle_administrator(&self) -> Option<usize> {
         if self.options.host.has_client_programs && self.lifecycle.is_setting_up() {
             return None;
@@ -58,14 +58,15 @@ impl Simulation {
         }
     }
 
+    /// Reserves a free client to send this fault's membership change or command. Returns its index.
     fn assign_administrator(&mut self, fault_id: FaultId) -> usize {
         let administrator = self.idle_administrator().expect("the fault has waited for one");
         self.faults.tasks.insert(administrator, fault_id);
         administrator
     }
 
-    /// Makes an administrator request these members now, and repeat that until it succeeds or is
-    /// given up.
+    /// Makes an extra client request a membership change to `members`, and repeat it until it
+    /// succeeds or is given up.
     pub(super) fn reconfigure(&mut self, fault_id: FaultId, members: &[NodeId]) {
         let members = members.iter().map(|node| Value::Int(i64::from(node.0)));
         let operation = Operation::new(&RECONFIGURE, Value::Nil, Value::list(members));
@@ -75,7 +76,8 @@ impl Simulation {
         });
     }
 
-    /// Makes an administrator run a command against this server.
+    /// Runs an operator's command against this server, on the machine of an extra client. The reply
+    /// token carries the id of the fault, so that `take_command_result` recognizes the result.
     pub(super) fn administer(&mut self, fault_id: FaultId, command: &str, server: NodeId) {
         assert!(
             self.options.host.has_client_programs,
@@ -97,8 +99,9 @@ impl Simulation {
         self.deliver_input(machine, self.cause, Input::Invocation(server, Box::new(request)));
     }
 
-    /// Hands the command `check` to an administrator, who replies when it is decided. Its
-    /// argument is the limit `recovery`, in nanoseconds.
+    /// Starts the scenario's command `check`, if it has one, on the machine of an extra client. Its
+    /// argument is the limit `recovery`, in nanoseconds. The reply is recognized by that machine,
+    /// so the ids of the request are just 0.
     pub(crate) fn begin_check(&mut self) {
         if !self.options.has_check() {
             return;
@@ -117,8 +120,8 @@ impl Simulation {
         self.deliver_input(machine, self.cause, Input::Invocation(NodeId(0), Box::new(request)));
     }
 
-    /// Takes a result from the machine of a client. Returns whether it is that of an
-    /// administrator's command.
+    /// Records the result of the command of an `administer` fault. Returns false if the reply
+    /// belongs to an ordinary operation instead, which the caller must pass to its client.
     pub(crate) fn take_command_result(&mut self, token: ReplyToken, reply: &Reply) -> bool {
         if token.attempt & COMMAND == 0 {
             return false;
@@ -140,9 +143,9 @@ impl Simulation {
         true
     }
 
-    /// Gives up a change of the members, unless it has ended. In the recovery phase, an
-    /// administrator is as patient as any client: `progress` expects an answer to each request that
-    /// is pending then.
+    /// Abandons the membership change of this fault, unless it has ended. In the recovery phase its
+    /// client keeps trying instead: the checker `progress` expects an answer to each pending
+    /// request.
     pub(super) fn give_up_request(&mut self, fault_id: FaultId) {
         if let Some(administrator) = self.release_administrator(fault_id)
             && !self.lifecycle.is_in_recovery()
@@ -159,13 +162,16 @@ impl Simulation {
         }
     }
 
-    /// Frees the administrator that works on this fault, if one does, and returns its index.
+    /// Frees the client that sends this fault's membership change or command, and returns its
+    /// index; `None` if there is none any more.
     fn release_administrator(&mut self, fault_id: FaultId) -> Option<usize> {
         let (&administrator, _) = self.faults.tasks.iter().find(|(_, task)| **task == fault_id)?;
         self.faults.tasks.remove(&administrator);
         Some(administrator)
     }
 
+    /// Ends the fault whose command has ended. Returns the number of the trace event with the
+    /// result.
     fn record_command_end(&mut self, fault_id: FaultId, end: CommandEnd) -> u64 {
         let ended = self.record(self.faults.start_event(fault_id), None, Fact::CommandEnded(end));
         self.end_span(fault_id);

@@ -18,8 +18,8 @@ use crate::{QueuedEvent, Simulation};
 const MOMENTS_MAX: u64 = 8;
 
 impl Simulation {
-    /// Arms a power failure that is due, if it should wait for unsynced data. Returns false if the
-    /// caller must begin the fault now.
+    /// Delays a power failure until one of its nodes has unsynced data to lose, if it should wait
+    /// for that. Returns false if the caller must begin the fault now.
     ///
     /// When its wait is over, the fault is due a second time. It must begin then, unless it has
     /// struck meanwhile.
@@ -51,7 +51,8 @@ impl Simulation {
         true
     }
 
-    /// Whether the last action of this node is one of the moments of an aimed fault.
+    /// Whether the power failure at `index`, which waits for unsynced data, could strike now: this
+    /// node is one of its targets, and has such data.
     pub(super) fn is_moment_of(&self, index: ScheduleIndex, node: NodeId) -> bool {
         self.faults.aimed.get(&index).is_some_and(|nodes| nodes.contains(&node))
             && self.has_unsynced(node)

@@ -10,7 +10,8 @@ use crate::world::assumptions::{Assumptions, MAJORITY_DOWN, PastFault, exclusion
 use crate::world::fault::{Fault, ProcessEffect, ScheduledFault};
 
 impl Simulation {
-    /// Holds back a fault on these nodes if it would violate an assumption. Returns whether it did.
+    /// Drops a random fault on these nodes if the system does not claim to survive it, and notes
+    /// that for the report. Returns whether it was dropped.
     pub(super) fn try_hold_back(&mut self, index: ScheduleIndex, nodes: &[NodeId]) -> bool {
         let ScheduledFault { fault, can_be_held_back, .. } = self.options.fault(index);
         let Some(assumptions) = &self.options.budget else { return false };

@@ -11,8 +11,9 @@ use crate::world::fault::{Fault, MachineFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
-    /// Gives the kernel of a node an order, if it runs. The order overtakes the inputs that wait,
-    /// but not the current handler, whose effects a trigger may have interrupted.
+    /// Tells the simulated kernel of a running node to begin or end a fault, such as the pause of
+    /// one process. The order overtakes the queued inputs, but not the current handler, whose
+    /// effects may be only half done.
     pub(super) fn order(&mut self, node: NodeId, fault_id: FaultId, order: InterventionOrder) {
         let machine = &mut self.machines[node.index()];
         if machine.is_up {

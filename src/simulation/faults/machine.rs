@@ -16,6 +16,8 @@ use crate::world::fault::{ClockEffect, Fault, MachineFault, ScheduledFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
+    /// Applies a fault of the processes, the processor, the disk or the clock to each of these
+    /// nodes.
     pub(super) fn begin_machine_fault(
         &mut self,
         fault_id: FaultId,

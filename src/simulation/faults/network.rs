@@ -11,6 +11,8 @@ use crate::world::network::shape::{drop_links, fault_links, partition_links};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
+    /// Applies a partition or a link fault to the network, or tells it which future message to
+    /// drop.
     pub(crate) fn begin_network_fault(&mut self, fault_id: FaultId, fault: &Fault) {
         let endpoints = self.network.endpoints();
         let (links, impairment) = match fault {
@@ -102,6 +104,8 @@ impl Simulation {
         self.schedule_flap(fault_id);
     }
 
+    /// Heals the links of a fault: the messages that it has held arrive, and cut connections
+    /// reopen.
     pub(crate) fn end_network_fault(&mut self, fault_id: FaultId) {
         // A flapping partition may end while it is off.
         let was_on = self.network.has_fault(fault_id);

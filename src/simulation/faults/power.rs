@@ -207,7 +207,8 @@ impl Simulation {
         }
     }
 
-    /// Ends the span of a fault that stops or pauses nodes, if it holds none of them any more.
+    /// Records the end of a fault that stops or pauses nodes, once no node is down, stopping or
+    /// paused because of it. Does nothing for `None`.
     pub(crate) fn end_span_if_all_up(&mut self, fault_id: Option<FaultId>) {
         let Some(fault_id) = fault_id else { return };
         if self.machines.iter().all(|machine| !machine.is_held_by(fault_id)) {
@@ -215,6 +216,8 @@ impl Simulation {
         }
     }
 
+    /// Schedules the restart of a stopped node after a random delay. With `None`, it schedules
+    /// nothing.
     pub(crate) fn restart_after(
         &mut self,
         node: NodeId,
@@ -226,6 +229,8 @@ impl Simulation {
         }
     }
 
+    /// Schedules the restart of a stopped node. It is ignored if another fault stops the node
+    /// first.
     pub(crate) fn restart_at(&mut self, node: NodeId, at: Instant) {
         let stop_count = self.machines[node.index()].stop_count;
         self.queue.push(at, QueuedEvent::Start { node, stop_count });
@@ -383,7 +388,9 @@ impl Simulation {
         Stream::new(self.options.seed, Purpose::Power, name, 1 + u64::from(incarnation))
     }
 
-    /// Pauses a process for this fault. Returns whether there is a running process.
+    /// Pauses a process for this fault. Returns whether there is a running process. With
+    /// `kernel_goes_on`, the node's kernel still serves TCP, as after `SIGSTOP`. Otherwise the
+    /// whole machine freezes.
     pub(crate) fn pause(&mut self, node: NodeId, fault_id: FaultId, kernel_goes_on: bool) -> bool {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {

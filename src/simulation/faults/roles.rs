@@ -14,6 +14,8 @@ use crate::world::fault::{Target, Trigger};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
+    /// Queues one event for each time at which the scenario's `roles` get their nodes. A role is a
+    /// name for nodes that are chosen during the run, such as the leader at 5 s.
     pub(crate) fn plan_roles(&mut self) {
         let mut first = 0;
         for together in self.options.cluster.roles.chunk_by(|one, next| one.at == next.at) {
@@ -22,7 +24,9 @@ impl Simulation {
         }
     }
 
-    /// Binds the roles of one time. Like a fault, they wait a while for nodes that fit.
+    /// Chooses the nodes for the entry `first` of the scenario's `roles`, and for the others of the
+    /// same time, and puts them into the faults and scripts that use these names. If no nodes fit,
+    /// for example without a leader, it is retried for a while.
     pub(crate) fn bind_roles(&mut self, first: u32) {
         let Some(roles) = self.resolve_named_roles(first) else {
             let due = self.options.cluster.roles[first as usize].at;
@@ -48,7 +52,8 @@ impl Simulation {
         self.observer.outcome.roles.extend(roles);
     }
 
-    /// Finds nodes for the role `first` and the others of its time; `None` if one of them has none.
+    /// Finds nodes for the entry `first` of the scenario's `roles`, and for the following entries
+    /// of the same time; `None` if one of them matches no node.
     fn resolve_named_roles(&self, first: u32) -> Option<Vec<BoundRole>> {
         let roles = &self.options.cluster.roles[first as usize..];
         let mut bound: Vec<BoundRole> = Vec::new();

@@ -32,6 +32,8 @@ pub(crate) struct Invocations {
 }
 
 impl Simulation {
+    /// Starts the scheduler that adds random faults during the run, in reaction to the state of the
+    /// cluster. Does nothing unless the run has a swarm, a random mix of faults.
     pub(crate) fn plan_rounds(&mut self) {
         if let Some(swarm) = self.options.swarm.clone() {
             self.faults.scheduler = Some(Box::new(RoundScheduler::new(swarm)));
@@ -69,7 +71,8 @@ impl Simulation {
         }
     }
 
-    /// Advances the swarm's rounds.
+    /// Asks the scheduler of random faults for its next ones, and queues the next poll. Faults wait
+    /// for the end of the set-up, and polling ends with the recovery phase.
     pub(crate) fn poll_swarm(&mut self) {
         if self.lifecycle.is_in_recovery() {
             return;
@@ -84,7 +87,8 @@ impl Simulation {
         self.queue.push(next, QueuedEvent::PollSwarm);
     }
 
-    /// Schedules the swarm's next faults, if any. Returns the delay until the next poll.
+    /// Shows the cluster to the scheduler of random faults, and queues the faults that it chooses,
+    /// if any. Returns the delay until the next poll.
     fn advance_rounds(&mut self) -> Duration {
         let mut scheduler = self.faults.scheduler.take().expect("only a swarm is polled");
         let (faults, delay) = scheduler.poll(&self.cluster_view());

@@ -30,6 +30,7 @@ impl Simulation {
         }
     }
 
+    /// Begins a fault at once that the script of a test has asked for. Returns the id that ends it.
     fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
         if self.is_phase_due(SimulationPhase::Chaos) {
             self.enter_phase(SimulationPhase::Chaos);

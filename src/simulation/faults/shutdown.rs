@@ -22,7 +22,8 @@ use crate::world::fault::{Fault, Upgrade};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
-    /// Asks a process to stop. Returns false if there is none, or if it has been asked before.
+    /// Asks a process to shut down, and kills it if it still runs after `grace`. `restart` is the
+    /// delay from its end to its next start. Returns false if it is down, or has been asked before.
     pub(super) fn request_stop(
         &mut self,
         node: NodeId,
@@ -97,16 +98,16 @@ impl Simulation {
         self.plan_next_upgrade(fault, restart.unwrap_or_default());
     }
 
-    /// Lets an upgrade continue when its gap has passed after this delay. Does nothing for another
-    /// fault.
+    /// Schedules the next node of a rolling upgrade: after `delay`, in which the current node
+    /// restarts, plus the upgrade's gap between nodes. Does nothing for another fault.
     pub(super) fn plan_next_upgrade(&mut self, fault: FaultId, delay: Duration) {
         if let Fault::Upgrade(upgrade) = &self.scheduled_fault(fault).fault {
             self.queue.push(self.now + delay + upgrade.gap, QueuedEvent::UpgradeContinues(fault));
         }
     }
 
-    /// Takes the next node of an upgrade. One that is down or stopping only gets the version, for
-    /// its next start.
+    /// Restarts the next node of a rolling upgrade with its new version. A node that is down or
+    /// stopping only gets the version, for its next start.
     pub(crate) fn upgrade_next_node(&mut self, fault_id: FaultId) {
         let Fault::Upgrade(upgrade) = self.scheduled_fault(fault_id).fault.clone() else {
             unreachable!("only an upgrade has a next node");

@@ -23,8 +23,8 @@ pub(super) struct Backup {
 }
 
 impl Simulation {
-    /// Plans the copies for a fault, if it is a `restore`. So only runs with this fault copy
-    /// anything.
+    /// If the fault is a `restore`, schedules the backup that it will put back, `age` before the
+    /// fault. So only runs with this fault copy any disk.
     pub(crate) fn plan_backup(&mut self, index: ScheduleIndex) {
         let scheduled = self.options.fault(index);
         if let Fault::Restore { age, .. } = scheduled.fault {
@@ -53,6 +53,7 @@ impl Simulation {
         self.record(self.cause, Some(node), Fact::Wiped);
     }
 
+    /// Cuts a node's power, and replaces its disk by the older backup that was made for this fault.
     pub(super) fn restore(&mut self, node: NodeId, fault_id: FaultId) {
         self.discard_disk(node, fault_id);
 
@@ -83,8 +84,9 @@ impl Simulation {
         }
     }
 
-    /// Cuts the power of a disk that is replaced. It does not matter any more what that disk has
-    /// lost silently.
+    /// Cuts the power of a node whose disk is about to be replaced. If that loses data which an
+    /// fsync had reported as durable, it does not count as a broken assumption: the disk is gone
+    /// anyway.
     fn discard_disk(&mut self, node: NodeId, fault_id: FaultId) {
         let losses_before = self.faults.silent_losses.len();
         self.lose_power(node, fault_id);

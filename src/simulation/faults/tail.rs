@@ -38,7 +38,8 @@ const CORE_STREAM: u64 = u64::MAX;
 const SWITCH_OFF: Probability = Probability::per_million(500_000);
 
 impl Simulation {
-    /// Heals all nodes, or the core.
+    /// Heals the cluster for the recovery phase. Depending on the scenario's `tail`, it heals only
+    /// the core, a majority that must then make progress alone, and switches some other nodes off.
     pub(crate) fn end_faults(&mut self) {
         self.faults.armed.clear();
         for machine in &mut self.machines {
@@ -92,13 +93,15 @@ impl Simulation {
         }
     }
 
-    /// Whether the faults that are still active stay so, whatever their schedule says.
+    /// Whether the faults that are still active stay so, whatever their schedule says. That holds
+    /// in the recovery phase with `tail: core`, which tests that a majority works in spite of them.
     pub(crate) fn are_faults_permanent(&self) -> bool {
         self.lifecycle.is_in_recovery() && self.options.tail == HealScope::Core
     }
 
-    /// A random majority of the voters, with a node in each region that has clients, and the nodes
-    /// of clients that can ask no other. `None`: all nodes must be healed.
+    /// Chooses the nodes that the recovery phase heals: a random majority of the voters, a node in
+    /// each region that has clients, and the nodes of clients that can ask no other. `None`: all
+    /// nodes must be healed.
     fn pick_core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
         let spans = &self.faults.spans;
         let needs_all_nodes = |span: &FaultSpan| {
@@ -146,7 +149,8 @@ impl Simulation {
         self.keeps_majority_without(|node| !core.contains(&node)).then_some(core)
     }
 
-    /// Ends all faults except those that keep other nodes unavailable, and starts the core.
+    /// Heals and starts the nodes of `core`, the majority that must make progress. Faults that only
+    /// keep other nodes unavailable stay active.
     fn heal_core(&mut self, core: &[NodeId]) {
         // The endpoints after the nodes are clients, which must reach the core.
         let size = self.options.cluster.size();

@@ -63,8 +63,9 @@ impl Simulation {
         (!nodes.is_empty()).then_some((fault, nodes))
     }
 
-    /// The target without roles, and its nodes; `None` if it has none now. No node is drawn that
-    /// is `taken`.
+    /// Replaces the parts of a target that depend on the moment, such as `leader` or `any`, by
+    /// nodes. Returns the new target and its nodes; `None` if it has none now. Random choices avoid
+    /// `taken`.
     pub(super) fn resolve_target(
         &self,
         target: &Target,
@@ -81,7 +82,8 @@ impl Simulation {
         (!nodes.is_empty()).then_some((resolved, nodes))
     }
 
-    /// The nodes that a role or a random target stands for now.
+    /// The nodes that a target such as `leader` or `minority` stands for now; empty if none fit.
+    /// Random choices avoid the nodes in `taken`.
     fn resolve_role(&self, role: &Target, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
         let spared = &self.options.cluster.spared;
         let members = self.exposed_members();
@@ -131,7 +133,8 @@ impl Simulation {
         cluster.members().filter(|node| !cluster.spared.contains(node)).collect()
     }
 
-    /// Draws `count` exposed members that are not `taken`, or none if too few are left.
+    /// Picks `count` random members that faults may strike and that are not `taken`, or none if too
+    /// few are left.
     fn random_nodes(&self, count: usize, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
         let mut nodes = self.exposed_members();
         nodes.retain(|node| !taken.contains(node));

@@ -39,7 +39,7 @@ impl ArmedFault {
         Self { index, trigger: Some(trigger), operations_left }
     }
 
-    /// An aimed power failure, which strikes at its moment with this number.
+    /// A power failure that strikes after the `nth` action that leaves unsynced data on its nodes.
     pub const fn aimed(index: ScheduleIndex, nth: u64) -> Self {
         Self { index, trigger: None, operations_left: nth }
     }
@@ -103,7 +103,8 @@ impl Simulation {
         }
     }
 
-    /// Begins the faults that this claim triggers.
+    /// Begins the faults that wait for what this node has just reported about itself: that it is a
+    /// new leader or a candidate, has committed, or is recovering.
     #[inline]
     pub(crate) fn check_claim_triggers(&mut self, node: NodeId, claim: Claim) {
         let trigger = match claim {

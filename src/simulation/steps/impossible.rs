@@ -21,6 +21,7 @@ impl Stepper<'_> {
         }
     }
 
+    /// Why a step that the scenario lists cannot happen now, such as `n2 is down`.
     fn obstacle(&mut self, step: &Step) -> String {
         match *step {
             Step::Deliver(message) => self.missing_message(message),

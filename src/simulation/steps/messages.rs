@@ -42,6 +42,8 @@ impl HeldMessage {
         self.packet.is_some()
     }
 
+    /// Whether a step that asks for `delivery` may deliver this message. One that has arrived
+    /// before fits only if the step asks for a duplicate.
     fn fits(&self, delivery: &MessageName) -> bool {
         (self.from, self.to, self.kind) == (delivery.from, delivery.to, delivery.kind)
             && self.can_arrive()
@@ -50,7 +52,8 @@ impl HeldMessage {
 }
 
 impl HeldMessages {
-    /// The exact name of a message.
+    /// Describes a message so that a replay can find it: by its ends, its kind, the step that sent
+    /// it, and its position among such messages of that step.
     pub fn delivery_of(&self, id: MessageId) -> MessageName {
         let HeldMessage { from, to, kind, sent_in, has_arrived, .. } = self.all[id];
         let first =
@@ -131,7 +134,8 @@ impl Stepper<'_> {
         true
     }
 
-    /// Delivers a hello that waits for no message. Returns whether there was one.
+    /// Delivers the first packet of a new connection, if no older message is ahead of it on its
+    /// link. Returns whether it has delivered one.
     pub fn release_hello(&mut self) -> bool {
         let is_next = |hello| self.simulation.packets.is_next_on_link(hello);
         let Some(position) = self.messages.hellos.iter().position(is_next) else { return false };

@@ -79,7 +79,9 @@ const TO_LEADER: Percent = 50;
 /// The further steps that a system gets for its first update, if the reigns are too short for it.
 const CALM_STEPS_MAX: u64 = 12_000;
 
-/// Chooses and plays all steps of a run.
+/// Chooses and plays all steps of a run, as a series of short leaderships. `theme` has the
+/// probabilities of the choices. After the first third, the cluster may work undisturbed until an
+/// update succeeds.
 pub(super) fn play(stepper: &mut Stepper<'_>, theme: Theme) {
     let time = stepper.simulation.options.duration;
     let mut scheduler = Scheduler::new(stepper, theme);
@@ -160,7 +162,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
-    /// Alternates reigns and elections, until the steps or the time are spent.
+    /// Lets a leader work briefly and then forces an election, over and over, until `steps` steps
+    /// or the time are spent.
     fn play_reigns(&mut self, steps: u64, time: Duration) {
         self.steps_left = steps;
         self.end = self.stepper.simulation.now + time;
@@ -173,7 +176,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
-    /// Gives the leader a few requests and heartbeats.
+    /// Plays one short leadership: a random number of requests and heartbeats, mostly at the
+    /// leader. Their messages are delivered among the nodes that can reach each other.
     fn reign(&mut self) {
         while self.restarted.is_none() && self.random.below(self.theme.reign_length + 1) > 0 {
             let node = self.choose_input_node();
@@ -191,7 +195,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.deliver_within_group();
     }
 
-    /// The node that gets the next request or heartbeat of a reign.
+    /// The node that gets the next request or heartbeat: usually the leader if it is reachable, and
+    /// at times the former leader or any node, which tests those that wrongly believe that they
+    /// lead.
     fn choose_input_node(&mut self) -> NodeId {
         if self.chance(self.theme.bypass_leader) {
             if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_of_cast() }
@@ -236,6 +242,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
+    /// The next node to time out: one whose restart has ended the last leadership, or else often
+    /// the former leader, whose log may conflict with the current one's, or else any.
     fn choose_candidate(&mut self) -> NodeId {
         if let Some(restarted) = self.restarted.take() {
             restarted
@@ -246,7 +254,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
-    /// The group of an election: all nodes, or a bare majority that includes the candidate.
+    /// The nodes that reach each other in an election: all, or a bare majority with the candidate.
+    /// It often prefers those that have heard no leader for longest, whose logs are likely stale.
     fn choose_voters(&mut self, candidate: NodeId) -> Vec<NodeId> {
         if self.chance(self.theme.everybody) {
             return self.cast.clone();
@@ -268,7 +277,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         voters
     }
 
-    /// Plays a step that calls a handler of this node, and reacts to what the node does.
+    /// Plays a step that calls a handler of this node. Then it may partition the network or restart
+    /// the node, above all if the node has just won an election or a client's operation has
+    /// succeeded.
     fn step(&mut self, node: NodeId, step: Step) {
         let role_before = self.stepper.role(node);
         let sent_before = self.messages_sent();
@@ -321,7 +332,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.views[node.index()].heard_leader = self.messages_sent();
     }
 
-    /// Draws a new group that has this node, often a minority.
+    /// Partitions the network anew: only this node and some random others, often a minority, still
+    /// reach each other.
     fn cut_around(&mut self, node: NodeId) {
         let majority = self.cast.len() / 2 + 1;
         let size = if self.chance(self.theme.minority) {
@@ -398,10 +410,12 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         percent > 0 && self.random.below(100) < percent
     }
 
+    /// A random one of the nodes that take part in the run, reachable or not.
     fn any_of_cast(&mut self) -> NodeId {
         *self.random.pick(&self.cast).expect("a cluster has nodes")
     }
 
+    /// A random one of the nodes that can reach each other now.
     fn any_of_group(&mut self) -> NodeId {
         *self.random.pick(&self.group).expect("a group has a node")
     }

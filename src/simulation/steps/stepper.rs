@@ -144,7 +144,8 @@ impl<'a> Stepper<'a> {
         has_happened
     }
 
-    /// Runs all that follows from the current step without another choice.
+    /// Runs the events that follow from the current step by themselves, such as disk operations and
+    /// replies to clients. Messages between nodes and timers wait for steps of their own.
     pub fn settle(&mut self) {
         for _ in 0..EVENTS_PER_STEP_MAX {
             if self.run_event().is_none() && !self.release_hello() {
@@ -292,7 +293,8 @@ impl<'a> Stepper<'a> {
         true
     }
 
-    /// Lets a client or the administrator send a request, and runs until that has arrived.
+    /// Plays a step that sends an operation, a retry or a membership change, and runs until the
+    /// request has arrived. Returns false if the step cannot happen.
     fn request(&mut self, step: Step) -> bool {
         let is_possible = match step {
             Step::Request { client, .. } => !self.client(client).is_done(),

@@ -105,6 +105,8 @@ impl Stepper<'_> {
         true
     }
 
+    /// Advances the clock to the deadline of the named timer, and fires it. Returns false if the
+    /// node has no such timer, or if the run must stop.
     fn fire_once(&mut self, node: NodeId, name: &str) -> bool {
         let Some(timer) = self.find_timer(node, name) else { return false };
         let name = self.name_of(timer);
@@ -136,7 +138,8 @@ impl Stepper<'_> {
         similar
     }
 
-    /// Joins the last two steps if they fire the same timer, and the first has sent nothing.
+    /// Joins the last two steps if they fire the same timer, and the first has sent nothing. So ten
+    /// ticks that lead to one timeout are listed as one step with a count.
     fn fold_ticks(&mut self) {
         let played = self.played();
         if let [.., previous, last] = &mut played[..]

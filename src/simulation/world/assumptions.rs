@@ -220,6 +220,8 @@ fn blocks_repair_until(past: &PastFault<'_>) -> Instant {
     }
 }
 
+/// The reason, for the report, why these voters lack a majority of intact disks. `kinds` names the
+/// damage, such as `wipe` or `bit-rot`.
 fn describe_damage(
     voters: &SortedSet<NodeId>,
     damaged: &SortedSet<NodeId>,
@@ -237,7 +239,8 @@ fn describe_damage(
     )
 }
 
-/// The names of the ways in which a fault that harms data does so.
+/// The names under which a report lists this fault's damage to data: the effects of a disk fault,
+/// such as `bit-rot`, or else the fault's kind, such as `wipe`.
 fn silent_damage(fault: &Fault) -> Vec<&'static str> {
     match fault {
         Fault::Machine { effect: MachineFault::Disk(effect), .. } => {

@@ -84,9 +84,11 @@ impl Clocks {
 
     /// Adds a correct clock, for the machine of a client.
     pub(crate) fn add_correct_clock(&mut self) {
+        // The stream's seed and keys are placeholders: this clock gets no random offset or drift.
         self.clocks.push(Clock::without_error(Stream::new(0, Purpose::Clock, 0, 0)));
     }
 
+    /// The linear function that currently maps true time to this node's clock readings.
     #[inline]
     pub fn line(&self, node: NodeId) -> &LinearClock {
         &self.clocks[node.index()].line
@@ -199,7 +201,8 @@ impl Clock {
         }
     }
 
-    /// The honest bound at `at`, and its growth.
+    /// The error bound to report if none is configured: the greatest error that `options` allow at
+    /// `at`, in nanoseconds, and the rate at which it grows, in parts per billion.
     fn default_bound(&self, options: &ClockOptions, at: Instant) -> (u64, u64) {
         let bound_growth = max_magnitude(options.drift_ppm).saturating_mul(RATE_PER_PPM as u64);
         let rounding = if bound_growth == 0 { 0 } else { ROUNDING_NANOS };
@@ -216,7 +219,7 @@ pub(super) fn max_magnitude((low, high): (i64, i64)) -> u64 {
     low.unsigned_abs().max(high.unsigned_abs())
 }
 
-/// Maps a uniform word to an integer in a range.
+/// Maps a uniformly random `word` to an integer in `low..=high`.
 fn uniform_in((low, high): (i64, i64), word: u64) -> i64 {
     assert!(low <= high, "a range goes from the smaller to the greater");
     low.wrapping_add_unsigned(scaled(word, high.abs_diff(low).saturating_add(1)))

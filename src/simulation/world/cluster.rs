@@ -29,7 +29,7 @@ pub enum NodeName {
 }
 
 impl NodeName {
-    /// The node, unless it is still a role.
+    /// The node; `None` for a role, such as "the leader at 2 s", whose node is not known yet.
     #[must_use]
     pub const fn fixed(self) -> Option<NodeId> {
         match self {
@@ -38,7 +38,8 @@ impl NodeName {
         }
     }
 
-    /// Replaces a role by its node.
+    /// Fills in the node, if this name refers to the role with index `role`. A role is a scenario's
+    /// name for `nodes` that are known only during the run, such as "the leader at 2 s".
     pub fn bind(&mut self, role: u32, nodes: &[NodeId]) {
         if *self == Self::Role(role) {
             *self = Self::Fixed(nodes[0]);
@@ -87,7 +88,8 @@ impl Cluster {
         Self { names: (first..first + size).map(|n| format!("n{n}")).collect(), ..Self::default() }
     }
 
-    /// The cluster of these servers, without regions.
+    /// The cluster of these servers, without regions. It has a node for each server, and groups the
+    /// nodes by kind of server. Random faults leave the `spared` ones alone.
     #[must_use]
     pub fn of_servers(deployment: &Deployment) -> Self {
         let kinds = deployment.servers.iter().map(|kind| {
@@ -101,7 +103,8 @@ impl Cluster {
         Self { names, spared, kinds: kinds.collect(), ..Self::default() }
     }
 
-    /// Adds the other hosts of a system, after the nodes.
+    /// Appends the hosts that are not members of the cluster, such as a proxy. Random faults leave
+    /// a host alone if it runs the script of a test.
     pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
         for host in hosts {
             if host.is_script {
@@ -112,12 +115,13 @@ impl Cluster {
         self.other_hosts += hosts.len();
     }
 
-    /// All nodes but the other hosts. Only they count for a majority.
+    /// The nodes that count for a majority: all but auxiliary hosts such as a proxy.
     pub fn members(&self) -> impl ExactSizeIterator<Item = NodeId> + use<> {
         (0..(self.size() - self.other_hosts) as u32).map(NodeId)
     }
 
-    /// The nodes to which clients send their operations. They are the first ones.
+    /// The nodes to which clients send their operations: all members, or only those of the first
+    /// kind if there are several kinds of servers.
     pub fn served(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.members().take(self.kinds.first().map_or(usize::MAX, |kind| kind.nodes.len()))
     }
@@ -133,7 +137,7 @@ impl Cluster {
         (0..self.names.len() as u32).map(NodeId)
     }
 
-    /// The nodes that are not spared, in order.
+    /// The nodes that random faults may hit, in order.
     #[must_use]
     pub fn exposed(&self) -> Vec<NodeId> {
         self.nodes().filter(|node| !self.spared.contains(node)).collect()

@@ -275,6 +275,7 @@ impl SimulatedDisk {
     /// Makes the content durable and takes it, as the initial content of other disks. All
     /// operations must have ended by `now`.
     pub(crate) fn take_image(&mut self, now: Instant) -> FirstDisk {
+        // A power failure with an empty list of losses makes everything in the cache durable.
         self.power_failure_with(now, &[]);
         FirstDisk(Arc::new(std::mem::take(&mut self.tree)))
     }
@@ -417,7 +418,8 @@ impl SimulatedDisk {
         }
     }
 
-    /// Maps a uniform word to a byte of the platter that is neither in a hole nor spared.
+    /// Picks a durable byte to damage, by a uniformly random `word`, and returns its file and
+    /// offset. Holes and files that are exempt from damage do not count; `None` if no byte is left.
     fn durable_byte(&self, word: u64) -> Option<(InodeId, usize)> {
         let spared = self.spared_files();
         let exposed = || self.tree.files().filter(|(file, _)| !spared.contains(file));

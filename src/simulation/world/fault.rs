@@ -179,7 +179,8 @@ impl Fault {
         self.traits().role == FaultRole::Repair
     }
 
-    /// The delay until its nodes restart, if it stops them.
+    /// The delay until its nodes restart: `None` if this kind of fault has no such setting, and
+    /// `Some(None)` if the nodes stay down.
     #[doc(hidden)]
     pub const fn restart_mut(&mut self) -> Option<&mut Option<Distribution>> {
         match self {
@@ -214,7 +215,8 @@ impl Fault {
         }
     }
 
-    /// Whether an administrator carries it out.
+    /// Whether it needs an *administrator*: an extra client that acts as the cluster's operator,
+    /// and runs a command or requests a membership change.
     #[must_use]
     pub fn needs_administrator(&self) -> bool {
         matches!(self.traits().role, FaultRole::Command | FaultRole::MembershipChange)
@@ -466,8 +468,8 @@ impl FileDamage {
         Self { target, file, kind, offset: None, restart: None }
     }
 
-    /// Whether the pattern ends in a bare wildcard. Such a pattern spares a server's settings: the
-    /// `files` that the scenario gives it.
+    /// Whether the pattern ends in a bare wildcard, as `data/*` does and `*.conf` does not. Such a
+    /// pattern skips a server's configuration: the `files` that the scenario gives it.
     pub(crate) fn spares_settings(&self) -> bool {
         matches!(self.file.rsplit('/').next(), Some("*" | "**"))
     }
@@ -511,6 +513,7 @@ pub struct DiskFault {
 const NEVER: Option<Probability> = Some(Probability::NEVER);
 
 impl DiskFault {
+    /// Whether a sync may report success without making the data durable.
     pub(crate) fn has_lying_sync(&self) -> bool {
         self.lying_sync > NEVER
     }

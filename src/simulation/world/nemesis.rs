@@ -165,6 +165,7 @@ pub fn draw(
 ) -> Result<Vec<ScheduledFault>, TooManyFaults> {
     let mut schedule = Vec::new();
     for (index, generator) in generators.iter().enumerate() {
+        // A generator's stream 0 decides the gaps, and its stream n the details of its n-th fault.
         let mut gaps = Stream::new(seed, Purpose::Nemesis, index as u64, 0);
         let mut at = if generator.in_turn {
             window.from

@@ -160,8 +160,8 @@ impl Network {
         self.statistics
     }
 
-    /// Sends a message. A message to the sender itself does not use the network: it arrives
-    /// immediately.
+    /// Decides whether and when a message arrives; the caller schedules the delivery. A message to
+    /// the sender itself does not use the network: it arrives immediately.
     #[inline]
     pub fn send(&mut self, now: Instant, envelope: Envelope) -> SendResult {
         let must_drop = self.has_pending_drops() && self.count_down_drops(&envelope);
@@ -184,9 +184,9 @@ impl Network {
         sent
     }
 
-    /// Whether a message of this epoch arrives, now that its delivery or release is due. It is lost
-    /// if the link has lost its messages in flight since the send, even if the cut has ended. A
-    /// stalled link holds it until the release.
+    /// Whether a message arrives, now that it is due. `epoch` is from its send, and counts how
+    /// often the link had lost all messages in flight. If that has happened again, the message is
+    /// lost, even if the cut has ended. A stalled link holds it until the stall ends.
     #[inline]
     pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> ArrivalFate {
         let arrival = self.link(from, to).arrives(epoch);
@@ -341,7 +341,7 @@ impl Network {
         self.completed_drops.len() > before
     }
 
-    /// Counts a second copy of a message that a step delivers.
+    /// Counts a duplicate that the network did not make: a scheduler has delivered a message again.
     pub const fn count_duplicate(&mut self) {
         self.statistics.duplicated += 1;
     }

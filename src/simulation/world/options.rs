@@ -50,7 +50,7 @@ impl NetworkOptions {
     }
 
     /// The same network without randomness: each message takes `delay`, and none is lost,
-    /// duplicated or damaged, unless it has an explicit fate.
+    /// duplicated or damaged, unless `fates` prescribes that for it.
     #[must_use]
     pub fn without_randomness(&self, delay: Duration) -> Self {
         let mut options = self.clone();
@@ -169,6 +169,7 @@ impl ClockOptions {
     /// The greatest error of a clock within this time, without any fault.
     #[must_use]
     pub fn error_max(&self, within: Duration) -> Duration {
+        // Microseconds times parts per million are picoseconds, of which 1,000 make a nanosecond.
         let drifted = within.as_micros() * u128::from(max_magnitude(self.drift_ppm)) / 1_000;
         Duration::from_nanos(max_magnitude(self.offset)) + Duration::from_nanos(drifted as u64)
     }

@@ -29,7 +29,8 @@ pub(crate) fn compile(pattern: &str) -> Regex {
     Regex::new(&format!("{expression}$")).expect("all other characters are escaped")
 }
 
-/// A path of the disk as its node knows it; `None` for the kernel's own entries.
+/// Converts a path on the simulated disk to the one that the node uses: `%root/etc/hosts` becomes
+/// `/etc/hosts`. `None` for the simulated kernel's own records of removed files.
 pub(crate) fn known_path(path: &str) -> Option<&str> {
     if path.starts_with(REMOVED) {
         return None;

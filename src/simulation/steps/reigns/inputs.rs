@@ -98,7 +98,8 @@ impl Scheduler<'_, '_> {
         self.stepper.timers_of(node).filter(move |timer| timer.length <= length_max)
     }
 
-    /// Sends a request of a client or of the administrator to this node.
+    /// Sends this node a membership change, a client's new operation or a retry, and follows one
+    /// redirection. A client that is bound to a node sends to that one instead.
     pub(super) fn request(&mut self, node: NodeId) {
         if self.chance(self.theme.reconfigure) {
             return self.reconfigure(node);
@@ -127,7 +128,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Now and then takes all nodes back as members, so that the next leaders have a choice.
+    /// Now and then takes all nodes back as members, so that the next leaders have a choice. Faults
+    /// are suspended for that change. Then the leader works on under a new partition.
     pub(super) fn maybe_restore_members(&mut self) {
         if self.theme.reconfigure == 0 || !self.chance(RESTORE_MEMBERS) {
             return;
@@ -148,8 +150,8 @@ impl Scheduler<'_, '_> {
         self.reign();
     }
 
-    /// Asks for a majority of the nodes or more. Like an operator, it mostly leaves out those that
-    /// cannot be reached.
+    /// Sends the node `to` a membership change that keeps at least a majority of the nodes. Like an
+    /// operator, it mostly removes those that cannot be reached.
     fn reconfigure(&mut self, to: NodeId) {
         let mut members = self.cast.clone();
         self.random.shuffle(&mut members);

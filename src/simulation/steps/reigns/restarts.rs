@@ -23,7 +23,8 @@ const RARE_RUNS: u64 = 8;
 const POWER_FAILURE: Percent = 75;
 
 impl Scheduler<'_, '_> {
-    /// Perhaps restarts a node in the middle of its current handler. Returns whether it did.
+    /// Perhaps restarts a node in the middle of its current handler. Returns whether it did. `kind`
+    /// is the type of the message being handled, if any. Rare handlers are interrupted more often.
     pub(super) fn maybe_interrupt(&mut self, node: NodeId, kind: Option<&'static str>) -> bool {
         if self.theme.interrupt == 0 {
             return false;
@@ -44,7 +45,9 @@ impl Scheduler<'_, '_> {
         self.restart(node, Some(completed))
     }
 
-    /// Perhaps restarts a node after a handler. With a new role, it has just promised something.
+    /// Perhaps restarts a node after a handler. A change of its role or term has its own
+    /// probability, because the node has then just promised something, such as a vote, that it must
+    /// not forget.
     pub(super) fn maybe_restart(&mut self, node: NodeId, has_new_role: bool) {
         let theme = &self.theme;
         if self.chance(if has_new_role { theme.restart_at_new_role } else { theme.restart }) {
@@ -53,7 +56,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// Crashes a node or cuts its power, if the system and the budget allow it. Returns whether
-    /// they do.
+    /// they do. With `after_disk_waits`, it stops inside its handler, after this many disk waits.
     fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
         if !self.stepper.simulation.may_stop(&[node]) || !self.spend_step() {
             return false;

@@ -60,7 +60,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Makes these nodes the group. The messages that have waited among them go on, or are lost.
+    /// Changes the partition, so that only these nodes reach each other. The messages between them
+    /// that the old partition has held up become deliverable, or are lost.
     pub(super) fn regroup(&mut self, group: Vec<NodeId>) {
         self.group = group;
 
@@ -85,7 +86,8 @@ impl Scheduler<'_, '_> {
         self.collect_sent();
     }
 
-    /// Delivers the messages within the group and their answers, until there are no more.
+    /// Delivers the messages between the nodes that reach each other, and their answers, until
+    /// there are no more or a limit is reached. At random, it adds duplicates and stale messages.
     pub(super) fn deliver_within_group(&mut self) {
         for _ in 0..EXCHANGE_MAX * self.cast.len() {
             let Some(id) = self.take_ready() else { return };
@@ -101,7 +103,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Perhaps delivers one of the latest messages to this node, whatever the group is.
+    /// Perhaps delivers one of the latest messages to this node late or again, even across the
+    /// partition. Ordered links allow neither.
     pub(super) fn maybe_deliver_old(&mut self, to: NodeId) {
         if self.is_ordered() || !self.chance(self.theme.old_message) {
             return;
@@ -117,8 +120,9 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Follows a message with one of its kind from each node outside the group, which was meant for
-    /// an earlier role of the receiver. Whoever counts votes or acknowledgements must ignore these.
+    /// Follows a message with a stale one of the same kind from each unreachable node, sent before
+    /// the receiver last changed its role or term. A node that counts votes or acknowledgements
+    /// must ignore these.
     fn deliver_ghosts_of(&mut self, id: MessageId) {
         if self.is_ordered() {
             return;
@@ -155,6 +159,8 @@ impl Scheduler<'_, '_> {
         self.traffic.ready.remove(position)
     }
 
+    /// Delivers a message, unless it is lost or would be a forbidden duplicate. It notes which
+    /// nodes hear from the leader, so that an election can prefer the others.
     fn deliver(&mut self, id: MessageId) {
         let message = self.message(id);
         if !message.can_arrive() || (message.has_arrived && !self.theme.allowed.duplicates) {
@@ -169,7 +175,8 @@ impl Scheduler<'_, '_> {
         self.step(delivery.to, Step::Deliver(delivery));
     }
 
-    /// Files an undelivered message as ready or as stalled, unless it has waited for too long.
+    /// Queues an undelivered message: as ready if its ends reach each other, and otherwise until
+    /// the partition changes. On an unordered link, one that has waited for too long is left out.
     fn route(&mut self, id: MessageId) {
         let message = self.message(id);
         if !message.can_arrive() || message.has_arrived {

@@ -57,6 +57,7 @@ impl SimulatedDisk {
         self.spared = paths;
     }
 
+    /// The files that random damage must leave alone.
     pub(super) fn spared_files(&self) -> Vec<InodeId> {
         if self.spared.is_empty() {
             return Vec::new();
@@ -147,7 +148,8 @@ fn data_end(bytes: &SparseBytes) -> usize {
     end
 }
 
-/// The bytes that are changed or lost, in a file of this length.
+/// The bytes that `damage` changes or cuts off in a file of `len` bytes, which has only zeros from
+/// `data_end` on. If the fault does not say where, it begins at a random byte before that.
 fn damaged_range(
     damage: &FileDamage,
     data_end: usize,

@@ -151,6 +151,7 @@ impl SimulatedDisk {
         self.complete_syncs_until(interruption.at);
 
         self.undo_log.calls = self.undo_log.calls.min(interruption.completed_calls);
+        // Calls count from 1, so this keeps a later call from reporting an undone call's effect.
         self.effect.call = 0;
         self.make_added_sync(interruption.at);
         syncing

@@ -50,7 +50,8 @@ impl PastEdit {
 }
 
 impl Differences {
-    /// The edits up to this call, and those after it.
+    /// Splits the unsynced edits into those up to and including the disk call with this number, and
+    /// those after it.
     pub fn history_around(&self, call: u64) -> (&[PastEdit], &[PastEdit]) {
         self.history.split_at(self.history.partition_point(|edit| edit.stamp.call <= call))
     }

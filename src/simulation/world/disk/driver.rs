@@ -31,6 +31,7 @@ pub(super) struct DiskCall {
 }
 
 impl DiskCall {
+    /// The random numbers that decide whether an active disk fault hits this operation.
     pub const fn fault_draws(&self) -> OperationDraws {
         OperationDraws::new(self.draws[1])
     }
@@ -54,6 +55,7 @@ const fn fail_at_once<T>(error: DiskError) -> TimedResult<T> {
 impl DiskDriver for SimulatedDisk {
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
         self.count_call(now);
+        // The 0 is the number of bytes to transfer: an open costs only the access time.
         let call = self.begin_cache_call(now, 0);
         let result = self.try_open(&call, path, mode);
         call.timed(now, result)
@@ -68,6 +70,8 @@ impl DiskDriver for SimulatedDisk {
         (self.tree.path(inode), self.file_len(inode))
     }
 
+    /// The change that the latest disk call has made. It is empty for a call such as a read, which
+    /// leaves an earlier call's effect in `self.effect`.
     fn last_effect(&self) -> CallEffect {
         let call = self.undo_log.calls;
         if self.effect.call == call {
@@ -142,6 +146,7 @@ impl DiskDriver for SimulatedDisk {
         self.start_background_sync(now, file, &SyncScope::ALL)
     }
 
+    /// The result of a background sync, and how much longer the caller must wait for it.
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
         if let Some(running) = self.running_sync(ticket) {
             return TimedResult {
@@ -235,6 +240,8 @@ impl InodeDriver for SimulatedDisk {
         self.start_background_sync(now, file, &scope)
     }
 
+    /// Replaces the attributes of an inode as a side effect of the last disk call, such as the new
+    /// time of modification after a write. It does not count as a call of its own.
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
         assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
         let inode = self.find(target)?;
@@ -251,6 +258,8 @@ impl InodeDriver for SimulatedDisk {
         Ok(())
     }
 
+    /// Changes an attribute at a program's request, as `chmod` does. `bytes` encodes all attributes
+    /// after the change, which a power failure can undo until it is durable.
     fn change_attribute(
         &mut self,
         now: Instant,
@@ -268,6 +277,7 @@ impl InodeDriver for SimulatedDisk {
         Ok(())
     }
 
+    /// Adds a file with this `content`, or a directory for `None`. It is durable at once.
     fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
         assert!(attributes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
         let inode = self.tree.install(self.tree.locate_unused(path)?, content);
@@ -309,8 +319,9 @@ impl InodeDriver for SimulatedDisk {
 }
 
 impl SimulatedDisk {
-    /// Begins a call. An added sync is made only now, so that it cannot come between a new name and
-    /// its attributes.
+    /// Gives the next disk call its number. If a sync was to be inserted after the previous call
+    /// (see `add_sync`), it happens only now, so that it cannot come between the creation of a name
+    /// and the setting of its attributes.
     #[inline]
     pub(super) fn count_call(&mut self, now: Instant) {
         if self.added_sync.is_some() {
@@ -319,7 +330,8 @@ impl SimulatedDisk {
         self.undo_log.calls += 1;
     }
 
-    /// The stamp of the current call.
+    /// The number and start time of the current disk call, by which the journal later tells whether
+    /// the call's change is durable.
     const fn stamp(&self, began: Instant) -> CallStamp {
         CallStamp { call: self.undo_log.calls, began }
     }
@@ -338,7 +350,9 @@ impl SimulatedDisk {
         self.tree.file(file).bytes().len() as u64
     }
 
-    /// Notes the effect of the current call, for [`DiskDriver::last_effect`].
+    /// Notes the effect of the current call, for [`DiskDriver::last_effect`]. `change` is `None`
+    /// for a write or a sync, and `bytes` is `0..0` if the call concerns no particular range of the
+    /// file.
     pub(super) const fn note_effect(
         &mut self,
         inode: InodeId,
@@ -356,7 +370,8 @@ impl SimulatedDisk {
         self.undo_log.push(call.began, call.ended, Undo::Name);
     }
 
-    /// A call that changes existing names. Its plan is `None` if nothing has to change.
+    /// Performs a rename, an exchange or a removal. `plan` checks the paths and returns the change
+    /// to apply, or `None` if there is nothing to do, as for a rename of a file to itself.
     fn change_names(
         &mut self,
         now: Instant,
@@ -393,7 +408,8 @@ impl SimulatedDisk {
         DiskCall { began, ended: self.device_free_at, draws }
     }
 
-    /// The draws of the next operation, addressed by its number.
+    /// The random numbers for the next operation's latency and faults. They depend on how many
+    /// operations came before it, but not on what those did.
     fn next_draws(&mut self) -> Draws {
         self.operations += 1;
         self.fault_stream.draws(self.operations)
@@ -523,8 +539,8 @@ impl SimulatedDisk {
         self.statistics.bytes += bytes.len() as u64;
     }
 
-    /// Picks another sector of the same file for a write. The file still grows as for the intended
-    /// write.
+    /// Simulates a misdirected write: returns the offset of a random other sector of the file,
+    /// where the data land instead. The file still grows as for the intended write.
     fn misdirect(&mut self, call: &DiskCall, file: InodeId, offset: usize, len: usize) -> usize {
         let stamp = self.stamp(call.began);
         let content = self.tree.file_mut(file);

@@ -47,7 +47,9 @@ pub struct InitialDamage {
 }
 
 impl DiskFaults {
-    /// Queues the start of a fault for [`apply_queued`](Self::apply_queued).
+    /// Queues the start of a fault for [`apply_queued`](Self::apply_queued). `stream_id` selects
+    /// the random numbers that place its damage, and `until` is its planned end, for which stalled
+    /// operations wait.
     pub fn begin(&mut self, id: u32, stream_id: u64, fault: DiskFault, until: Instant) {
         self.queued.push(QueuedFault::Begin(ActiveDiskFault { id, stream_id, fault, until }));
     }
@@ -116,6 +118,8 @@ impl DiskFaults {
         self.merged.full == Some(true)
     }
 
+    /// Decides by a sync's random numbers whether it fails, works, or *lies*: reports success
+    /// without making anything durable.
     pub fn sync_outcome(&self, draws: OperationDraws) -> SyncOutcome {
         if happens(self.merged.sync_failure, draws.error) {
             SyncOutcome::Failed
@@ -134,6 +138,7 @@ impl DiskFaults {
         happens(self.merged.write_error, draws.error)
     }
 
+    /// Whether the write with these random numbers silently lands in the wrong sector.
     pub fn misdirects(&self, draws: OperationDraws) -> bool {
         happens(self.merged.misdirected_write, draws.silent)
     }

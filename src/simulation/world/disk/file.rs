@@ -84,7 +84,8 @@ impl FileContent {
         old
     }
 
-    /// Replaces the differences by empty ones, and returns them.
+    /// Starts an empty record of unsynced changes in the recycled buffer `spare`, and returns the
+    /// old record. `platter_len` is the file's durable length from now on.
     fn take_differences(&mut self, mut spare: Differences, platter_len: usize) -> Differences {
         spare.sectors.clear();
         spare.history.clear();
@@ -99,15 +100,17 @@ impl FileContent {
         mem::replace(&mut self.unsynced, spare)
     }
 
-    /// Keeps the flag of an earlier lying sync if abandoned sectors remain: no sync will write
-    /// those.
+    /// After a successful sync, decides whether the file still has data that an earlier sync
+    /// falsely reported as durable. That takes sectors which a failed sync has abandoned, because
+    /// no later sync writes those.
     fn carry_over_reported_durable(&mut self, old: &Differences) {
         let mut remaining = self.unsynced.sectors.entries().iter();
         let is_abandoned = remaining.any(|entry| entry.state == SectorState::Abandoned);
         self.unsynced.is_reported_durable = old.is_reported_durable && is_abandoned;
     }
 
-    /// Makes nothing durable. Returns the previous differences.
+    /// A sync without effect. Like the other syncs, it returns the previous unsynced changes for
+    /// the undo log: here a copy, in the recycled buffer `spare`.
     pub fn skip_sync(&self, mut spare: Differences) -> Differences {
         spare.copy_from(&self.unsynced);
         spare
@@ -164,7 +167,8 @@ impl FileContent {
         old
     }
 
-    /// Captures the data that a background sync of these bytes writes if this call starts it.
+    /// Copies the dirty sectors in `range` for a background sync, which writes them as they were at
+    /// its start. `call` numbers the disk call that starts it, and `spare` is a buffer to reuse.
     pub fn capture(&self, call: u64, range: Range<usize>, mut spare: Capture) -> Capture {
         spare.sectors.clear();
         let is_in_range =
@@ -177,14 +181,15 @@ impl FileContent {
         Capture { sectors: spare.sectors, platter_len, call, range }
     }
 
-    /// Whether no edit before this capture is left for its sync: there was none, or another sync
-    /// has come first.
+    /// Whether the background sync that took `capture` has nothing left to do, because no edit from
+    /// before its start is unsynced: there was none, or another sync has come first.
     pub fn is_obsolete(&self, capture: &Capture) -> bool {
         self.unsynced.history.first().is_none_or(|first| first.stamp.call > capture.call)
     }
 
-    /// Writes a capture to the platter. `later` are the captures of this file that are still to be
-    /// written. Returns the previous differences.
+    /// Completes a background sync: `capture`, its copy of the sectors that were dirty at its
+    /// start, becomes durable. `later` are the copies of this file's syncs that are still queued.
+    /// Returns the previous differences, for undoing this.
     pub fn finish_background_sync<'a>(
         &mut self,
         capture: &Capture,
@@ -237,8 +242,8 @@ impl FileContent {
         old
     }
 
-    /// Keeps an uncaptured sector listed, unless the captured truncation removed it from the
-    /// platter and the cache lacks it too.
+    /// Keeps tracking a sector that a background sync has not written, with `image` as its durable
+    /// content. It is dropped if a truncation has removed it from both the platter and the cache.
     fn keep_on_platter(&mut self, sector: Sector, state: SectorState, image: &[u8]) {
         let len = self.unsynced.platter_len.saturating_sub(sector.start()).min(image.len());
         if len > 0 || sector.start() < self.bytes.len() {
@@ -251,7 +256,8 @@ impl FileContent {
         mem::replace(&mut self.unsynced, old)
     }
 
-    /// The platter's length after a sync that writes sectors up to this one.
+    /// The file's durable length after a sync that writes the dirty sectors up to `last`, or no
+    /// sector for `None`.
     fn synced_len(&self, last: Option<Sector>) -> usize {
         let written = last.map_or(0, |sector| sector.end().min(self.bytes.len()));
         if written == self.bytes.len() {
@@ -312,7 +318,8 @@ impl FileContent {
         len - self.bytes.holes().map(|hole| hole.end.min(len) - hole.start.min(len)).sum::<usize>()
     }
 
-    /// The offset of the byte with this index among those that are not in a hole.
+    /// The offset of the byte with this index among those that are not in a hole. For example, if
+    /// bytes `0..512` are a hole, index 3 is at offset 515.
     pub fn offset_of_data(&self, index: usize) -> usize {
         let mut offset = index;
         for hole in self.bytes.holes() {

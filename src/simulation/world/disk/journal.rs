@@ -43,8 +43,9 @@ pub struct InodeMarks {
 }
 
 impl InodeMarks {
-    /// Notes the new times after a call. A change of a name always changes the inode, but sets the
-    /// time of modification only in a new one.
+    /// Notes whether the call `stamp` has changed the inode's timestamps, so that an `fsync` must
+    /// commit the journal. A write does so at most once per clock tick. A change of a name always
+    /// does, but sets the time of modification only if the inode `is_new`.
     pub fn touch(&mut self, stamp: CallStamp, is_new: bool, follows_name_change: bool) {
         if is_new || (!follows_name_change && self.next_tick <= stamp.began) {
             self.touched = stamp.call;
@@ -65,7 +66,8 @@ pub struct JournalMarks {
 }
 
 impl JournalMarks {
-    /// Commits up to this call, as far as a sync with this outcome does.
+    /// Records a sync that should make the changes up to disk call number `call` durable. A lying
+    /// sync only reports them as durable, and a failed one does neither.
     pub fn commit(&mut self, call: u64, outcome: SyncOutcome) {
         match outcome {
             SyncOutcome::Durable => self.committed = self.committed.max(call),
@@ -74,7 +76,8 @@ impl JournalMarks {
         }
     }
 
-    /// Whether the change of this call is durable.
+    /// Whether the change of this disk call is durable: a sync has committed it, or it is old
+    /// enough for the journal's periodic commit.
     pub fn has_committed(self, stamp: CallStamp, now: Instant) -> bool {
         stamp.call <= self.committed || stamp.began + COMMIT_INTERVAL <= now
     }
@@ -95,7 +98,8 @@ impl SimulatedDisk {
         self.has_journal() && self.journal.has_committed(stamp, now)
     }
 
-    /// The marks that a sync of this inode moves.
+    /// The record of how far changes are committed, which a sync of this inode advances. All inodes
+    /// share the journal's; without a journal, each has its own for its attributes.
     pub(super) fn marks(&self, inode: InodeId) -> JournalMarks {
         if self.has_journal() {
             return self.journal;
@@ -122,13 +126,16 @@ impl SimulatedDisk {
         })
     }
 
-    /// The last call that has changed an attribute of this inode, unless that is settled.
+    /// The number of the last disk call that has changed an attribute of this inode; `None` if all
+    /// such changes have become durable and were forgotten.
     pub(super) fn last_attribute_change(&self, inode: InodeId) -> Option<u64> {
         let last = self.tree.attribute_changes().iter().rfind(|change| change.inode == inode)?;
         Some(last.stamp.call)
     }
 
-    /// The call up to which a sync of a directory commits, if it does.
+    /// The number of the disk call up to which a sync of this directory commits changes. A journal
+    /// commits all so far. Without one, this covers only the directory's own attributes, and is
+    /// `None` if no change of them is pending.
     pub(super) fn directory_sync_commits(&self, directory: InodeId) -> Option<u64> {
         if self.has_journal() {
             Some(self.undo_log.calls)

@@ -40,8 +40,8 @@ impl SimulatedDisk {
         unsynced
     }
 
-    /// Power fails. Operations that had not begun never happen. Then the losses are drawn, and the
-    /// cache is dropped.
+    /// Power fails. Operations that had not begun never happen. A random part of all that is
+    /// unsynced is lost, and the rest becomes durable.
     pub fn power_failure(&mut self, interruption: impl Into<Interruption>) -> PowerLoss {
         let interruption = interruption.into();
         let syncing = self.rewind(interruption);
@@ -177,8 +177,9 @@ impl SimulatedDisk {
         files.into_iter().map(|(.., file)| file).collect()
     }
 
-    /// Decides whether a sector is torn, and which: if possible one that the running sync is
-    /// writing.
+    /// Decides at random whether a power failure leaves a sector half written, and which: if
+    /// possible one that a running sync is writing. `syncing` is the file of an interrupted
+    /// blocking sync.
     fn pick_tear(
         &mut self,
         unsynced: &Unsynced,

@@ -38,7 +38,8 @@ pub struct Tear {
     pub lost: Range<u64>,
 }
 
-/// Draws the losses of a power failure.
+/// Chooses at random which unsynced changes and data a power failure loses. `survival` is the
+/// chance that each coin toss keeps something, and `tear` is the half-written sector, if any.
 pub fn draw_losses(
     unsynced: &Unsynced,
     mut tear: Option<Tear>,
@@ -73,7 +74,8 @@ impl Coins<'_> {
         self.stream.below(count) == 0
     }
 
-    /// Whether all survives, if two coins agree.
+    /// Tosses two coins. Returns `Some(true)` if everything survives, `Some(false)` if nothing
+    /// does, and `None` if the coins disagree, so that the caller chooses a partial loss.
     fn all_or_nothing(&mut self) -> Option<bool> {
         let first = self.keeps();
         (self.keeps() == first).then_some(first)
@@ -95,7 +97,9 @@ impl Coins<'_> {
         changes.get(kept).map(PendingChange::loss).into_iter().collect()
     }
 
-    /// Draws the lost parts of a file without a torn sector.
+    /// Chooses at random what a file without a torn sector loses of its unsynced data: nothing, all
+    /// (the tail from offset 0), or a part. A partial loss leaves a prefix, zeros at the end, or
+    /// holes, with equal odds.
     fn shape(&mut self, unsynced: &Unsynced, file: &PendingFile) -> Vec<LostPart> {
         if let Some(keeps) = self.all_or_nothing() {
             return if keeps { Vec::new() } else { vec![LostPart::Tail(0)] };
@@ -122,9 +126,9 @@ impl Coins<'_> {
         }
     }
 
-    /// Draws the end of a surviving prefix: the end of a write or one of the cuts, with even odds.
-    /// Now and then it is the durable length: the overwritten bytes have survived, but not the
-    /// growth.
+    /// Picks the offset up to which a file's data survive: the end of a write or one of the sector
+    /// boundaries `cuts`, with even odds; `None` if there is neither. Now and then it is the
+    /// durable length: the overwritten bytes have survived, but not the growth.
     fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
         let Range { start, end } = span(file);
         if (start + 1..end).contains(&file.durable_len) && self.one_in(NO_GROWTH_ONE_IN) {
@@ -135,7 +139,9 @@ impl Coins<'_> {
         self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
     }
 
-    /// Loses the data from some offset on, while the file keeps all or some of its new length.
+    /// Loses the data from some offset on, while the file keeps all or some of its new length. So
+    /// lost appends read as zeros. `cuts` are the offsets at which lost and surviving data can
+    /// meet.
     fn zeros(&mut self, file: &PendingFile, cuts: &[u64]) -> Vec<LostPart> {
         let Range { start, end } = span(file);
         let loses_all = self.one_in(2);
@@ -153,7 +159,8 @@ impl Coins<'_> {
         }
     }
 
-    /// Divides the unsynced data into pieces, and lets a coin decide for each.
+    /// Splits the unsynced data at the offsets `cuts`, tosses a coin for each piece, and returns
+    /// the lost ones.
     fn holes(&mut self, file: &PendingFile, cuts: Vec<u64>) -> Vec<LostPart> {
         let pieces = self.pieces(file, cuts, &[]);
         let lost = joined(pieces.into_iter().filter(|_| !self.keeps()));
@@ -173,7 +180,8 @@ impl Coins<'_> {
         [rest].into_iter().chain(lost).map(LostPart::Bytes).chain(tail).collect()
     }
 
-    /// Divides the unsynced data at some of the cuts, and at all that are `needed`.
+    /// Splits the unsynced data into byte ranges that survive or are lost independently. It splits
+    /// at all offsets in `needed`, and at those in `cuts`, or a random sample if they are too many.
     fn pieces(
         &mut self,
         file: &PendingFile,

@@ -50,15 +50,15 @@ pub struct BackgroundSync {
     pub capture: Capture,
 }
 
-/// A range of a file, as far as memory could hold it.
+/// Converts a byte range to `usize`, saturating at `usize::MAX`.
 pub fn offsets(bytes: &Range<u64>) -> Range<usize> {
     let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
     offset(bytes.start)..offset(bytes.end)
 }
 
 impl SimulatedDisk {
-    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws
-    /// nothing. It has no effect if the target does not exist.
+    /// Does what a successful sync of the target does, but in no time. It does not count as a disk
+    /// call and uses no random numbers, so later calls keep theirs. A missing target is ignored.
     pub fn sync_at_once(&mut self, target: &SyncTarget) {
         let is_call = |undo: &Undo| !matches!(undo, Undo::Completed);
         let last = self.undo_log.records.iter().rfind(|record| is_call(&record.undo));
@@ -88,13 +88,14 @@ impl SimulatedDisk {
         self.tree.file(file).needs_sync() || self.last_attribute_change(file).is_some()
     }
 
-    /// Makes the disk add this sync right after its call, as by
-    /// [`sync_at_once`](Self::sync_at_once).
+    /// Inserts a sync that the node never asks for, right after disk call number `sync.after_call`
+    /// and in no time. If a failure then disappears, the node lacks that sync.
     pub fn add_sync(&mut self, sync: AddedSync) {
         self.added_sync = Some(sync);
     }
 
-    /// Makes the added sync if it follows the last call. Doing so twice changes nothing.
+    /// Performs the sync that `add_sync` has inserted, if it is due after the latest disk call.
+    /// Doing so twice changes nothing.
     #[cold]
     pub(super) fn make_added_sync(&mut self, now: Instant) {
         if let Some(sync) = &self.added_sync
@@ -130,6 +131,7 @@ impl SimulatedDisk {
 
     /// Syncs a file while the node waits.
     pub(super) fn sync_file(&mut self, now: Instant, file: InodeId) -> TimedResult<()> {
+        // A sync of the whole file has no change and no byte range to report.
         self.note_effect(file, None, 0..0);
         let call = self.begin_blocking_sync(now, Some(file));
         let outcome = self.faults.sync_outcome(call.fault_draws());
@@ -171,7 +173,8 @@ impl SimulatedDisk {
         call.timed(now, outcome.result())
     }
 
-    /// Starts a sync when the device is free: all earlier syncs have ended by then.
+    /// Starts a sync when the device is free: all earlier syncs have ended by then. `file` is
+    /// `None` for the sync of a directory, which transfers no sectors.
     fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
         self.complete_syncs_until(now.max(self.device_free_at));
 
@@ -183,7 +186,8 @@ impl SimulatedDisk {
         self.occupy_device(now, sectors)
     }
 
-    /// Starts the sync of a file, or of a part of it.
+    /// Starts the sync of a file, or of a part of it. Returns the ticket with which the node gets
+    /// the result, and the time at which the sync ends.
     pub(super) fn start_background_sync(
         &mut self,
         now: Instant,
@@ -233,6 +237,9 @@ impl SimulatedDisk {
         }
     }
 
+    /// Ends the oldest background sync: applies the outcome that was decided at its start, and
+    /// stores the result for the node. It logs the old state, since a crash may yet come before
+    /// this time.
     fn complete_next_sync(&mut self) {
         let Some(background) = self.background_syncs.pop_front() else { return };
         let BackgroundSync { ticket, file, ended, outcome, ref capture, .. } = background;

@@ -109,7 +109,8 @@ pub struct Interruption {
 }
 
 impl Interruption {
-    /// Whether it comes after this moment of the given call.
+    /// Whether the interruption comes after `moment`, the start or end of disk call number `call`.
+    /// If the times are equal, it does only if that call had completed.
     pub(super) fn comes_after(self, moment: Instant, call: u64) -> bool {
         moment < self.at || (moment == self.at && call <= self.completed_calls)
     }
@@ -140,10 +141,13 @@ impl Clone for BufferPool {
 const BUFFERS_MAX: usize = 16;
 
 impl BufferPool {
+    /// A buffer for a file's unsynced changes. It may have old content, which the caller must
+    /// clear.
     pub fn unsynced(&mut self) -> Differences {
         self.unsynced.pop().unwrap_or_default()
     }
 
+    /// A buffer for the data of a background sync. It may have old content too.
     pub fn capture(&mut self) -> Capture {
         self.captures.pop().unwrap_or_default()
     }
@@ -168,8 +172,8 @@ impl UndoLog {
         self.records.push(UndoRecord { began, ended, call, undo });
     }
 
-    /// The start of the change of a name that has just ended. New attributes begin with it, so that
-    /// both happen or neither.
+    /// The start time of the latest disk call, if that changed a name and has ended just `now`.
+    /// Attributes that are set with the name get the same start, so a crash undoes both or neither.
     pub fn start_of_name_change(&self, now: Instant) -> Option<Instant> {
         let last =
             self.records.iter().rfind(|record| !matches!(record.undo, Undo::Attributes(..)))?;

@@ -62,7 +62,8 @@ impl Target {
         }
     }
 
-    /// Replaces a named role by its nodes.
+    /// Replaces the role with index `role` by `nodes`. A role is a scenario's name for nodes that
+    /// are known only during the run, such as "the leader at 2 s".
     pub fn bind(&mut self, role: u32, nodes: &[NodeId]) {
         self.replace(&Self::Role(role), nodes);
     }
@@ -90,7 +91,8 @@ impl Target {
         }
     }
 
-    /// Replaces roles and random targets by nodes.
+    /// A copy in which each part that depends on the run, such as "the leader" or "any node", is
+    /// replaced by the nodes that `resolve` picks for it.
     pub(crate) fn resolve_roles(&self, resolve: &mut dyn FnMut(&Self) -> Vec<NodeId>) -> Self {
         match self {
             Self::List(targets) => {
@@ -169,7 +171,8 @@ impl Fault {
         targets!(self)
     }
 
-    /// Narrows the target `all` to the servers that are not spared, if the fault harms its nodes.
+    /// Narrows the target `all` so that it leaves out the nodes that are exempt from random faults.
+    /// Repairs, and faults with several targets, stay as they are.
     pub fn spare(&mut self, cluster: &Cluster) {
         if !cluster.spared.is_empty()
             && !self.is_repair()
@@ -187,7 +190,8 @@ impl Fault {
 }
 
 impl ScheduledFault {
-    /// Whether a named role occurs in its targets or its trigger.
+    /// Whether its targets or its trigger refer to the role with this index: a scenario's name for
+    /// nodes that are known only during the run, such as "the leader at 2 s".
     #[must_use]
     pub fn names_role(&self, role: u32) -> bool {
         let name = NodeName::Role(role);
@@ -197,7 +201,8 @@ impl ScheduledFault {
         is_in_trigger || self.fault.targets().iter().any(|target| target.contains(&is_role))
     }
 
-    /// Replaces a named role by its nodes.
+    /// Puts `nodes` in place of the role with this index, such as "the leader at 2 s", once the run
+    /// has shown which nodes those are.
     pub fn bind(&mut self, role: u32, nodes: &[NodeId]) {
         for target in self.fault.targets_mut() {
             target.bind(role, nodes);

@@ -187,7 +187,8 @@ impl DataEffect {
 }
 
 impl Fault {
-    /// Describes the fault.
+    /// Classifies the fault by its effects on processes, data, clocks and links, so that other code
+    /// can ask about an effect without listing kinds of faults.
     #[must_use]
     pub fn traits(&self) -> FaultTraits {
         use DataEffect::{Corrupted, Emptied, Kept, Reverted};
@@ -308,6 +309,8 @@ const fn network(links: LinkHarm, ends: FaultEnd, blocks_repair: RepairDelay) ->
     }
 }
 
+/// How badly a partition harms its links. One that is *flapping* (switching on and off) lets
+/// messages through at times, so it does not count as an isolation.
 const fn partition_harm(partition: &Partition) -> LinkHarm {
     let isolates =
         matches!(partition.shape, PartitionShape::Isolate(_)) && partition.flapping.is_none();
@@ -318,7 +321,8 @@ const fn partition_harm(partition: &Partition) -> LinkHarm {
     }
 }
 
-/// A fault that takes nodes down.
+/// The traits of a fault that takes nodes down. `data` is its effect on their disks, and `restarts`
+/// is whether they come back by themselves.
 fn outage(class: FaultClass, data: DataEffect, restarts: bool) -> FaultTraits {
     // A node may refuse to start with a damaged file.
     let may_stay_down = data == DataEffect::Corrupted;
@@ -462,7 +466,8 @@ impl FaultClass {
         }
     }
 
-    /// Whether its faults only lose or delay what chance may lose or delay too.
+    /// Whether its faults only lose messages or cause delays, as a random network may do without
+    /// any injected fault.
     #[must_use]
     pub const fn only_delays(self) -> bool {
         matches!(self, Self::Network | Self::Pause)

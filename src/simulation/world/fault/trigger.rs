@@ -58,8 +58,9 @@ pub enum EventFilter {
 pub const HELLO: &str = "hello";
 
 impl Trigger {
-    /// Whether [`Trigger::Action`] counts this fact of a node. The message that opens a connection
-    /// is not the node's own.
+    /// Whether [`Trigger::Action`] counts this event of the trace: a disk operation or a sent
+    /// message. The hello that opens a connection comes from the simulator, and does not count. Its
+    /// digest of 0 tells it from a node's own message of that name.
     #[must_use]
     pub fn is_action(fact: &Fact) -> bool {
         match fact {

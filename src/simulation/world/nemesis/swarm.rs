@@ -137,8 +137,9 @@ pub struct SwarmScope {
 }
 
 impl SwarmScope {
-    /// Whether the simulator can observe this role. Simulated nodes claim their roles and servers
-    /// may log them, but other programs rarely report any.
+    /// Whether the simulator can tell which node has this role, such as leader, and has more than
+    /// one node to aim faults at. Simulated nodes report their roles and servers may log them, but
+    /// other programs rarely do.
     fn shows(&self, role: Role) -> bool {
         let is_shown = match &self.servers {
             Some(deployment) => {
@@ -149,14 +150,16 @@ impl SwarmScope {
         is_shown && self.cluster.exposed().len() > 1
     }
 
-    /// The group that a server can lead, if its log would show that.
+    /// The name of the replica group in which this server may become the leader; `None` unless it
+    /// is a real server whose log shows when it leads.
     fn group_of(&self, node: NodeId) -> Option<&str> {
         let kind =
             self.servers.as_ref()?.kind_of(node).filter(|kind| kind.logs_role(Role::Leader))?;
         Some(kind.group.as_ref().unwrap_or(&kind.name))
     }
 
-    /// The kinds of servers that faults may target, each repeated according to its weight.
+    /// The kinds of servers that faults may target, each repeated according to its weight. So a
+    /// uniform pick from the list favours the kinds that elect a leader.
     fn weighted_server_kinds(&self) -> Vec<Region> {
         let exposed = self.cluster.exposed();
         let mut kinds = self.cluster.kinds.clone();
@@ -196,6 +199,8 @@ pub(crate) enum Pace {
 }
 
 impl Pace {
+    /// Picks by weight how long a run waits between its rounds (short sequences of faults). Systems
+    /// that are slow to simulate nearly always get to recover first.
     fn draw(scope: &SwarmScope, stream: &mut Stream) -> Self {
         let weights = if scope.system.host.has_slow_events() {
             [(Self::Patient, 14), (Self::Hasty, 1), (Self::Independent, 1)]
@@ -205,7 +210,8 @@ impl Pace {
         choose(stream, &weights)
     }
 
-    /// Draws the longest rest after a round, in quarters of the cluster's reaction time.
+    /// Picks the longest pause between two sequences of faults, in quarters of the time that the
+    /// cluster needs to recover from the loss of a node. Repeated values are more likely.
     fn draw_rest(self, stream: &mut Stream) -> u32 {
         stream.one_of(match self {
             Self::Independent => &[2, 4, 8, 16],
@@ -247,7 +253,9 @@ pub fn kinds() -> impl Iterator<Item = &'static str> {
 }
 
 impl Swarm {
-    /// Draws a swarm of these kinds, and of the stated faults. `None` if none of them can happen.
+    /// Plans the random faults of one seed, mainly as *rounds*: short sequences of faults that the
+    /// run repeats. They use the kinds in `named`, such as `crash`, and the faults that the
+    /// scenario spells out. `None` if none of them can happen.
     #[must_use]
     pub fn draw(seed: u64, scope: SwarmScope, named: &[&str]) -> Option<Self> {
         let choices = choices(&scope, named);
@@ -256,7 +264,7 @@ impl Swarm {
         }
 
         let stream = &mut stream_of(seed, "the pace");
-        // Nodes outside the core may be switched off for good.
+        // The recovery phase may heal only a majority, and switch the other nodes off for good.
         let may_lose_nodes =
             choices.iter().any(|choice| choice.kind == SwarmKind::Crash || choice.cuts_power());
         let tail = match stream.one_in(2) && may_lose_nodes {
@@ -295,7 +303,7 @@ impl Swarm {
         let mut weather = Weather::draw(&scope, &usable, &mut stream_of(seed, "the network"));
         if let Some(reigns) = round::reigns(&scope, &usable, &mut stream_of(seed, "timed reigns")) {
             rounds = vec![reigns];
-            // Each reign begins with a heal, which would end the bad weather.
+            // This round heals all faults at each new leader, which would end the bad network too.
             weather = None;
         }
 
@@ -314,8 +322,9 @@ impl Swarm {
         })
     }
 
-    /// Whether the system must survive any order of messages and timers. Steps lose messages as a
-    /// partition does, and make timers late as a pause does.
+    /// Whether the system must survive a *stepped* run, in which a scheduler picks any order of
+    /// messages and timers. That loses messages as a partition does, and makes timers late as a
+    /// pause does, so both faults must be allowed.
     #[must_use]
     pub fn allows_steps(&self) -> bool {
         let SwarmScope { system, cluster, .. } = &self.scope;
@@ -327,7 +336,9 @@ impl Swarm {
             && cluster.size() <= STEPPED_NODES_MAX
     }
 
-    /// The theme of this seed's stepped run. `None` if it has timed faults instead.
+    /// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.
+    /// Returns the probabilities of that scheduler's choices, or `None` for a run with timed
+    /// faults.
     #[must_use]
     pub fn theme(&self) -> Option<Theme> {
         let is_chosen = stream_of(self.seed, "steps or times").one_in(2);
@@ -344,7 +355,8 @@ impl Swarm {
         Some(Theme::draw(self.seed, allowed))
     }
 
-    /// Leaves the network as the scenario states it, except in the rounds.
+    /// Removes the *weather*: the loss, duplication and delay that some seeds add to all links
+    /// between nodes. The other network faults stay.
     pub const fn clear_weather(&mut self) {
         self.weather = None;
     }
@@ -353,8 +365,9 @@ impl Swarm {
         self.choices.iter().any(|choice| choice.kind == kind)
     }
 
-    /// Lengthens the window by the long outage, if there is one, and returns its length. Otherwise
-    /// the outage takes at most half of the window.
+    /// Lengthens the period of random faults by this seed's long outage of one kind of server, and
+    /// returns the added time: zero if there is no outage. Without this call, an outage that does
+    /// not fit is cut to half of the period.
     pub fn make_room_for_outage(&mut self) -> Duration {
         let length = self.outage.as_ref().map_or(Duration::ZERO, |(_, length)| *length);
         self.scope.window.to = self.scope.window.to + length;
@@ -419,7 +432,9 @@ impl Swarm {
         faults
     }
 
-    /// Whether the swarm may prolong the run until it has seen a failover.
+    /// Whether the run may be prolonged with *probes*: ever longer faults of the leader, until a
+    /// failover happens. That takes a server whose log shows when it leads, another that could take
+    /// over, and a kind of fault that silences a node.
     fn may_probe(&self) -> bool {
         let scope = &self.scope;
         let has_rival = |&node: &NodeId| {
@@ -437,7 +452,7 @@ impl Swarm {
         self.rounds.iter().flat_map(|round| &round.steps)
     }
 
-    /// The triggers for which the faults of the rounds wait.
+    /// The events, such as an election or a commit, for which this seed's planned faults wait.
     pub fn triggers(&self) -> impl Iterator<Item = Trigger> {
         self.steps().filter_map(|step| step.trigger)
     }
@@ -447,7 +462,8 @@ impl Swarm {
         self.choices.iter().map(|choice| choice.family)
     }
 
-    /// A line for each kind of round.
+    /// Describes this seed's plan for the user. Each round (a sequence of faults) gets a line such
+    /// as `a round: crash (the leader, short); meanwhile pause (a follower, long)`.
     #[must_use]
     pub fn describe(&self) -> Vec<String> {
         let mut lines: Vec<_> =

@@ -77,7 +77,8 @@ impl LinkEnd {
 /// The explicit fates on one link, by message number, the next one last.
 pub(super) type LinkFates = Vec<(u64, ExplicitFate)>;
 
-/// Groups explicit fates by their links, in a cluster of `nodes` nodes.
+/// Groups *fates*, the prescribed losses and delays of single messages, by link, in a cluster of
+/// `nodes` nodes. Each list has its earliest message last, so that the link can pop it.
 pub(super) fn by_link(
     fates: &[MessageFate],
     nodes: usize,
@@ -93,8 +94,8 @@ pub(super) fn by_link(
     links
 }
 
-/// The random fates of the messages in a run of `nodes` nodes, in the order in which they were
-/// sent. `events` is the whole trace.
+/// The *fate* of each message in a run of `nodes` nodes: how chance has lost, delayed, duplicated
+/// or damaged it. They are in the order of sending. `events` is the whole trace.
 ///
 /// With these fates,
 /// [`without_randomness`](crate::world::options::NetworkOptions::without_randomness)
@@ -159,7 +160,8 @@ impl TracedMessage {
         }
     }
 
-    /// Takes note of an event that the send of this message has caused.
+    /// Notes that a copy of this message was held, lost or delivered. The outcome is *forced* if a
+    /// fault or a full queue decided it at the send: a replay repeats that by itself.
     fn add(&mut self, event: &Event) {
         let delay = event.at.since(self.sent_at);
         match event.fact {
@@ -187,7 +189,8 @@ impl TracedMessage {
         }
     }
 
-    /// A copy reaches the end of its link, or is released there.
+    /// Notes that a copy has reached the end of its link. If a stall had held it, `delay` includes
+    /// that wait, and so is not recorded.
     fn arrive(&mut self, delay: Duration) {
         if self.held > 0 {
             self.held -= 1;
@@ -196,7 +199,8 @@ impl TracedMessage {
         }
     }
 
-    /// Its fate, if it was random, in a run that ended at `end`.
+    /// The loss or the delays that a replay must prescribe for this message, in a run that ended at
+    /// `end`. `None` if chance had no part in its outcome, as when a partition dropped it.
     fn fate(mut self, end: Instant) -> Option<ExplicitFate> {
         if self.lost {
             return Some(ExplicitFate::Lost);

@@ -86,6 +86,8 @@ enum Delay {
 }
 
 impl PlannedFate {
+    /// Decides by four random words whether a message is lost, corrupted or duplicated. The halves
+    /// of the first word decide loss and duplication; the last two become delays later.
     #[inline]
     fn random(options: &LinkOptions, [chances, damage, delay, duplicate_delay]: Draws) -> Self {
         let damaged = options.corruption.happens(damage as u32);
@@ -99,6 +101,8 @@ impl PlannedFate {
         }
     }
 
+    /// The plan for a message whose loss or delivery the scenario prescribes. The random `word`
+    /// decides only a delay that the scenario leaves open.
     fn explicit(fate: ExplicitFate, [_, _, word, _]: Draws) -> Self {
         let (frame, delay, duplicate) = match fate {
             ExplicitFate::Lost => (Frame::Intact, None, None),
@@ -116,7 +120,7 @@ impl PlannedFate {
         }
     }
 
-    /// The same fate on a connection: TCP hides loss, corruption and duplicates, but adds delay.
+    /// Adapts the plan to a connection: TCP hides loss, corruption and duplicates, but adds delay.
     fn on_connection(self) -> Self {
         let retransmitted = self.lost || self.frame != Frame::Intact;
         Self { lost: false, retransmitted, frame: Frame::Intact, duplicate: None, ..self }
@@ -196,6 +200,8 @@ impl Link {
         Self { stream, condition, fates, next_number: 0, ordered, epoch: 0, held: 0, busy_until }
     }
 
+    /// Numbers a message of `size` bytes, and decides its *fate*: whether and when it arrives.
+    /// Chance decides unless the scenario prescribes the fate. Active faults apply in both cases.
     #[inline]
     pub(super) fn send(&mut self, now: Instant, size: usize) -> SendResult {
         let number = self.next_number;
@@ -232,7 +238,8 @@ impl Link {
         }
     }
 
-    /// The explicit fate of this message, if it has one. Numbers must increase from call to call.
+    /// The loss or delivery that the scenario prescribes for the message with this number, if any.
+    /// Numbers must increase from call to call.
     #[inline]
     fn take_explicit_fate(&mut self, number: u64) -> Option<ExplicitFate> {
         while let Some(&(next, fate)) = self.fates.last()
@@ -246,8 +253,9 @@ impl Link {
         None
     }
 
-    /// Applies the link's condition to a planned fate. Returns the message's fate, and the arrival
-    /// of its second copy if it has one.
+    /// Decides whether a message is lost, held or delivered, by applying the link's faults and
+    /// bandwidth to the outcome that chance or the scenario has `planned`. Also returns the arrival
+    /// time of its second copy, if it has one.
     #[inline]
     fn decide_fate(
         &mut self,
@@ -284,7 +292,8 @@ impl Link {
         (Fate::Deliver { at: arrival(&planned.delay), frame }, duplicate)
     }
 
-    /// Whether a message of this epoch arrives now.
+    /// Whether a message that is due now arrives. `epoch` is the link's epoch at the send: it
+    /// increases whenever all messages in flight are lost, as at the start of a cut.
     #[inline]
     pub(super) fn arrives(&mut self, epoch: u32) -> ArrivalFate {
         assert!(epoch <= self.epoch, "a message is sent before it arrives");
@@ -339,6 +348,7 @@ impl Link {
         self.condition.cut
     }
 
+    /// Loses all messages in flight: they carry the old epoch, which `arrives` rejects.
     pub(super) const fn lose_in_flight(&mut self) {
         self.epoch += 1;
     }
@@ -382,7 +392,8 @@ pub(super) fn loses_everything(options: &LinkOptions) -> bool {
     options.loss.max(options.corruption) == Probability::ALWAYS
 }
 
-/// Mixes a uniform word with an index into another uniform word.
+/// Derives another random word from `word`, so that each slowdown of a link gets its own delay
+/// without using up random numbers.
 fn mix(word: u64, index: usize) -> u64 {
     let mut digest = Digest::default();
     digest.word(word);

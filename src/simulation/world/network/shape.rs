@@ -12,7 +12,8 @@ use crate::world::cluster::Cluster;
 use crate::world::fault::{DropMessage, Fault, LinkFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
 
-/// Replaces the random parts of a shape by nodes.
+/// Makes the random choices of a partition: for example, `RandomSides` may become the sides
+/// `n1, n3` and `n2`. An empty list of pairs cuts nothing.
 pub fn draw_shape(
     shape: &PartitionShape,
     cluster: &Cluster,

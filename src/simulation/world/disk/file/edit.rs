@@ -48,6 +48,7 @@ struct Marks {
 
 impl FileContent {
     /// Writes at least one byte at `offset`. A gap between the old end and `offset` reads as zeros.
+    /// The overwritten data go to `saved`, so that the returned edit can be undone.
     pub fn write(
         &mut self,
         stamp: CallStamp,
@@ -87,8 +88,9 @@ impl FileContent {
         FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
     }
 
-    /// Marks the sectors of the bytes that are about to change as dirty. Unlisted holes are left
-    /// out, except those in `forced`.
+    /// Marks the sectors of `changed` as dirty before an edit, and returns the data to undo that.
+    /// `forced` is the part that gets written. Holes outside it stay clean, such as the gap before
+    /// a write beyond the end of the file.
     fn mark(
         &mut self,
         changed: Range<usize>,
@@ -149,7 +151,8 @@ impl FileContent {
 }
 
 /// The dirty sectors of an edit that reaches from the sector `first` to the end of the file or
-/// beyond, in order.
+/// beyond, in order. These are the sectors that hold data, those already `listed` as unsynced, and
+/// those of the written bytes `forced`. Other holes stay clean.
 fn dirty_at_the_end(
     bytes: &SparseBytes,
     first: Sector,

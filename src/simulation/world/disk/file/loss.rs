@@ -14,7 +14,8 @@ use crate::world::disk::file::FileContent;
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
 
 impl FileContent {
-    /// The file's unsynced data, without a path. `None` if it has none.
+    /// Describes the data of this file that a power failure could lose; `None` if there are none.
+    /// The caller fills in `path` and `back`, which tells apart files that have had the same path.
     pub fn pending(&self, inode: u64) -> Option<PendingFile> {
         let written = self.written();
         let first = written.first()?;
@@ -122,7 +123,8 @@ impl FileContent {
         loss
     }
 
-    /// Sets these bytes of a sector to those of its image, which continues with zeros.
+    /// Reverts `bytes`, a range of the file within `sector`, to the sector's durable content
+    /// `image`. Bytes beyond the end of the image become zeros.
     fn restore(&mut self, sector: Sector, image: &[u8], bytes: Range<usize>) {
         let end = bytes.end.min(self.bytes.len());
         if bytes.start < end && !(image.is_empty() && self.bytes.stored(sector).is_empty()) {
@@ -163,7 +165,7 @@ impl LostBytes {
         Self { tail, runs: merged(runs), tears }
     }
 
-    /// Counts the fate of the sector with these bytes.
+    /// Counts the sector with this byte range in `loss`, as survived, torn or lost.
     fn count(&self, sector: &Range<usize>, loss: &mut PowerLoss) {
         match overlapping(&self.runs, sector).next() {
             None => loss.survived_sectors += 1,

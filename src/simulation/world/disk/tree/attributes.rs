@@ -33,7 +33,8 @@ impl FileTree {
         old.unwrap_or_default()
     }
 
-    /// Sets the attributes of an inode, and keeps the previous ones until the change is settled.
+    /// Sets the attributes of an inode, and keeps the previous ones for as long as a power failure
+    /// could bring them back.
     pub fn change_attribute(
         &mut self,
         inode: InodeId,

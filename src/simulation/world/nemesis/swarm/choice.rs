@@ -33,7 +33,8 @@ pub struct FaultChoice {
     keeps_in_flight: Option<bool>,
 }
 
-/// The stated faults and the named kinds, if they can happen and the assumptions allow them.
+/// The kinds from which a seed picks its random faults: those in `named`, and the faults that the
+/// scenario spells out. It leaves out any that cannot happen or would break an assumption.
 ///
 /// This is the only filter of random faults, for sweeps and property tests alike.
 pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
@@ -99,7 +100,8 @@ pub fn obstacle(scope: &SwarmScope, name: &str) -> Option<SwarmObstacle> {
     Some(obstacle)
 }
 
-/// Raises the weight of each named kind that others would crowd out.
+/// Raises the weight of each kind that the scenario asks for by name, so that it is not crowded
+/// out. For example, `bit-rot` goes from 2 to `FAIR_WEIGHT`, unless all others together weigh less.
 fn share_fairly(choices: &mut [FaultChoice], named: &[&str]) {
     for name in named {
         let (own, others): (Vec<_>, Vec<_>) =
@@ -152,6 +154,7 @@ impl FaultChoice {
                 is_partition: false,
             };
 
+            // Any example will do, so its seed (0), its victim and its length are arbitrary.
             let mut sampler = FaultSampler::new(scope, 0, nodes.get(..1)?, millis(1));
             let example = choice.draw(&mut sampler).into_iter().next()?.fault;
             let is_partition = matches!(example, Fault::Partition(_));
@@ -159,6 +162,7 @@ impl FaultChoice {
         })
     }
 
+    /// Whether `name` means this kind, either exactly (`bit-rot`) or by its family (`disk`).
     fn is_called(&self, name: &str) -> bool {
         self.name == name || self.family.name() == name
     }
@@ -174,7 +178,8 @@ impl FaultChoice {
         }
     }
 
-    /// The index of the fault among those that the scenario states, if it is one of them.
+    /// The index of the fault among those that the scenario spells out in full, such as commands;
+    /// `None` for a kind whose parameters are random.
     pub const fn stated(&self) -> Option<usize> {
         match self.kind {
             SwarmKind::Administer(index) | SwarmKind::Execute(index) | SwarmKind::Stated(index) => {
@@ -184,7 +189,8 @@ impl FaultChoice {
         }
     }
 
-    /// Builds the faults of one step. The list is empty if the kind is impossible in this scenario.
+    /// Builds concrete faults of this kind, with the sampler's victims, length and random numbers.
+    /// The list is empty if the kind is impossible in this scenario.
     pub fn draw(&self, sampler: &mut FaultSampler<'_>) -> Vec<ScheduledFault> {
         let mut faults = if let Some(index) = self.stated() {
             let mut fault = sampler.scope.stated[index].clone();
@@ -196,6 +202,7 @@ impl FaultChoice {
         } else if let Some((.., draw)) = KINDS.iter().find(|(kind, ..)| *kind == self.kind) {
             draw(sampler)
         } else {
+            // Only fault points remain: places in a node's code where it can be made to misbehave.
             sampler.lasting(MachineFault::Point(self.name).on(sampler.target()))
         };
 
@@ -219,8 +226,9 @@ impl FaultChoice {
         matches!(self.count, VictimCount::All | VictimCount::Majority | VictimCount::SelfSelected)
     }
 
-    /// Whether some faults of this kind must be scheduled before the run. The number of
-    /// administrator clients and the checkers' bounds are derived from the initial schedule.
+    /// Whether some faults of this kind must be scheduled before the run. The initial schedule
+    /// decides the checkers' bounds, and how many extra clients exist to run an operator's commands
+    /// and membership changes.
     pub const fn must_be_prescheduled(&self) -> bool {
         matches!(
             self.kind,
@@ -264,8 +272,8 @@ impl FaultChoice {
         matches!(self.kind, SwarmKind::Clog | SwarmKind::SlowLink)
     }
 
-    /// The weight of this kind as the opening step of a round, which leaves its victims running but
-    /// lagging or vulnerable.
+    /// The relative chance that this kind opens a sequence of faults, to leave its victims running
+    /// but lagging or vulnerable when the main fault comes; 0 if it is unsuitable.
     pub const fn weight_as_weakness(&self) -> u64 {
         match self.kind {
             SwarmKind::Sides | SwarmKind::Slower | SwarmKind::PauseThread | SwarmKind::Point => 3,

@@ -249,7 +249,7 @@ fn only_if(can_happen: bool, faults: Faults) -> Faults {
     if can_happen { faults } else { Vec::new() }
 }
 
-/// A fault of the victims' machines that lasts as long as the step.
+/// A fault of the victims' machines, which lasts for `sampler.length`.
 fn machine(sampler: &FaultSampler<'_>, effect: MachineFault) -> Faults {
     sampler.lasting(effect.on(sampler.target()))
 }
@@ -270,6 +270,7 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
         Partition { shape, mode: PartitionMode::Cut, flapping: None, keeps_in_flight };
 
     if !sampler.host().is_black_box() {
+        // Of eight partitions, two hold messages back, one delays them, and five lose them.
         partition.mode = match sampler.below(8) {
             0 | 1 => PartitionMode::Stalled,
             2 => PartitionMode::Slowed(Distribution::Uniform(
@@ -278,6 +279,7 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
             )),
             _ => PartitionMode::Cut,
         };
+        // A flapping partition switches on and off, every 25 to 800 ms.
         let flapping = sampler.one_in(FLAPPING_ONE_IN).then(|| millis(sampler.doubled(25, 5)));
         partition.flapping = flapping.filter(|period| *period < sampler.length);
     }
@@ -296,10 +298,11 @@ fn pairs(sampler: &mut FaultSampler<'_>) -> Faults {
     sampler.varying().shuffle(&mut pairs);
     pairs.truncate(sampler.up_to(pairs.len().max(1) as u64) as usize);
     pairs.sort_unstable();
+    // The partition needs a cluster of at least two nodes.
     partition(sampler, 2, PartitionShape::Pairs(pairs))
 }
 
-/// A partition between two random regions.
+/// A partition between two random regions; no fault unless there are two regions and two nodes.
 fn regions(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut regions: Vec<Target> =
         (0..sampler.scope.cluster.regions.len()).map(Target::Region).collect();
@@ -308,7 +311,8 @@ fn regions(sampler: &mut FaultSampler<'_>) -> Faults {
     only_if(regions.len() == 2, partition(sampler, 2, PartitionShape::Sides(regions)))
 }
 
-/// Degrades the victims' links in one respect.
+/// Degrades the victims' links in one random respect: loss, duplication, corruption, a bandwidth of
+/// 1 to 512 kB/s, or heavy-tailed delays with a minimum of 1 to 16 ms.
 fn link(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut change = LinkChange::default();
     match sampler.below(5) {
@@ -318,6 +322,7 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
         3 => change.bandwidth = Some(sampler.doubled(1_000, 9)),
         _ => {
             let minimum = millis(sampler.doubled(1, 4));
+            // `alpha` is in thousandths, so the tail's exponent is 1.5.
             change.delay = Some(Distribution::Pareto { minimum, alpha: 1_500 });
         }
     }
@@ -336,11 +341,14 @@ fn upgrade(sampler: &mut FaultSampler<'_>) -> Faults {
             return Vec::new();
         }
         Some(_) => {}
+        // From one node's start to the next one's stop, 50 ms to 1.6 s pass.
         None => upgrade.gap = millis(sampler.doubled(50, 5)),
     }
     instantaneous(Fault::Upgrade(upgrade))
 }
 
+/// A power failure of the victims, at the same instant or spread over up to 32 ms. Most are
+/// *aimed*: they wait a while for a moment at which a victim has unsynced data to lose.
 fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut failure = PowerFailure::of(sampler.target(), Duration::ZERO);
     failure.restart = Some(sampler.restart());

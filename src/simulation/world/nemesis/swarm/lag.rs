@@ -25,6 +25,7 @@ use crate::world::nemesis::swarm::sampler::FaultSampler;
 /// scenarios that allow partitions, or [`slow_link`] for scenarios that allow link faults.
 type Delay = fn(Target, Target, Duration) -> Fault;
 
+/// A one-way partition that loses nothing, but adds `delay` to each message.
 pub const fn clog(from: Target, to: Target, delay: Duration) -> Fault {
     let shape = PartitionShape::OneWay(from, to);
     let mode = PartitionMode::Slowed(Distribution::Constant(delay));
@@ -36,13 +37,16 @@ pub fn slow_link(from: Target, to: Target, delay: Duration) -> Fault {
     Fault::Link(LinkFault { from, to, both_ways: false, change })
 }
 
-/// Delays the messages to the victims, or those from them.
+/// Delays the messages to the victims or those from them, with even odds. `delay` builds the fault
+/// for one set of links.
 pub fn lag(sampler: &mut FaultSampler<'_>, delay: Delay) -> Vec<ScheduledFault> {
     let is_inbound = sampler.one_in(2);
     uneven(sampler, delay, is_inbound)
 }
 
-/// Delays the links of half of the peers by less than the step's length, and the others by more.
+/// Delays the messages from the peers to the victims if `is_inbound`, or else the other way. For
+/// half of the peers the delay is a little less than `sampler.length`, and for the others more, so
+/// that messages of different ages meet.
 fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<ScheduledFault> {
     let mut stream = sampler.varying();
     let mut peers = sampler.others();
@@ -67,8 +71,9 @@ fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<Sch
     faults
 }
 
-/// Adds the delays of the module's diagram to the faults of a step. The start of a triggered fault
-/// is not known in advance, so no delay precedes it.
+/// Adds message delays of the kind `choice` around `faults`. The victims' requests are then still
+/// in flight when the main fault begins, and stale messages reach them when it ends. A fault that
+/// waits for a trigger has no known start, so no delay precedes it.
 pub fn surround(
     faults: &mut Vec<ScheduledFault>,
     choice: FaultChoice,
@@ -77,6 +82,7 @@ pub fn surround(
 ) {
     let delay: Delay = if choice.kind == SwarmKind::Clog { clog } else { slow_link };
     let first_added = faults.len();
+    // Delay the inbound messages first.
     faults.extend(uneven(sampler, delay, true));
 
     let span = sampler.length / 12;

@@ -52,7 +52,8 @@ impl Overtime {
         Self { start, has_begun: false, probes: 0, probe: None, margin: Duration::ZERO }
     }
 
-    /// The length of the next probe, if that is due instead of a round.
+    /// The length of the next *probe*: a fault that silences the leader to force a failover. `None`
+    /// until the run goes beyond its planned end, and when all lengths have been tried.
     pub fn next_probe(&mut self) -> Option<Duration> {
         if !self.has_begun {
             return None;
@@ -61,12 +62,14 @@ impl Overtime {
         PROBE_SECONDS.get(self.probes - 1).copied().map(Duration::from_secs)
     }
 
+    /// Notes that a fault to force a failover has begun, so that `review` can time the failover.
     pub const fn on_probe(&mut self, began: Instant, length: Duration) {
         self.probe = Some((began, length));
     }
 
-    /// Ends the search if the leader has changed, or if all probes are used up. If a probe has
-    /// caused the failover, the window is extended to leave time for several more.
+    /// Ends the search for a failover if the leader has changed, or if all *probes* (ever longer
+    /// faults of the leader) are used up. If a probe has caused the failover, `window`, the period
+    /// of random faults, is extended to leave time for several more.
     pub fn review(&self, view: &ClusterView<'_>, window: &mut FaultWindow) -> FailoverSearch {
         let Some(changed) = view.failed_over.filter(|at| *at > self.start) else {
             return if self.probes > PROBE_SECONDS.len() {
@@ -86,7 +89,10 @@ impl Overtime {
         FailoverSearch::Over(Some(took))
     }
 
-    /// Shifts the window so that it ends after the next poll, with a margin for these faults.
+    /// Shifts `window`, the period of random faults, so that it cannot end before the scheduler's
+    /// next poll. It leaves a margin for power failures and disk faults: close to the end they
+    /// depend on it, and would behave differently in a replay, which knows the final end from the
+    /// start.
     pub fn keep_open(
         &mut self,
         window: &mut FaultWindow,

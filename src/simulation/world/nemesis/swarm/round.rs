@@ -114,7 +114,8 @@ pub enum StepLength {
 }
 
 impl RoundStep {
-    /// A step that starts at once, without a trigger or a lag.
+    /// One planned fault, which follows the previous one at once, waits for no event, and has no
+    /// message delays around it. `variant` seeds its random parameters.
     fn plain(fault: FaultChoice, victims: Victims, length: StepLength, variant: u64) -> Self {
         Self { fault, lag: None, variant, victims, start: StepStart::AtOnce, trigger: None, length }
     }
@@ -130,7 +131,8 @@ pub fn pick(
     weighted.iter().any(|(_, weight)| *weight > 0).then(|| choose(stream, &weighted))
 }
 
-/// A round that takes down all servers of one kind, while the servers that use them keep running.
+/// Plans one long fault, mostly a crash, that takes down all servers of one kind while the servers
+/// that use them keep running. `None` if `choices` has no suitable kind of fault.
 pub fn outage(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
     let weight = |choice: &FaultChoice| match choice.kind {
         SwarmKind::Crash => 8,
@@ -154,17 +156,19 @@ pub const fn weight_as_probe(choice: &FaultChoice) -> u64 {
     }
 }
 
-/// A round that silences the leader for this long.
+/// Plans one fault that silences the leader for `length`, to find out whether and how fast the
+/// cluster fails over. `None` if `choices` has no suitable kind of fault.
 pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> Option<RoundPlan> {
     let fault = pick(choices, weight_as_probe, stream)?;
     let step = RoundStep::plain(fault, Victims::Leader, StepLength::Probe(length), stream.word());
     Some(RoundPlan { steps: vec![step] })
 }
 
-/// The only round of some seeds: one short reign after another. Whenever a node becomes the leader,
-/// the partition changes, and mostly leaves that node in the minority.
+/// Plans one short *reign* (a leader's time in office) after another: whenever a node becomes the
+/// leader, the partition changes, and mostly leaves that node in the minority. This replaces the
+/// seed's other sequences of faults. `None` for most seeds, and if the scenario rules it out.
 ///
-/// Stepped runs have the same idea, but only nodes in Rust can have those.
+/// Runs in which a scheduler orders all messages have the same idea, but need nodes in Rust.
 pub fn reigns(
     scope: &SwarmScope,
     choices: &[FaultChoice],
@@ -182,7 +186,8 @@ pub fn reigns(
     Some(RoundPlan { steps: vec![step; REIGNS_PER_ROUND] })
 }
 
-/// A round for a run whose own rounds have had no effect: a common fault that waits for nothing.
+/// Plans one fault that waits for no event, for a run whose random faults have had no effect so
+/// far. Cubing the weights favours the common kinds, such as pauses and crashes.
 pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
     let weight =
         |choice: &FaultChoice| if choice.must_be_prescheduled() { 0 } else { choice.weight.pow(3) };
@@ -192,7 +197,9 @@ pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPla
     })
 }
 
-/// Generates the rounds that a seed repeats.
+/// Generates the *rounds* that a seed repeats: short sequences of faults, such as "crash the
+/// leader, then cut off its successor". Most are random, from a few kinds of `choices`. Some seeds
+/// add hand-written ones that interrupt a failover, a stalled thread or a command.
 pub fn draw_all(
     scope: &SwarmScope,
     choices: &[FaultChoice],
@@ -201,6 +208,7 @@ pub fn draw_all(
 ) -> Vec<RoundPlan> {
     // A run of programs has time for only a few rounds, and repeats would waste them. Independent
     // faults need several kinds, so that these meet.
+    // Each pair is a number of kinds and its weight.
     let weighted_counts = if scope.system.host.has_slow_events() || pace == Pace::Independent {
         [(1, 1), (2, 1), (4, 3), (8, 5)]
     } else {
@@ -263,7 +271,7 @@ impl RoundGenerator<'_> {
         self.stream.one_in(count)
     }
 
-    /// A step of this kind of fault, if the scenario allows it.
+    /// Plans one fault of this kind, with random parameters; `None` if the scenario rules it out.
     fn of_kind(
         &mut self,
         kind: SwarmKind,
@@ -274,7 +282,7 @@ impl RoundGenerator<'_> {
         Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
     }
 
-    /// A round that has only the fault `enabled[index]`.
+    /// Plans a lone fault of the kind `enabled[index]`, with random victims and a random length.
     fn single_fault(&mut self, index: usize) -> RoundPlan {
         let fault = self.enabled[index];
         let victims = if self.one_in(2) { Victims::Any } else { self.victims(fault, false) };
@@ -282,8 +290,8 @@ impl RoundGenerator<'_> {
         RoundPlan { steps: vec![RoundStep::plain(fault, victims, length, self.stream.word())] }
     }
 
-    /// A round has an optional fault that weakens a node, the main fault `enabled[index]`, and up
-    /// to two kinds of follow-up faults.
+    /// Generates a *round*, a short sequence of faults: perhaps one that weakens a node, then the
+    /// main fault `enabled[index]`, and up to two kinds of follow-up faults.
     fn round(&mut self, index: usize) -> RoundPlan {
         let mut steps = Vec::new();
         if self.one_in(WEAKNESS_ONE_IN)
@@ -298,6 +306,7 @@ impl RoundGenerator<'_> {
         steps.push(self.step(self.enabled[index], steps.last()));
 
         let weight_of_two = if self.scope.system.host.has_slow_events() { 1 } else { 3 };
+        // Each pair is a number of follow-ups and its weight.
         let follow_ups = choose(self.stream, &[(0, 4), (1, 3), (2, weight_of_two)]);
         for _ in 0..follow_ups {
             let fault = self.stream.one_of(&self.enabled);
@@ -318,7 +327,8 @@ impl RoundGenerator<'_> {
         RoundPlan { steps }
     }
 
-    /// Draws a step for this kind of fault, with a start, victims and a trigger that fit together.
+    /// Plans one fault of a sequence, after `previous`. Its start, its victims and its trigger (the
+    /// event that it waits for) are picked at random, and then adjusted to fit together.
     fn step(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> RoundStep {
         let victims = self.victims(fault, previous.is_some());
         let length = self.length(fault, victims);
@@ -379,7 +389,8 @@ impl RoundGenerator<'_> {
         step
     }
 
-    /// Draws the victims of a step. Only a follow-up can refer to the victims of an earlier step.
+    /// Picks by weight which nodes a fault will hit, such as "the leader". Only a follow-up, which
+    /// comes after another fault of its sequence, can refer to that fault's victims.
     fn victims(&mut self, fault: FaultChoice, is_follow_up: bool) -> Victims {
         let minority_weight = match fault.count {
             VictimCount::All | VictimCount::SelfSelected => return Victims::All,
@@ -407,7 +418,7 @@ impl RoundGenerator<'_> {
         choose(self.stream, &weights)
     }
 
-    /// Draws the length of a step.
+    /// Picks by weight how long a fault lasts, relative to the time that a failover takes.
     fn length(&mut self, fault: FaultChoice, victims: Victims) -> StepLength {
         use StepLength::{Long, Medium, Moment, Short};
 
@@ -426,7 +437,9 @@ impl RoundGenerator<'_> {
         choose(self.stream, weights)
     }
 
-    /// Draws the event that a step waits for, if any.
+    /// Picks by weight the event that a fault waits for, such as an election; `None` if it does not
+    /// wait. A count in the trigger is an upper bound: `DiskOperation(32)` stands for a random one
+    /// of the next 32 disk operations.
     fn trigger(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> Option<Trigger> {
         let scope = self.scope;
         let is_black_box = scope.system.host.is_black_box();
@@ -473,6 +486,7 @@ const fn weight_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 impl fmt::Display for RoundPlan {
+    /// For example: `crash (the leader, short); afterwards 2 times pause (the next node, long)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, same) in self.steps.chunk_by(PartialEq::eq).enumerate() {
             f.write_str(match same[0].start {
@@ -491,6 +505,7 @@ impl fmt::Display for RoundPlan {
 }
 
 impl fmt::Display for RoundStep {
+    /// For example: `pause and slow-link (the leader, medium, upon a commit)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let victims = match self.victims {
             _ if self.fault.count == VictimCount::SelfSelected && self.fault.stated().is_some() => {

@@ -39,12 +39,14 @@ pub fn choose<T: Clone>(stream: &mut Stream, items: &[(T, u64)]) -> T {
     chosen.expect("the ticket is below the sum").0.clone()
 }
 
-/// A fault without a duration. Its time counts from the beginning of its step.
+/// A fault without a duration. Its time of zero is relative: the real start is filled in later.
 pub fn instantaneous(fault: Fault) -> Vec<ScheduledFault> {
     vec![ScheduledFault::new(Instant::ZERO, fault)]
 }
 
 impl<'a> FaultSampler<'a> {
+    /// A sampler for faults that hit `victims` for `length`. `variant` is the seed of their other
+    /// parameters, such as a loss rate, and "a step" is only the name of the random stream.
     pub fn new(
         scope: &'a SwarmScope,
         variant: u64,
@@ -54,7 +56,9 @@ impl<'a> FaultSampler<'a> {
         Self { stream: stream_of(variant, "a step"), scope, victims, length }
     }
 
-    /// A stream that differs each time the step runs, because the random length seeds it.
+    /// Random numbers for the details that should differ each time a planned fault is repeated,
+    /// which those of `self.stream` do not. The seed is the fault's length, which is random each
+    /// time.
     pub fn varying(&self) -> Stream {
         stream_of(nanos(self.length), "a play")
     }
@@ -72,7 +76,7 @@ impl<'a> FaultSampler<'a> {
         1 + self.below(max)
     }
 
-    /// `least` times 1, 2, 4 and so on, up to this many doublings.
+    /// `least`, doubled a random number of times: `doubled(50, 2)` is 50, 100 or 200.
     pub fn doubled(&mut self, least: u64, doublings: u64) -> u64 {
         least << self.below(doublings + 1)
     }
@@ -82,7 +86,7 @@ impl<'a> FaultSampler<'a> {
         if self.one_in(2) { magnitude as i64 } else { -(magnitude as i64) }
     }
 
-    /// 1, 1/2, 1/4 ... or 1/64.
+    /// A random one of the probabilities 1, 1/2, 1/4 ... 1/64.
     pub fn probability(&mut self) -> Probability {
         Probability::per_million(1_000_000 >> self.below(7))
     }
@@ -91,12 +95,13 @@ impl<'a> FaultSampler<'a> {
         self.scope.system.host
     }
 
-    /// Whether the cluster has at least this many nodes that are not spared.
+    /// Whether the cluster has at least this many nodes that random faults may hit.
     pub fn has_nodes(&self, count: usize) -> bool {
         self.scope.cluster.exposed().len() >= count
     }
 
-    /// The victims, as the target of a fault.
+    /// The victims, as the target of a fault. No victims means the node on which the fault's
+    /// trigger will fire.
     pub fn target(&self) -> Target {
         match self.victims.len() {
             0 => Target::TriggerNode,
@@ -105,7 +110,7 @@ impl<'a> FaultSampler<'a> {
         }
     }
 
-    /// The nodes that are neither victims nor spared.
+    /// The nodes that random faults may hit, without the victims of this one.
     pub fn others(&self) -> Vec<NodeId> {
         let mut nodes = self.scope.cluster.exposed();
         nodes.retain(|node| !self.victims.contains(node));
@@ -120,7 +125,8 @@ impl<'a> FaultSampler<'a> {
         Distribution::Constant(self.length)
     }
 
-    /// A fault that begins with the step, and lasts for its length.
+    /// A fault that lasts for `self.length`. Its time of zero is relative: the real start is filled
+    /// in later.
     pub fn lasting(&self, fault: Fault) -> Vec<ScheduledFault> {
         vec![ScheduledFault::new(Instant::ZERO, fault).lasting(Some(self.length))]
     }

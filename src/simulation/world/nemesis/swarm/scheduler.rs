@@ -138,13 +138,15 @@ impl RoundScheduler {
             measuring: None,
             has_seen_leader: false,
             overdue: Vec::new(),
+            // Lower ids belong to the scenario's own faults and to `Swarm::fixed_faults`.
             next_stream_id: 2 * STREAM_IDS_PER_GENERATOR,
             swarm,
         }
     }
 
-    /// Advances the current round. Returns the faults to append to the schedule, main fault first,
-    /// and the delay until the next poll. All faults are due in the future, within the window.
+    /// Advances the current *round*, a short sequence of faults. Returns the faults to append to
+    /// the schedule, main fault first, and the delay until the next poll. All faults are due in the
+    /// future, and before the recovery phase.
     pub fn poll(&mut self, view: &ClusterView<'_>) -> (Vec<ScheduledFault>, Duration) {
         self.measure_reaction(view);
         if let Some(overtime) = &self.overtime
@@ -197,6 +199,8 @@ impl RoundScheduler {
         } else {
             due.since(now)
         };
+        // Faults are due 1 ns after a poll at the earliest, so the next poll waits at least 2 ns.
+        // The jitter keeps faults from tying with other events.
         delay + Duration::from_nanos(2 + self.stream.below(POLL_JITTER_NANOS))
     }
 
@@ -205,7 +209,8 @@ impl RoundScheduler {
         self.swarm.scope.window.to
     }
 
-    /// Schedules the conditions of the whole network, at the first poll.
+    /// Schedules this seed's *weather*, at the first poll: loss, duplication and delay on all links
+    /// between nodes. The delays scale with the nodes' timeout, which is guessed from their timers.
     fn begin_weather(&mut self, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         let weather = self.swarm.weather.take().expect("the seed has drawn it");
         // The longest timer may be one of housekeeping.
@@ -245,7 +250,9 @@ impl RoundScheduler {
         self.measuring = None;
     }
 
-    /// Begins the next round when the clients are served again, or when that wait times out.
+    /// Queues the next round of faults when clients are served again after `since`, or when that
+    /// wait times out. Only a `Patient` pace waits between rounds. It returns no fault, except a
+    /// restart of the nodes that a disk error may have stopped.
     fn await_recovery(&mut self, since: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         if std::mem::take(&mut self.needs_repair) {
             return vec![ScheduledFault::new(
@@ -273,8 +280,9 @@ impl RoundScheduler {
         Vec::new()
     }
 
-    /// Queues the steps of the next round. A probe, the outage or a fallback takes precedence over
-    /// the seed's own rounds.
+    /// Queues the next *round*, a short sequence of faults. Three special ones take precedence over
+    /// the seed's own: a probe, which silences the leader to force a failover; the seed's long
+    /// outage, as the first round; and a common fault as a fallback, if none has had an effect yet.
     fn begin_round(&mut self, view: &ClusterView<'_>) {
         let Swarm { rounds, outage, choices, .. } = &self.swarm;
         let probe = self.overtime.as_mut().and_then(Overtime::next_probe);
@@ -294,11 +302,13 @@ impl RoundScheduler {
         self.rounds_begun += 1;
     }
 
+    /// The longest time that a planned fault waits for a leader to hit, or for its trigger.
     fn step_timeout(&self) -> Duration {
         (self.reaction * STEP_TIMEOUT_REACTIONS).min(self.swarm.scope.span() / 6)
     }
 
-    /// Returns the faults of the next step, or none while the step waits for a leader to target.
+    /// Turns the next *step*, a planned fault such as "crash the leader", into faults with concrete
+    /// nodes and lengths. Returns none while the step waits for a leader to target.
     fn run_step(&mut self, due: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         let mut step = self.steps[0];
         let lacks_leader =
@@ -341,7 +351,8 @@ impl RoundScheduler {
         faults
     }
 
-    /// Plans the next step as soon as this step's fault has begun.
+    /// Checks whether the fault of `step` has begun, and if so, sets the time of the next one. If
+    /// the fault should cause a failover, it also starts to measure how long the cluster takes.
     fn await_fault_start(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
         assert!(due <= view.now, "a fault is awaited only once it is due");
         let length = self.fault_length;
@@ -369,6 +380,7 @@ impl RoundScheduler {
         }
         self.busy_until = self.busy_until.max(began + self.step_length);
 
+        // Anything from a whole reaction time down to 1/128 of it.
         let soon = self.reaction / (1 << self.stream.below(8));
         let (least, most) = match self.steps.front().map(|next| next.start) {
             None => {
@@ -397,7 +409,8 @@ impl RoundScheduler {
         };
     }
 
-    /// The earliest time of the next round, if the last step of this one was due at `began`.
+    /// The earliest start of the next *round* (sequence of faults), if `step`, the last of this
+    /// one, was due at `began`. Only at the `Independent` pace may rounds overlap.
     fn next_round_from(&self, step: RoundStep, began: Instant) -> Instant {
         // Even independent rounds wait for the end of a probe or an outage, and for the last disk
         // error, after which stopped nodes are restarted.
@@ -409,7 +422,8 @@ impl RoundScheduler {
         }
     }
 
-    /// Builds the faults of a step, main fault first. Their times count from the step's start.
+    /// Builds the concrete faults for a planned one: the main fault first, then any message delays
+    /// or heal that go with it. Their times count from the start of `step`.
     fn build_faults(
         &mut self,
         step: &RoundStep,
@@ -483,7 +497,8 @@ impl RoundScheduler {
         nodes
     }
 
-    /// Turns a relative length into a duration, by the current estimate of the reaction time.
+    /// Picks a random duration for a relative length such as `Short`. Most lengths scale with the
+    /// *reaction time*: how long the cluster needs to recover from the loss of a node.
     fn draw_length(&mut self, length: StepLength, now: Instant) -> Duration {
         let reaction = self.reaction;
         let scope = &self.swarm.scope;
@@ -505,8 +520,9 @@ impl RoundScheduler {
         self.stream.duration(least.min(most / 2), most).max(Duration::from_nanos(1))
     }
 
-    /// Picks the trigger's count for this execution of its step. If there is a single victim, only
-    /// that node's messages and files fire the trigger.
+    /// Replaces the trigger's count, an upper bound, by a random one: "within 32 disk operations"
+    /// may become "at the 7th". If there is a single victim, only that node's messages and files
+    /// fire the trigger.
     fn resolve_trigger(&mut self, mut trigger: Trigger, victims: &[NodeId]) -> Trigger {
         if let Trigger::DiskOperation(nth) | Trigger::Event { nth, .. } = &mut trigger {
             assert!(*nth > 0, "triggers count from 1");

@@ -85,6 +85,9 @@ pub struct Theme {
 }
 
 impl Theme {
+    /// Picks this seed's *theme*: the chances, in percent, with which a scheduler elects leaders,
+    /// partitions the nodes and orders their messages. A value that is listed twice is twice as
+    /// likely. Only some seeds get each *twist*: old messages, cuts at any moment, or restarts.
     pub(crate) fn draw(seed: u64, allowed: AllowedFaults) -> Self {
         let random = &mut stream_of(seed, "the theme");
         let mut theme = Self {
@@ -143,7 +146,8 @@ impl Theme {
         theme
     }
 
-    /// The theme of a healthy cluster: each message arrives, once and in order.
+    /// The scheduler's settings for a healthy cluster: all chances of a disturbance are 0, so each
+    /// message arrives, once and in order.
     pub(crate) fn calm(&self) -> Self {
         Self { allowed: self.allowed, ..Self::default() }
     }
@@ -162,6 +166,8 @@ impl Theme {
 }
 
 impl fmt::Display for Theme {
+    /// For example: `a stepped run: one short reign after another, with old messages, restarts`. A
+    /// scheduler orders all events of such a run, and a reign is one leader's time in office.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let twists = [
             ("changes of members", self.reconfigure),

@@ -32,7 +32,8 @@ pub struct Weather {
 }
 
 impl Weather {
-    /// `None` if this seed leaves the network as the scenario states it.
+    /// Picks a random loss, duplication and delay for all links between nodes. `None` if this seed
+    /// leaves the network as the scenario states it, as most do.
     pub fn draw(scope: &SwarmScope, choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
         let is_legal = !scope.keeps_settings
             && choices.iter().any(|choice| choice.kind == SwarmKind::Link)
@@ -48,7 +49,8 @@ impl Weather {
         })
     }
 
-    /// The fault for nodes with a timeout of this length.
+    /// The fault that puts this loss, duplication and delay on the links between nodes. The median
+    /// delay is a fraction of `timeout`, the nodes' own timeout, so that it suits any system.
     pub fn fault(self, scope: &SwarmScope, timeout: Duration) -> Fault {
         let chance = |percent| (percent > 0).then(|| Probability::per_million(percent * 10_000));
         let micros = (timeout / self.delay_divisor).as_micros().max(1);

@@ -91,6 +91,7 @@ impl RoundGenerator<'_> {
     /// defragmentation rewrites files in many steps, and a server must recover from a crash between
     /// any two of them.
     pub(super) fn interrupted_command(&mut self, command: FaultChoice) -> RoundPlan {
+        // A command has no random parameters, so their seed is simply 0.
         let first = RoundStep::plain(command, self.victims(command, false), StepLength::Moment, 0);
 
         let weight = |choice: &FaultChoice| {
