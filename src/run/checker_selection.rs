@@ -120,7 +120,8 @@ fn allows_stale_reads(scenario: &Scenario) -> bool {
         || scenario.workload.kind.is_some() && !scenario.levels().iter().any(is_strict)
 }
 
-/// The check for an entry of the registry, if the scenario lists it or it fits the system.
+/// The check for an entry of the registry, if the scenario lists it or it fits the system. Fails if
+/// the scenario asks for the checker, but lacks a setting that it needs.
 fn built_in(
     entry: &RegistryEntry,
     scenario: &Scenario,
@@ -142,9 +143,10 @@ fn built_in(
             false
         }
         _ if property == FRESH_READS && allows_stale_reads(scenario) => false,
-        // The logs of servers claim only roles.
+        // From the logs of real servers, elara learns only which one leads or follows.
         AppliesTo::EverySystem if scenario.host().is_black_box() => property == PANIC,
-        // A command is a whole test, which no probe repeats.
+        // `progress` needs test updates after the faults. A command is a whole test by itself, and
+        // is not repeated for that.
         _ if property == PROGRESS && workload.kind == Some(COMMANDS) => false,
         AppliesTo::ScenariosWithKey(key)
             if (is_listed || is_promised) && !key.is_given(options) =>

@@ -28,6 +28,9 @@ pub struct Exposure {
 }
 
 impl Exposure {
+    /// Summarizes the faults of one run. `possible` has the kinds that could have been injected at
+    /// random. They are listed even if none occurred, so that a report can show what was not
+    /// tested.
     pub(crate) fn of(overview: &Overview, possible: &[FaultKind], outcome: &Outcome) -> Self {
         let mut faults = SortedMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);

@@ -8,7 +8,8 @@ use crate::report::RunReport;
 /// The number of changed files that are named. A new version of an interpreter changes hundreds.
 const NAMED_MAX: usize = 10;
 
-/// The `inputs` for the record of this run, if it has run programs. It reads all their files.
+/// Describes the real files that the run's programs have used, so that a replay can tell which have
+/// changed. It reads them all. `None` if the run had no programs.
 #[must_use]
 pub fn record_inputs(run: &RunReport) -> Option<RecordedInputs> {
     run.inputs.as_ref()?.record()

@@ -183,6 +183,8 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
+    // Some systems need a throwaway run first: the run that initializes their lazy statics may
+    // differ from all later ones.
     system.warm_up(&|| {
         let RunOptions { seed, ref without, events_max, .. } = *options;
         let plain =
@@ -256,7 +258,8 @@ pub fn machine_names(scenario: &Scenario) -> Vec<String> {
     let nodes = &scenario.cluster.names;
     let clients = scenario.workload.groups().count();
 
-    // Each client program has a machine, and so does the administrator.
+    // Each client program has a machine, and so does the administrator: the extra client that runs
+    // the set-up and an operator's commands.
     let mut count = nodes.len();
     if scenario.host().has_client_programs {
         count += clients + 1;
@@ -287,7 +290,8 @@ pub fn disks_of(
     .map(|(disks, _)| disks)
 }
 
-/// Calls [`with_simulation`] inside [`System::enclose`].
+/// Calls [`with_simulation`] inside [`System::enclose`], which lets the system choose the thread
+/// that its nodes run on.
 fn with_enclosed_simulation<T: Send>(
     system: &dyn System,
     scenario: &Scenario,
@@ -300,7 +304,8 @@ fn with_enclosed_simulation<T: Send>(
     result.expect("the system has made the run")
 }
 
-/// Calls [`simulate`]. For real programs, it also records their inputs and catches host errors.
+/// Calls [`simulate`]. For real programs, it also returns the real files that they have read, and
+/// turns a failure of this machine into an error, so that the nodes are not blamed for it.
 fn with_simulation<T>(
     system: &dyn System,
     scenario: &Scenario,

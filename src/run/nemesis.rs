@@ -49,6 +49,7 @@ pub(super) struct Experiment {
     pub possible_kinds: Vec<FaultKind>,
 }
 
+/// The parts of a scenario that limit its swarm, the random mix of faults that each seed chooses.
 fn scope_of(scenario: &Scenario) -> SwarmScope {
     SwarmScope {
         cluster: scenario.cluster.clone(),
@@ -64,7 +65,9 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
 }
 
 impl Experiment {
-    /// Fails if the nemesis draws too many faults, or can draw none.
+    /// Makes the random choices that the scenario leaves to this seed: faults, settings and sizes.
+    /// Fails if its nemesis, the source of random faults, yields too many faults, or can yield
+    /// none.
     pub fn draw(stated: &Scenario, seed: u64) -> Result<Self, RunError> {
         let mut scenario = stated.clone();
         let nemesis = std::mem::take(&mut scenario.nemesis);
@@ -105,7 +108,8 @@ impl Experiment {
         let faults = nemesis::draw(seed, &generators, scenario.fault_window());
         let mut faults = faults.map_err(|error| RunError::new(error.to_string()))?;
 
-        // Faults that are due before their role is bound would wait, and then all begin at once.
+        // A role is a scenario's name for nodes that are chosen at `role.at`. Earlier faults that
+        // use the name would wait until then, and all begin at once.
         for (index, role) in (0..).zip(&scenario.cluster.roles) {
             faults.retain(|fault| role.at <= fault.at || !fault.names_role(index));
         }
@@ -113,7 +117,9 @@ impl Experiment {
         Ok(())
     }
 
-    /// Draws the seed's settings, and either its rounds of faults or the theme of its steps.
+    /// Chooses the seed's settings and its kind of run. A timed run gets a random mix of faults. A
+    /// stepped run, in which a scheduler picks each message and timer, gets a theme instead: the
+    /// probabilities of that scheduler's choices.
     fn draw_swarm(&mut self, kinds: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
         check_assumptions(&self.scenario, kinds)?;
 
@@ -176,13 +182,15 @@ impl Experiment {
     }
 }
 
-/// Whether the system of a scenario must survive any list of steps.
+/// Whether the system of a scenario must stay correct under any order of messages and timers, so
+/// that a run may dictate that order step by step.
 #[must_use]
 pub fn survives_steps(scenario: &Scenario) -> bool {
     Swarm::draw(0, scope_of(scenario), &[DEFAULT_KINDS]).is_some_and(|swarm| swarm.allows_steps())
 }
 
-/// Leaves all delays and losses to the steps, and gives these time for many elections.
+/// Adapts a scenario to a stepped run, in which a scheduler picks each message and timer. The
+/// network loses its own randomness, and the run gets time for many elections.
 fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
     let delay = scenario.network.link.delay.tenth_percentile();
     scenario.network = scenario.network.without_randomness(delay);
@@ -206,7 +214,8 @@ fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
     scenario.steps = Some(Vec::new());
 }
 
-/// The kinds that a swarm names but never draws, each with its position in the list and the reason.
+/// The kinds of faults that `entries` names but that can never be injected in this scenario, each
+/// with its position in the list and the reason.
 pub(super) fn undrawn_kinds<'a>(
     scenario: &Scenario,
     entries: &'a [SwarmEntry],
@@ -235,7 +244,8 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
     Ok(())
 }
 
-/// Draws a swarm. Fails if none of its kinds of faults can happen: its runs would test nothing.
+/// Chooses this seed's random mix of faults from `entries`, or from the default kinds if there are
+/// none. Fails if none of them can happen, because such runs would test nothing.
 fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
     let system = scenario.system.description;
     let name = system.name;

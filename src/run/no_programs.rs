@@ -44,10 +44,12 @@ pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) 
     (run(), None)
 }
 
+/// Executes `run`: there are no programs with sources of randomness on this platform.
 pub(crate) fn uncontrolled_sources<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
     (run(), Vec::new())
 }
 
+/// The system calls at which two runs of a program diverge: none on this platform.
 pub(crate) fn diverging_calls<'a>(_: [(&'a [Event], &Event); 2]) -> Option<[&'a Event; 2]> {
     None
 }
@@ -58,6 +60,7 @@ pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
         .to_owned())
 }
 
+/// Executes `run`. Without programs, there is no error of the real machine to return.
 pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {
     (run(), None)
 }
@@ -98,6 +101,7 @@ pub fn own_inputs() -> RecordedInputs {
     RecordedInputs::default()
 }
 
+/// Executes `run`: there are no programs whose files to record on this platform.
 pub(crate) fn with_inputs<T>(
     _: Option<&RecordedInputs>,
     _: &std::path::Path,

@@ -26,7 +26,8 @@ pub struct NoticeReport {
     pub first_ns: u64,
 }
 
-/// The notices of a run by kind, the commonest reason first.
+/// Lists the events that may hide a bug of real servers, such as an exit or a killed client. They
+/// are sorted by kind, and within a kind the commonest reason comes first.
 pub(crate) fn reports(outcome: &Outcome, overview: &Overview) -> Vec<NoticeReport> {
     let mut notices: Vec<_> = outcome.notices.iter().collect();
     notices.sort_by_key(|((kind, _), tally)| (*kind, Reverse(tally.count), tally.first));
@@ -47,8 +48,9 @@ pub(crate) fn has_patient_clients(scenario: &Scenario) -> bool {
     servers.is_some_and(|servers| servers.forbid.contains(&NoticeKind::KilledClient))
 }
 
-/// A correct client may wait for as long as its server is away. So if a killed client is a
-/// violation, none is given up before the servers have had their time to recover from all faults.
+/// Raises the clients' timeout to the length of the whole run, if the scenario counts a client that
+/// is killed at its timeout as a violation. A correct client may wait for as long as its server is
+/// down.
 pub(crate) fn with_patient_clients(mut scenario: Scenario) -> Scenario {
     if has_patient_clients(&scenario) {
         let workload = &mut scenario.workload;

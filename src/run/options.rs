@@ -78,7 +78,9 @@ impl RunOptions {
         }
     }
 
-    /// The options for repeating a run, for a page about these moments, in the order of time.
+    /// The options for repeating a run to write its HTML report. The nodes' states are expensive to
+    /// keep, so they are skipped before and between the `moments` of interest, which must be
+    /// sorted.
     #[must_use]
     pub fn showing(self, run: &RunReport, moments: &[Instant]) -> Self {
         let margin_ns = (run.virtual_ns / run.events.max(1)).saturating_mul(EVENTS_AROUND_MOMENT);

@@ -214,7 +214,8 @@ fn waiting_evidence<'a>(
     })
 }
 
-/// The scenario's lesson, as far as it applies to this run.
+/// The scenario's lesson, which describes an animation of the run. Its captions are dropped if the
+/// seed or the disabled patterns differ from those that they were written for.
 fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
     let scenario = context.scenario;
     let mut lesson = scenario.lesson.clone()?;

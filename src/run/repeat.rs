@@ -184,7 +184,9 @@ impl<'a> Repeater<'a> {
         run_valid(self.system, self.scenario, &options, self.stop)
     }
 
-    /// Compares some runs with traces. `None` if they are identical.
+    /// Repeats the run several times with a trace, and describes the first difference between the
+    /// repetitions; `None` if they are identical. One with a violation replaces a `run` without
+    /// any.
     fn find_difference(self, run: &mut RunReport) -> Result<Option<String>, RunError> {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
         let first = with_call_notes(|| self.run_again(run, &traced))?;
@@ -288,7 +290,8 @@ fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
     Some(format!("the first event that differs is\n  {one}\n  {other}{calls}"))
 }
 
-/// The first field in which two events differ. A sentence rounds the time, and leaves out digests.
+/// The first field in which two events differ, as text for each. It is needed when their lines in a
+/// report look the same, because those round the time and leave out digests.
 fn differing_field(events: [&Event; 2]) -> [String; 2] {
     let [one, other] = events.map(|Event { at, node, group, fact, .. }| {
         format!("at {} ns\n{node:?}\n{group:?}\n{fact:#?}", at.as_nanos())

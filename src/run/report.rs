@@ -240,14 +240,16 @@ impl RunReport {
         Some(crate::repeat::difference_notice(self.seed, self.difference.as_ref()?))
     }
 
-    /// The beginning of the final reads and the probes; `Instant::MAX` if the run did not reach it.
+    /// The time after the faults at which clients began to read all data back; `Instant::MAX` if
+    /// the run did not get that far.
     #[must_use]
     pub fn final_reads_from(&self) -> Instant {
         self.overview.final_reads_from.unwrap_or(Instant::MAX)
     }
 
     /// The operations that clients invoked before the final reads, with their positions in the
-    /// history. Excludes the administrators', which are in the fault schedule.
+    /// history. Membership changes are left out: extra clients send those, as part of the fault
+    /// schedule.
     pub fn invoked(&self) -> impl Iterator<Item = (usize, &HistoryEvent)> {
         let clients = self.overview.clients.len();
         let until = self.final_reads_from();
@@ -256,8 +258,8 @@ impl RunReport {
         })
     }
 
-    /// The words for the events of this run, and the index of its trace. This takes a pass over the
-    /// trace, so do it once.
+    /// A formatter that describes this run's events with the names of its nodes and clients. It
+    /// indexes the whole trace, so create it once.
     #[must_use]
     #[doc(hidden)]
     pub fn words(&self) -> Words<'_> {
@@ -605,20 +607,22 @@ impl Overview {
         self.system.unwrap_or(&DEFAULT_DESCRIPTION).host
     }
 
-    /// A time of this run, as its scenario would state it. All of the set-up is at 0.
+    /// Converts a time of this run to a time of its scenario, which counts from the end of the
+    /// servers' set-up. Times during the set-up become 0.
     #[must_use]
     pub fn scenario_time(&self, at: Instant) -> Instant {
         Instant::ZERO + at.since(self.setup_end.unwrap_or(Instant::ZERO))
     }
 
-    /// The name of a role, and those of its nodes.
+    /// The name of one of the scenario's `roles`, and the names of the nodes that were chosen for
+    /// it.
     #[must_use]
     pub fn role_names(&self, role: &BoundRole) -> (String, Vec<String>) {
         let nodes = role.nodes.iter().map(|&node| self.name(node)).collect();
         (self.cluster.roles[role.index as usize].name.clone(), nodes)
     }
 
-    /// The words for the nodes and clients of this run, without its trace.
+    /// A formatter that knows the names of this run's nodes and clients, but not its trace.
     #[must_use]
     pub fn words(&self) -> Words<'_> {
         let system = self.system.unwrap_or(&DEFAULT_DESCRIPTION);

@@ -117,7 +117,7 @@ fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {
     (format!("State at {at}, where the nodes differ"), selected(rows.collect()))
 }
 
-/// Each distinct value, with the nodes that have it.
+/// The path of a field, and its distinct values with their nodes, such as `3 on n1, n2; 4 on n3`.
 fn by_node((path, values): Difference<'_>, names: &[String]) -> (String, String) {
     let mut groups: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
     for (value, name) in values.into_iter().zip(names) {

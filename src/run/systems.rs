@@ -39,7 +39,8 @@ pub trait System: Sync {
         run();
     }
 
-    /// Precedes each run. It may call `run`, which makes that run once more and drops the result.
+    /// Called before each run. A system whose first run differs from later ones, because of lazy
+    /// statics for example, calls `run` here to make a throwaway run.
     #[doc(hidden)]
     fn warm_up(&self, _run: &dyn Fn()) {}
 

@@ -110,7 +110,9 @@ pub struct VariationReport {
 }
 
 impl VariationReport {
-    /// The verdict on the fix.
+    /// Whether the bug is fixed, judging by the variations: reruns of the recorded failure with
+    /// small changes. One failure is a violation. A pass needs a finished search with enough
+    /// checked runs.
     #[must_use]
     pub const fn verdict(&self) -> RunVerdict {
         let is_incomplete = self.interrupted || self.replay_doubt.is_some();

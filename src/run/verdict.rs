@@ -95,7 +95,8 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     report
 }
 
-/// Decides whether a run with only known failures is tolerated, and names them in its doubts.
+/// Handles a run whose violations are all listed in the scenario's `known`. Decides whether a sweep
+/// accepts it if it is *unknown*, and names these failures in each reason for that verdict.
 fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
     let Circumstances { outcome, overview, .. } = run;
 
@@ -203,7 +204,8 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 }
 
-/// Makes a run *unknown* if it has passed without an update, a check or a fault.
+/// Makes a run *unknown* if it has passed without an update, a check or a fault. `has_checked` says
+/// whether any checker had something to check.
 fn doubt_vacuous_run(report: &mut RunReport, run: &Circumstances<'_>, has_checked: bool) {
     let Circumstances { scenario, outcome, overview, .. } = run;
 

@@ -140,7 +140,8 @@ impl Warnings {
         }
     }
 
-    /// A client may have to try each node before it finds one that serves it.
+    /// Warns if the time limit `recovery` is too short for several attempts of a client. A client
+    /// may have to try each node before it finds one that serves it.
     fn check_attempts_fit(&mut self, scenario: &Scenario) {
         let Scenario { workload, cluster, .. } = scenario;
         let nodes = cluster.served().count();
@@ -158,7 +159,8 @@ impl Warnings {
         }
     }
 
-    /// An option with a lower bound is a timeout of the protocol.
+    /// Warns if the time limit `recovery` is too short for several timeouts of the protocol, such
+    /// as failed elections. Each duration option with a lower bound is taken for such a timeout.
     fn check_timeouts_fit(&mut self, scenario: &Scenario) {
         let options = scenario.system.description.options;
         for (name, value) in &scenario.system.options {
@@ -250,7 +252,8 @@ impl Warnings {
         }
     }
 
-    /// A promise that no run can check makes each run unknown.
+    /// Warns if the system promises convergence, but has only one node. No run could check that
+    /// promise, so each would be *unknown*.
     fn check_promises(&mut self, scenario: &Scenario) {
         let promises = scenario.system.description.promises.unwrap_or_default();
         if scenario.checks != Checks::Default || !promises.contains(&"convergence") {
@@ -344,6 +347,7 @@ impl Warnings {
         }
     }
 
+    /// Warns if the scenario's animation, its `lesson`, begins only after the faults and the load.
     fn check_lesson(&mut self, scenario: &Scenario) {
         let end = scenario.duration;
         if scenario.lesson.as_ref().is_some_and(|lesson| lesson.from >= end) {

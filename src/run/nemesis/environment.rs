@@ -53,7 +53,8 @@ const WORKLOAD_CHANGES: [(&str, Change); 7] = [
     ("workload.timeout", patient_clients),
 ];
 
-/// Whether the swarm may randomize this scenario key.
+/// Whether each seed may choose its own value for this scenario key, such as `disk.sync`. That
+/// needs a scenario of real servers that leaves the key unset and does not depend on its value.
 pub(super) fn may_randomize(scenario: &Scenario, key: &str) -> bool {
     let has_operations = scenario.workload.kind != Some(COMMANDS)
         && scenario.workload.limit.is_none()
@@ -77,8 +78,9 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
     changes
 }
 
-/// Many servers do not sync the files of their first start. That is worth one report, but would end
-/// most runs at their first power failure.
+/// In most seeds, makes all files durable at the end of the set-up. Many servers do not sync the
+/// files of their first start. That is worth one report, but would end most runs at their first
+/// power failure.
 fn synced_setup(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_synced = !stream.one_in(UNSYNCED_SETUP_ONE_IN);
     scenario.system.deployment.as_mut()?.is_setup_synced = is_synced;
@@ -93,6 +95,7 @@ fn has_replicas(scenario: &Scenario) -> bool {
 fn network(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // Replicas may be in different cities, but an application is near its database.
     let may_be_far = has_replicas(scenario) && scenario.cluster.kinds.len() == 1;
+    // The median and the spread of a log-normal delay. `sigma` is in thousandths.
     let (micros, sigma) = match stream.below(5) {
         0 => return None,
         1 | 2 if may_be_far => (stream.one_of(&[10_000, 20_000, 40_000]), 200),
@@ -116,14 +119,16 @@ fn near_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
     Some("clients next to the servers".to_owned())
 }
 
-/// Picks the duration of a sync.
+/// Picks the duration of an fsync: unchanged (`None`), or log-normal with a median of 1 or 5 ms.
+/// `sigma` is the spread, in thousandths.
 fn disks(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let (millis, sigma) = stream.one_of(&[None, Some((1, LONG_TAIL_SIGMA)), Some((5, 700))])?;
     scenario.disk.sync = Distribution::LogNormal { median: Duration::from_millis(millis), sigma };
     Some(format!("syncs of about {millis}ms with a long tail"))
 }
 
-/// With several clients per replica, each replica handles concurrent requests.
+/// May double or triple a small first group of clients, so that each replica handles concurrent
+/// requests.
 fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let factor = stream.one_of(&[1, 2, 3]);
     // If the command uses the client's number, the set-up may support only the stated clients.
@@ -193,7 +198,8 @@ fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     Some(elara_base::words::count_of(workload.keys, "key"))
 }
 
-/// Makes one function more common. All others still occur.
+/// In half of the seeds, triples the weight of one kind of operation, such as `read`. All others
+/// still occur. Returns a phrase for the report, or `None` if nothing has changed.
 pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let operations = &mut scenario.workload.operations;
     if operations.len() < 2 || stream.one_in(2) {
@@ -221,7 +227,8 @@ fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<Strin
     Some(format!("a timeout of {}", duration_text(scenario.workload.timeout)))
 }
 
-/// Lengthens a run with a low request rate, to get more rounds out of one start of the servers.
+/// Lengthens a run with a low request rate, to get more faults out of one start of the servers. It
+/// returns no phrase for the report, because `draw_swarm` reports the final duration.
 fn longer(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if mean(scenario.workload.think) >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP {
         scenario.duration *= stream.one_of(&[2, 4]);

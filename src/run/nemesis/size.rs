@@ -71,7 +71,9 @@ const REDUCTIONS: [Reduction; 9] = [
 const STEPPED_REDUCTIONS: [Reduction; 5] =
     [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
-/// Makes the scenario as small as this seed says. Returns a phrase for each change.
+/// Reduces the scenario at random, to fewer nodes, clients, keys and so on. Returns a phrase for
+/// each change, such as `3 of 5 nodes`. `theme` is set if a scheduler will pick each step of the
+/// run.
 pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) -> Vec<String> {
     if is_whole(scenario, seed) {
         return Vec::new();
@@ -115,14 +117,15 @@ pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
         || scenario.availability.is_some()
 }
 
-/// `whole` divided by 1, 2, 4 and so on, up to this many halvings, but at least `min`. `None` if
-/// that is not less than `whole`.
+/// Halves `whole` a random number of times, from 0 to `halvings`, but not below `min`. `None` if
+/// the result is not less than `whole`.
 fn fraction(whole: u64, halvings: u64, min: u64, stream: &mut Stream) -> Option<u64> {
     let part = (whole >> stream.below(halvings + 1)).max(min);
     (part < whole).then_some(part)
 }
 
-/// The factor by which the run may still have fewer operations; at least 1.
+/// The factor by which the run's expected number of operations exceeds `OPERATIONS_MIN`, and so may
+/// still be reduced; at least 1.
 fn spare_operations(scenario: &Scenario) -> u64 {
     let workload = &scenario.workload;
     let think = mean(workload.think).max(Duration::from_millis(1));
@@ -142,7 +145,8 @@ pub(super) fn mean(distribution: Distribution) -> Duration {
     }
 }
 
-/// Half of the seeds have the smallest cluster, and the others any.
+/// Shrinks the cluster: to the system's minimum in half of the seeds, and otherwise to a random
+/// size.
 fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     keep_nodes(scenario, |spare| {
         let is_smallest = stream.one_in(2);
@@ -151,7 +155,8 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     })
 }
 
-/// Most bugs show soonest on three nodes, and several need five. Four are worse than either.
+/// Keeps the system's minimum of nodes plus a random even number, up to the whole cluster. Most
+/// bugs show soonest on three nodes, and several need five. Four are worse than either.
 fn fewer_nodes_for_steps(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     keep_nodes(scenario, |spare| (2 * stream.below(spare.div_ceil(2) + 1)).min(spare))
 }
@@ -176,6 +181,8 @@ fn keep_nodes(scenario: &mut Scenario, choose: impl FnOnce(u64) -> u64) -> Optio
     (size < whole).then(|| format!("{size} of {whole} nodes"))
 }
 
+/// Multiplies the clients' pause between operations by up to 16, as far as enough operations
+/// remain. Returns a phrase for the report, or `None` if nothing has changed.
 fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let think = scenario.workload.think;
     if mean(think).is_zero() {
@@ -196,8 +203,8 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
     Some(format!("clients that think {factor} times as long"))
 }
 
-/// Each group keeps two clients, so that operations can overlap. Clients that keep their nodes
-/// still cover all of them.
+/// May halve each group of clients. A group keeps two, so that operations can overlap, or one per
+/// node if each client talks only to its own node.
 fn fewer_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.workload.groups().count();
     let divisor = stream.one_of(&[1, 2]).min(spare_operations(scenario)) as u32;
@@ -222,7 +229,8 @@ fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))
 }
 
-/// Two keys remain, because a transaction or a transfer needs them.
+/// Halves the number of keys up to twice. Two remain, because a transaction or a transfer needs
+/// them.
 fn fewer_keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.workload.keys.min(scenario.system.description.keys_max);
     scenario.workload.keys = fraction(whole, 2, 2, stream)?;
@@ -254,7 +262,8 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
     (!changes.is_empty()).then(|| changes.join(", "))
 }
 
-/// Without jitter, nodes stay in step, and a race that needs a fast answer has one every time.
+/// In some seeds, fixes uniform network and fsync delays at their minimum. Without jitter, nodes
+/// stay in step, and a race that needs a fast answer has one every time.
 fn least_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if !stream.one_in(LEAST_DELAYS_ONE_IN) {
         return None;

@@ -38,13 +38,15 @@ impl Overview {
     }
 }
 
-/// The sides of a partition: as the scenario names them, or else as they were drawn.
+/// The sides of a partition as text: as the scenario names them, or else the nodes that were chosen
+/// during the run.
 pub(super) fn sides(scenario: &Scenario, span: &FaultSpan) -> Option<String> {
     let describe = |fault| describe_sides(&scenario.cluster, fault);
     let stated = scenario.faults.get(span.index as usize);
     stated.and_then(|stated| describe(&stated.fault)).or_else(|| describe(&span.fault))
 }
 
+/// For example `n1 n2 | n3`, or `n1 to n2` for a one-way cut. `None` if the fault lists no sides.
 fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
     let name = |target: &Target| name_of(cluster, target);
     match fault {

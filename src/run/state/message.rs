@@ -55,6 +55,7 @@ fn value_at<'a>(value: &'a str, path: &str) -> Option<&'a str> {
     })
 }
 
+/// Replaces each long number, presumably a random id, by an ellipsis and its last four digits.
 fn shorten_ids(text: &str) -> String {
     let shorten = |part: &str| match part.bytes().take_while(u8::is_ascii_digit).count() {
         digits @ ID_DIGITS_MIN.. => format!("\u{2026}{}", &part[digits - ID_DIGITS_SHOWN..]),

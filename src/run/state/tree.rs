@@ -130,7 +130,8 @@ fn compare<'a>(
     }
 }
 
-/// A state as paths with short values.
+/// Splits the `Debug` text of a state into rows of a path and a short value, such as
+/// `("term", "3")` and `("log", "40 items")`.
 #[must_use]
 pub fn fields(state: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();

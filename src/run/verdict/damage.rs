@@ -30,7 +30,8 @@ pub struct LostNode {
 }
 
 impl Circumstances<'_> {
-    /// The damage that best explains a failure of this node at this time.
+    /// An earlier fault that has lost or corrupted this node's data, and so may explain its failure
+    /// at `at`. One that the node has had no time to repair is preferred.
     pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
         let harms_data = |span: &&FaultSpan| span.fault.traits().data != DataEffect::Kept;
         let faults = self.faults_of(node).filter(harms_data).map(|span| {
@@ -49,7 +50,8 @@ impl Circumstances<'_> {
             .min_by_key(|damage| damage.has_recovered)
     }
 
-    /// Whether one life of the node has had the repair time without faults, between these times.
+    /// Whether the node has had enough fault-free time between `since` and `until`, without a
+    /// restart in between, to fetch lost data from its peers.
     fn has_recovered(&self, node: NodeId, since: Instant, until: Instant) -> bool {
         let starts = [since].into_iter().chain(self.stops_of(node).map(|stop| stop.to.max(since)));
         let ends = self.stops_of(node).map(|stop| stop.from.min(until)).chain([until]);
@@ -61,7 +63,8 @@ impl Circumstances<'_> {
         })
     }
 
-    /// Whether a failure at this time made the node exit, and it had not recovered before `exit`.
+    /// Whether a node's failure at the time `failure` explains its `exit`: the node exited soon
+    /// after the failure, and has not stayed up long enough since then to count as recovered.
     pub(super) fn has_led_to(&self, failure: Instant, exit: &Downtime) -> bool {
         let is_result =
             |stop: &Downtime| stop.is_exit() && stop.from <= exit.from.min(failure + START_MAX);

@@ -30,7 +30,8 @@ pub enum Excuse {
 }
 
 impl Circumstances<'_> {
-    /// The excuse for a violation, if it has one.
+    /// The reason why a violation may not be the system's fault; `None` if there is none.
+    /// `is_final` means that the checker found it only at the end of the run.
     pub(super) fn excuse(
         &self,
         property: &Property,
@@ -119,7 +120,8 @@ impl Circumstances<'_> {
         })
     }
 
-    /// A clause about an effect of a fault that may last for half of `recovery` or more.
+    /// Describes an effect that outlasts its fault, such as a backlog of disk work, if it may take
+    /// half of the time limit `recovery` or more. Even a correct system may then miss that limit.
     fn long_aftermath(&self) -> Option<String> {
         let Aftermath { node, cause, lasts } = self.outcome.aftermath?;
         (self.scenario.recovery / 2 <= lasts).then(|| {
@@ -129,6 +131,7 @@ impl Circumstances<'_> {
 }
 
 /// Classifies a violation as one of safety or liveness. Its property may overrule the stated kind.
+/// `is_final` means that the checker found it only at the end of the run.
 pub fn kind_of(property: &Property, found: &Violation, is_final: bool) -> ViolationKind {
     match found.kind {
         _ if property.is_liveness() => ViolationKind::Liveness,

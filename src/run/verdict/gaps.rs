@@ -88,7 +88,7 @@ pub fn why_no_update(
     Some(NO_UPDATE.to_owned())
 }
 
-/// Explains why no random fault took effect, with the fate of the first one.
+/// Explains why no random fault took effect, by saying what prevented the first one.
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))

@@ -8,7 +8,8 @@ use elara_scenario::known::KnownFailure;
 
 use crate::verdict::Circumstances;
 
-/// Tells the checkers of a run after which violations to continue: all that may not count.
+/// Returns the function that classifies each violation during a run. A checker continues after one
+/// that may not count, because the scenario lists it as `known` or a damaged disk may explain it.
 pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novelty + use<> {
     let known = scenario.known.clone();
     let nodes = scenario.cluster.names.clone();
@@ -36,7 +37,9 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
 }
 
 impl Circumstances<'_> {
-    /// The known failure that a violation is, if any.
+    /// The entry of the scenario's `known` that matches a violation, if any. If the entry has a
+    /// `log` pattern, a node must have logged such a line before the violation, without a restart
+    /// in between.
     pub(super) fn known_as(&self, property: &Property, found: &Violation) -> Option<&KnownFailure> {
         let is_logged = |wanted: &str| {
             self.outcome.logged.iter().any(|&(pattern, node, at)| {
