@@ -137,8 +137,9 @@ pub struct RunWithoutPattern {
     pub difference: Option<String>,
 }
 
-/// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it
-/// was stopped.
+/// Tests that a system needs its design patterns: runs the same seeds with a pattern switched off,
+/// which must fail, and with all on, which must pass. Returns one row for each entry of the
+/// scenario's `ablations`, or none if it was stopped.
 ///
 /// # Errors
 /// As [`run_on`](elara_run::run_on).
@@ -166,6 +167,8 @@ pub fn ablate(
     if (options.stop)() { Ok(Vec::new()) } else { Ok(rows) }
 }
 
+/// Runs the seeds 1 to `seeds` with no design pattern switched off. These runs are the control
+/// group, so all of them should pass.
 fn run_with_all_patterns(
     system: &dyn System,
     scenario: &Scenario,

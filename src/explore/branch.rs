@@ -204,7 +204,8 @@ impl<'a> Branch<'a> {
         Ok([nodes(&sides[0])?, nodes(&sides[1])?])
     }
 
-    /// The regions that have just these nodes, or else the nodes.
+    /// The two sides of a partition, as targets of a fault. If each side is exactly one region, the
+    /// targets are those regions, so that their clients are cut off too.
     fn targets(&self, sides: &[Vec<NodeId>; 2]) -> Vec<Target> {
         let region_of = |side: &Vec<NodeId>| {
             let mut regions = self.scenario.cluster.regions.iter().map(|region| &region.nodes);
@@ -298,7 +299,8 @@ impl<'a> Branch<'a> {
         faults.ok_or_else(|| "no link between these nodes is cut".into())
     }
 
-    /// Loses a message in flight. `names` are its sender and its receiver.
+    /// Edits the scenario so that a message in flight is lost now. `names` are its sender and its
+    /// receiver, and `number` is its number on that link, from 0.
     fn drop_message(&mut self, names: [&String; 2], number: u64) -> Result<(), String> {
         let has_names = |ends: [Endpoint; 2]| {
             ends.map(|end| self.run.overview.endpoint_name(end)).each_ref() == names
@@ -324,6 +326,7 @@ impl<'a> Branch<'a> {
     }
 }
 
+/// A plain partition of this shape: it drops all messages, even those in flight.
 const fn cut(shape: PartitionShape) -> Fault {
     let mode = PartitionMode::Cut;
     Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
@@ -334,7 +337,8 @@ fn power_failure(target: Target, restart: Option<Distribution>) -> Fault {
 }
 
 impl Branch<'_> {
-    /// Keeps all that the run did before the action, and replaces its future by the horizon.
+    /// Keeps all that the run did before the action, and removes the later faults. The run then
+    /// goes on for a few seconds, the *horizon*, before its final recovery phase heals all faults.
     ///
     /// No fault can begin in the recovery phase, so a branch moves that phase behind its horizon. A
     /// scenario cannot state the probes of that phase. So if it has begun, the branch keeps only
@@ -363,7 +367,8 @@ impl Branch<'_> {
         self.scenario.branches.push(self.at);
     }
 
-    /// Removes the faults that have not begun, and the fates of messages that have not been sent.
+    /// Removes the faults that have not begun by the time of the action, and the listed fates (such
+    /// as a loss or a delay) of messages that have not been sent by then.
     fn remove_later_faults(&mut self) {
         let mut begun = SortedSet::new();
         let mut last_sent = SortedMap::new();
@@ -397,9 +402,11 @@ impl Branch<'_> {
         });
     }
 
-    /// Ends the scenario one horizon after the action, with the operations that checkers need.
+    /// Ends the scenario at least `HORIZON` after the action, so that the action can take effect.
+    /// If the clients' script lacks operations that checkers need, adds them at the very end.
     fn set_horizon(&mut self) {
         let scenario = &mut self.scenario;
+        // A role is a name that is bound to nodes at a set time. The run must last until then.
         let roles = scenario.cluster.roles.iter().map(|role| role.at);
         // A request may have to wait until its client has given up the last one.
         let horizon = HORIZON.max(scenario.workload.timeout);
@@ -481,6 +488,7 @@ impl Branch<'_> {
         let mut writes = self.examples();
         writes.retain(|operation| !is_query(operation));
         let mut last = writes.iter().map(|write| write.value.highest_number()).max().unwrap_or(0);
+        // Each new value is the next multiple of ten: after 23 come 30, 40 and so on.
         let mut new_value = || {
             last = (last / 10 + 1).saturating_mul(10);
             Value::Int(last)

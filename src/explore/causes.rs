@@ -87,8 +87,8 @@ impl CauseReport {
         }
     }
 
-    /// Whether this example shows all that is known of another group: the same cause, or a wrong
-    /// answer of the same kind, for which the other group has no cause of its own.
+    /// Whether this group of failures makes `other` redundant. It does if both have the same cause,
+    /// or if `other` is only known as a wrong answer, and its checker objects to this example too.
     #[must_use]
     #[doc(hidden)]
     pub fn covers(&self, other: &Self) -> bool {
@@ -145,8 +145,9 @@ impl CauseReport {
     }
 }
 
-/// The order in which failures enter a sample: first those that clients notice. It does not depend
-/// on the other failures, so the sample of a whole sweep is among the samples of its shards.
+/// The sort key that decides which failures of a cause are in its sample, the few that are examined
+/// further: first those that clients notice, then by seed. It does not depend on the other
+/// failures, so the sample of a whole sweep is among the samples of its shards.
 fn rank(failure: &Failure) -> (Severity, u64) {
     (failure.severity.max(Severity::WrongAnswer), failure.seed)
 }
@@ -159,7 +160,8 @@ impl<T> Samples<T> {
         Self(SortedMap::new())
     }
 
-    /// Adds a failure, and makes its data, if it belongs to its sample.
+    /// Keeps a failure if it is among the `SAMPLE_SIZE` best ranked of its cause so far, and evicts
+    /// the one that it displaces. `data` may be costly, so it is called only for a kept failure.
     pub fn offer(&mut self, failure: &mut Failure, data: impl FnOnce(&mut Failure) -> T) {
         let sample = self.0.entry(failure.cause.clone()).or_default();
         if sample.keys().nth(SAMPLE_SIZE - 1).is_none_or(|last| rank(failure) < *last) {
@@ -218,8 +220,9 @@ pub fn group_of<'a>(
     best.map(|(position, _)| position)
 }
 
-/// Groups the failures of a sweep, the worst first, and forgets the needs of those outside the
-/// samples. A shard keeps all different needs apart, because the merge may need their examples.
+/// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
+/// worst group first. `account` describes the example of each group. With `is_shard`, failures with
+/// different needs stay apart, because the merge of the shards may need their examples.
 pub(super) fn group(
     failures: &mut [Failure],
     is_shard: bool,
@@ -230,6 +233,7 @@ pub(super) fn group(
 
     let mut examples: Vec<Failure> = Vec::new();
     for of_cause in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
+        // More failures may have been reduced, but which ones depends on the order of the runs.
         for failure in of_cause.iter_mut().skip(SAMPLE_SIZE) {
             failure.needs = None;
         }

@@ -70,8 +70,9 @@ pub enum DiagnosisEffort {
     Whole,
 }
 
-/// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation
-/// needs a loss. Returns the finding, if a mistake was found.
+/// Finds by further runs whether a violation needs a power failure to lose unsynced data, and if
+/// so, which mistake allows that, such as a missing fsync. Adds the results to
+/// [`Explanation::experiments`], and returns the mistake if one was found.
 ///
 /// # Errors
 /// If this machine can no longer run the nodes.
@@ -111,7 +112,8 @@ fn runs_max(system: &dyn System, run: &RunReport, effort: DiagnosisEffort) -> Op
     }
 }
 
-/// Does the work of [`add_diagnosis`], within the budget of these trials.
+/// Does the work of [`add_diagnosis`], within the budget of these trials: reduces the data lost in
+/// power failures to the part that the violation needs, and then looks for the mistake behind it.
 fn add_experiments(
     trials: &StateTrials<'_>,
     scenario: &Scenario,
@@ -185,8 +187,9 @@ fn outage_of<'a>(run: &'a RunReport, loss: &ListedLoss) -> Option<&'a NodePowerL
     all.get(listed_outage(all, loss.fault, loss.node)?)
 }
 
-/// Whether any of these losses can be the cause. If a rule was broken, the loss must come by
-/// `until`, and hit its node or follow a claim of the explanation: only the past can be forgotten.
+/// Whether any of these losses of unsynced data can have caused the violation. If the explanation
+/// has a wrong step, the loss must come by `until`. It must also hit the node of that step, or
+/// follow the first claim shown (such as a vote), because only the past can be forgotten.
 fn may_explain(
     explanation: &Explanation,
     run: &RunReport,
@@ -216,7 +219,8 @@ pub(crate) struct LossCause<'a> {
 }
 
 impl<'a> LossCause<'a> {
-    /// Reduces the losses of a failing scenario. `None` if it does not fail when they are listed.
+    /// Finds the fewest of the `lost` pieces of unsynced data with which a scenario still fails.
+    /// `None` if it does not fail even when all of them are listed explicitly.
     pub fn reduced(
         trials: &'a StateTrials<'a>,
         scenario: &Scenario,
@@ -256,7 +260,8 @@ impl<'a> LossCause<'a> {
         })
     }
 
-    /// The first diagnosis of a node that names a mistake, and the scenario that shows it.
+    /// Examines the nodes that have lost data, until one shows a mistake such as a missing fsync.
+    /// Returns that diagnosis, and the scenario that shows it.
     pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(CrashDiagnosis, Scenario)> {
         let all = steps::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
@@ -279,8 +284,9 @@ impl<'a> LossCause<'a> {
         subjects.into_iter().take(count).find_map(|subject| self.diagnose_node(subject, effort))
     }
 
-    /// The subject with the steps of a node since its previous power failure. `None` if there are
-    /// none, or if one has failed.
+    /// Prepares a crash test of one node, which moves the power failure with the index `fault`
+    /// across the node's steps (disk operations and sends) since its previous outage. `all` has the
+    /// steps of all nodes. `None` if the node has no such steps, or if one has failed.
     fn subject(
         &self,
         all: &[(StepMoment, DiskStep)],
@@ -324,6 +330,7 @@ impl<'a> LossCause<'a> {
         let own = losses::of_node(&self.losses, subject.fault, node);
         let file_system = self.scenario.disk.file_system;
         let point = CrashPoint { steps: subject.steps.len(), file_system, added_sync: None };
+        // If a power failure right after the last step does no harm, its original time is kept.
         if !matches!(subject.test(&point, &own).verdict, StateVerdict::Failed(_)) {
             subject.mode = SubjectMode::DiagnosisAtMoment;
         }
@@ -355,8 +362,8 @@ impl<'a> LossCause<'a> {
         Some((diagnosis, scenario))
     }
 
-    /// The sentence about the losses, except for those of one node in one fault; `None` if there
-    /// are no others.
+    /// A sentence about the lost data: "The violation needs this loss: at n1, ...". It leaves out
+    /// the losses of `except`, the index of a fault and a node. `None` if no loss remains.
     pub fn describe_losses(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let mut clauses = Vec::new();
         for own in

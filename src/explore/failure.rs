@@ -103,8 +103,8 @@ impl Failure {
     }
 }
 
-/// The first broken internal rule, preferably not an incidental one; if there is none, the first
-/// violation.
+/// The violation that is likeliest to be the root cause: the first of an internal invariant, or
+/// else the first of all. Incidental rules, which many different bugs break, are the last choice.
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).into_iter().min_by_key(|violation| {
         let is_incidental = violation.property.category == Category::Incidental;
@@ -204,7 +204,8 @@ pub(crate) fn file_stem(run: &RunReport) -> String {
     name
 }
 
-/// The file name of the record of a failing variation of this record.
+/// The file name for a failing `run` that is a variation of the recorded failure in `record`:
+/// `bug.json` gives `bug-variation-1a2b3c.json`. The path `-`, standard input, is named `input`.
 #[must_use]
 pub fn variation_file_name(record: &Path, run: &RunReport) -> String {
     let stem = record.file_stem().unwrap_or_default().to_string_lossy();

@@ -22,7 +22,8 @@ pub(crate) fn listed_outage(all: &[NodePowerLoss], fault: usize, node: NodeId) -
     all.iter().position(|outage| outage.index as usize == fault && outage.node == node)
 }
 
-/// The losses of a run that its scenario could list, in order.
+/// The pieces of unsynced data that the power failures of a run have lost, in order. Only a fault's
+/// first outage at each node counts, because a scenario cannot list the losses of later ones.
 pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
     let all = &run.overview.power_losses;
     let mut losses = Vec::new();

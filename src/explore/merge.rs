@@ -144,6 +144,7 @@ fn keep_doubts(merged: &mut SweepReport, part: &ShardReport) {
         return;
     }
 
+    // The runs are counted already. Adding none only marks their reason as unacceptable.
     let tolerance = Tolerance::None;
     for (reason, runs) in part.report.doubts() {
         merged.add_unknown_reason(reason, UnknownReason { runs: 0, tolerance, ..*runs });

@@ -95,8 +95,9 @@ fn step_count(run: &RunReport) -> usize {
 }
 
 impl ReducedRun {
-    /// Reduces a failing run of this scenario. The result depends on real time only if `stop` does.
-    /// `None` if there is nothing to remove, or no rerun could be made.
+    /// Reruns a failing run of this scenario with fewer faults, and keeps the smallest that fails
+    /// in the same way. The result depends on real time only if `stop` does. `None` if there is
+    /// nothing to remove, or no rerun could be made.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
@@ -162,7 +163,8 @@ impl ReducedRun {
         Ok(Some(reduced))
     }
 
-    /// Shrinks the steps of the run, if it has any or fails as a list of steps too.
+    /// Shrinks the run as a list of steps (single deliveries, timers, requests and restarts), if it
+    /// is such a list or fails in that form too.
     fn shrink_steps(
         &mut self,
         system: &dyn System,
@@ -203,7 +205,9 @@ impl ReducedRun {
         Ok(())
     }
 
-    /// Makes the scenario a record, and the run its replay. Returns false if that does not fail.
+    /// Turns the reduced scenario into a recorded failure that can be replayed. `original` and
+    /// `command` are the scenario and the command line that found it. Returns whether it still
+    /// fails.
     fn make_record(
         &mut self,
         system: &dyn System,
@@ -298,7 +302,8 @@ impl Reducer<'_> {
         }
     }
 
-    /// Tries no faults, and then each class alone, beginning with the class of the latest fault.
+    /// Tries no faults, and then each class of faults alone (such as network or disk), beginning
+    /// with the class of the latest fault.
     fn remove_classes(&mut self) {
         let scenario = self.best.scenario.clone();
         let run = &self.best.run;
@@ -337,8 +342,8 @@ impl Reducer<'_> {
         });
     }
 
-    /// Like [`keep_first`](Self::keep_first), for a scenario with only some of its faults. `list`
-    /// returns their positions.
+    /// Tries `count` subsets of a scenario's faults; `list(i)` gives the positions in subset `i`.
+    /// Returns the index of the first that still fails, as [`keep_first`](Self::keep_first) does.
     fn keep_first_list(
         &mut self,
         scenario: &Scenario,

@@ -243,7 +243,8 @@ pub fn shrink(
     Ok(Shrunk { seed, also, before, runs: runs + second.runs, file_name, ..second })
 }
 
-/// Like [`shrink`]. Without `may_change_form`, the run keeps its [form](forms).
+/// Makes one attempt of [`shrink`]. With `may_change_form`, it may first convert faults at times
+/// into a list of single steps or the reverse, if that [form](forms) explains the failure better.
 pub(crate) fn shrink_run(
     system: &dyn System,
     scenario: &Scenario,
@@ -372,7 +373,8 @@ struct Shrinker<'a> {
 }
 
 impl<'a> Shrinker<'a> {
-    /// `run` is the run of the `original` scenario with all checkers, and `stem` its [`file_stem`].
+    /// A shrinker that begins with `best`. `run` is the run of the `original` scenario with all
+    /// checkers, and `stem` its [`file_stem`], with which the file name of the result begins.
     fn new(
         mut runner: CandidateRunner<'a>,
         original: &'a Scenario,
@@ -424,7 +426,8 @@ impl<'a> Shrinker<'a> {
         next > 0
     }
 
-    /// Like [`apply_all`](Self::apply_all), but first tries all edits in one run.
+    /// Tries all edits in one run, and if that loses the failure, one by one. Returns whether it
+    /// kept any.
     fn apply_together(&mut self, edits: Vec<ScenarioEdit>) -> bool {
         let mut combined = self.best().clone();
         for edit in &edits {
@@ -433,8 +436,9 @@ impl<'a> Shrinker<'a> {
         self.keep_first([combined]) || self.apply_all(edits)
     }
 
-    /// Keeps the first of these scenarios that still fails, unless the best one comes before.
-    /// Returns whether there is one.
+    /// Makes the first candidate that still fails the new best scenario, and returns whether there
+    /// is one. Candidates come in order of preference, so the search ends at one that equals the
+    /// best.
     fn keep_first(&mut self, candidates: impl IntoIterator<Item = Scenario>) -> bool {
         let mut distinct = Vec::new();
         for candidate in candidates.into_iter().take_while(|candidate| candidate != self.best()) {
@@ -469,7 +473,8 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Makes the first failing candidate the new best, and returns its index. Each candidate is
-    /// tried with `self.seeds` seeds.
+    /// tried with `self.seeds` seeds. `make(best, i)` builds candidate `i` of `count`, or skips it
+    /// with `None`.
     fn first_failing(
         &mut self,
         count: usize,
@@ -509,7 +514,8 @@ impl<'a> Shrinker<'a> {
         });
     }
 
-    /// Runs the best scenario as a replay would, and records the failure.
+    /// Runs the best scenario as a replay would, and records the failure. `violated` names the
+    /// checkers that objected to the original run, and `before` is the size of that run.
     fn finish(
         mut self,
         system: &dyn System,

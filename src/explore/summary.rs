@@ -211,7 +211,7 @@ pub struct UnknownReason {
 }
 
 impl SweepReport {
-    /// The path and the value of each part of its setting.
+    /// The scenario values that `--vary` has set for this sweep, such as `("cluster.nodes", "5")`.
     #[doc(hidden)]
     pub fn assignments(&self) -> impl Iterator<Item = (&str, &str)> {
         self.setting.iter().filter_map(|assignment| assignment.split_once('='))
@@ -251,7 +251,8 @@ impl SweepReport {
             && self.not_deterministic.is_empty()
     }
 
-    /// The reasons that leave the whole sweep unknown.
+    /// The reasons for unknown verdicts that occurred in more runs than is tolerated. Any one of
+    /// them keeps the sweep from passing.
     #[doc(hidden)]
     pub fn doubts(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
         let decided = self.ok + self.violations;

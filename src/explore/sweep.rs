@@ -255,6 +255,7 @@ fn add_causes(
     first_error
 }
 
+/// Whether a run of real servers has no verdict, and never got past their set-up.
 fn has_failed_setup(run: &RunReport) -> bool {
     run.verdict == RunVerdict::Unknown
         && run.overview.host().has_client_programs

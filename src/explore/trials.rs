@@ -103,7 +103,9 @@ struct Ledger<T> {
 }
 
 impl<'a, T: Send + Sync> Trials<'a, T> {
-    /// Calls `search` with new trials.
+    /// Calls `search` with a new runner of candidate scenarios, which looks for `failure` (`None`:
+    /// any violation) within `budget`. The closure ensures that no error of the real machine is
+    /// overlooked.
     ///
     /// # Errors
     /// If the machine has failed in any run, whatever `search` has returned.
@@ -295,6 +297,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         end.break_value().flatten()
     }
 
+    /// Decides whether a run has the failure that is sought, lacks it, or cannot tell.
     fn verdict(&self, run: &RunReport) -> TrialVerdict {
         let found = match self.failure {
             Some(failure) => run.violation_of(failure),

@@ -55,8 +55,9 @@ pub fn vanished_failure<'a>(
     (has_passed && !is_there && record.expect == Expectation::Ok).then_some(failure)
 }
 
-/// Runs the variations of a record on all cores. `replay` is the run of the record itself, and
-/// `ended` learns of each variation whether it has failed.
+/// Tests whether a recorded failure is fixed or only hidden, by running many slightly changed
+/// copies of its scenario on all cores. `replay` is the run of the record itself. `ended` is called
+/// after each variation, with whether it has failed.
 ///
 /// # Errors
 /// If this machine cannot run the nodes.
@@ -115,7 +116,8 @@ fn is_checked(Trial { verdict, run }: &Trial, checker: &str) -> bool {
 }
 
 /// Runs up to `count` variations. Ends early if the failure is back and its rate is measured, or if
-/// the budget of events is spent.
+/// the budget of events is spent. `ended` is called after each variation, with whether it has
+/// failed.
 fn run_variations(
     trials: &Trials<'_>,
     record: &Scenario,

@@ -120,7 +120,8 @@ pub fn crash_test_scenario(
     Ok(result)
 }
 
-/// The scenario with the faults that its nemesis has in a run. Servers keep their settings.
+/// Replaces the scenario's nemesis, its generator of random faults, by the list of faults that this
+/// generates in one run. The settings of real servers are not randomized.
 fn with_drawn_faults(
     system: &dyn System,
     scenario: &Scenario,
@@ -225,7 +226,8 @@ fn record_steps(
     Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
 }
 
-/// Tests the states of all crash points, and keeps a record for each group of failures.
+/// Tests the disk states that a power failure may leave after each step. For each group of
+/// failures, keeps a record: a scenario that replays it.
 fn search(
     system: &dyn System,
     subject: &ScenarioSubject<'_>,
@@ -251,7 +253,8 @@ fn search(
     ScenarioCrashReport { report, records }
 }
 
-/// Explains a failed state, and records it. `None` if it does not fail again.
+/// Diagnoses a failed case of a crash test. Returns the diagnosis, with a file name and a scenario
+/// that replays the failure. `None` if the case does not fail again.
 fn explain(
     system: &dyn System,
     subject: &ScenarioSubject<'_>,

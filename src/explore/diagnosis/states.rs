@@ -66,6 +66,8 @@ impl StateTrials<'_> {
         RunOptions { stop_at, ..RunOptions::default() }
     }
 
+    /// Translates the result of a rerun into the verdict of a crash test. If no particular failure
+    /// is sought, any violation fails, and a run passes only if the system has visibly recovered.
     fn state_verdict(&self, Trial { verdict, run }: &Trial) -> StateVerdict {
         let failed = |found: Option<&ViolationReport>| {
             let found = found.expect("the run has reproduced it");
@@ -83,7 +85,8 @@ impl StateTrials<'_> {
     }
 }
 
-/// A violation as the objection to a state.
+/// Words a violation for the report of a crash test, with the standard error of a node whose
+/// process has ended, if there is one.
 pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
     let ended = run.symptoms.iter().find(|node| node.symptoms.has_ended);
     Complaint {

@@ -46,7 +46,8 @@ struct NodeCounts<'a> {
     last_vote: Option<&'a Event>,
 }
 
-/// The steps of all nodes before the recovery phase, in order. The run must have its events.
+/// The steps after which a crash test may cut the power: the disk operations, replies and messages
+/// of all nodes before the final recovery phase, in order. The run must have its events.
 pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     let words = run.words();
     let has_client_programs = run.overview.host().has_client_programs;
@@ -65,6 +66,7 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
             continue;
         }
 
+        // A rerun finds this step as the node's n-th action since the last whole millisecond.
         let at = event.at;
         let unit = nanos(ARMING_UNIT);
         let armed_at = Instant::from_nanos(run.overview.scenario_time(at).as_nanos() / unit * unit);
@@ -103,7 +105,8 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     steps
 }
 
-/// The clause of each reply that has completed an operation, by the event in which it was sent.
+/// Describes each reply that has completed an operation, as "acknowledged ..." or "answered ...
+/// with ...". The key is the number of the event in which the reply was sent.
 fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, String> {
     let index = words.index();
     let answer = |operation: &TracedOperation<'_>| {
@@ -131,7 +134,8 @@ fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, Strin
     index.operations().iter().filter_map(answer).collect()
 }
 
-/// The clause of a reply; `None` if it says nothing about the node's data, as a redirection does.
+/// Describes the sending of a reply to a client, in the words of `answers` if that has it. `None`
+/// if the reply says nothing about the node's data, as is the case for a redirection.
 fn reply_clause(
     words: &Words<'_>,
     answers: &SortedMap<u64, String>,
@@ -145,7 +149,8 @@ fn reply_clause(
     is_result.then(|| answers.get(&sent.number).cloned().unwrap_or_else(unknown))
 }
 
-/// The clause of a message; `None` if the node sends it to itself.
+/// Describes the sending of a message, as in "sent n2 its vote"; `None` if the node sends it to
+/// itself. It counts as a vote if the same handler has cast `last_vote` for its receiver.
 fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) -> Option<String> {
     let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
     let is_vote = last_vote.is_some_and(|vote| {

@@ -80,6 +80,7 @@ impl ScenarioSubject<'_> {
             }
         }
 
+        // Power fails right after the step, without a random delay or a wait for unsynced data.
         if self.mode != SubjectMode::DiagnosisAtMoment || point.steps < self.steps.len() {
             failure.within = Duration::ZERO;
             failure.aim = Duration::ZERO;
@@ -120,6 +121,8 @@ impl Subject for ScenarioSubject<'_> {
         &self.steps
     }
 
+    /// The data that the node of the last step has not synced at this point. A run in which power
+    /// fails there without any loss shows it.
     fn unsynced(&self, point: &CrashPoint) -> Unsynced {
         let view = self.moment(point).and_then(|moment| {
             let rerun = self.run(point, &self.scenario_at(point, &[]));
@@ -128,6 +131,8 @@ impl Subject for ScenarioSubject<'_> {
         view.unwrap_or_else(|| Unsynced { file_system: point.file_system, ..Unsynced::default() })
     }
 
+    /// Runs the scenario with a power failure at this point that has these losses. The verdict is
+    /// unknown if the power failure has missed its step.
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
         let unknown = |state, reason: &str| Tested {
             state,
@@ -150,6 +155,8 @@ impl Subject for ScenarioSubject<'_> {
         )
     }
 
+    /// The place in the source code that has made the disk call of this step, if it is known. For a
+    /// real program, that takes a further run.
     fn place(&self, step: usize) -> Option<String> {
         let StepMoment { node, caller, .. } = self.moments[step];
         if !self.trials.system.description().host.has_processes {

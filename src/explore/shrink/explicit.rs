@@ -56,7 +56,8 @@ pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit
     ]
 }
 
-/// Replaces the named roles by their nodes, and removes all that names one which was never bound.
+/// Replaces each role, a name that is bound to nodes during the run, by the nodes that it got. The
+/// faults and operations that use a role which was never bound are removed.
 pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
     let mut scenario = shrinker.best().clone();
     let overview = &shrinker.report().overview;
@@ -121,8 +122,8 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     script_from_trace(&report.recording.trace, client_count(best), best.fault_window().to)
 }
 
-/// Makes the fates of the important messages explicit, if they are still random. Returns whether it
-/// did.
+/// Replaces a random network by a reliable one and a short list of *fates*: the single messages
+/// that must be lost, delayed, duplicated or damaged for the failure. Returns whether it did.
 pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System) -> bool {
     let random = shrinker.best.clone();
     let network = &random.scenario.network;
@@ -175,8 +176,8 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
     *shrinker.best() != before
 }
 
-/// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes
-/// if the failure needs the trigger.
+/// Pins each fault to what it did in the best run: a target such as `leader` or a random partition
+/// becomes actual nodes, and a trigger becomes a time, unless the failure needs the trigger.
 pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
     let overview = &shrinker.report().overview;
     let mut edits: Vec<ScenarioEdit> = Vec::new();
@@ -201,7 +202,8 @@ pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(edits);
 }
 
-/// The edit that replaces all roles and random shapes by the actual nodes.
+/// The edit that replaces all targets such as `leader`, and all random partitions, by the nodes
+/// that they hit in the best run.
 pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
     let spans: Vec<FaultSpan> = shrinker.report().overview.scheduled_faults().cloned().collect();
     edit(move |scenario| {
@@ -211,8 +213,8 @@ pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
     })
 }
 
-/// The best scenario, in which each fault that has waited for a trigger, an aim or the set-up
-/// begins this long after its moment.
+/// The best scenario with a fixed time for each fault that has waited: for an event, for unsynced
+/// data, or for the set-up of servers. That time is `margin` after the fault actually began.
 pub(super) fn with_fault_times(shrinker: &Shrinker<'_>, margin: Duration) -> Scenario {
     let mut scenario = shrinker.best().clone();
     let overview = &shrinker.report().overview;

@@ -34,7 +34,8 @@ const FEW_TIMERS: usize = 10;
 /// A scenario, and its run.
 type Form = (Scenario, RunReport);
 
-/// Another form of a run that has the same failure, if that form explains it better.
+/// Converts a run between its two forms: faults at times, and an explicit list of steps such as
+/// deliveries and timers. `None` unless the result has the same failure and explains it better.
 pub(super) fn better_form(
     system: &dyn System,
     scenario: &Scenario,
@@ -54,7 +55,8 @@ pub(super) fn better_form(
     in_steps(system, scenario, run, found, stop)
 }
 
-/// The scenario to shrink next, if the result of `original` may read better in the other form.
+/// The scenario to shrink next, if `shrunk` may read better in the other form: as a list of single
+/// steps instead of faults at times, or the reverse.
 ///
 /// A long timed run often goes another way without its times, where its shrunk form does not.
 pub(super) fn second_attempt(
@@ -76,7 +78,9 @@ pub(super) fn second_attempt(
     Ok(listed.map(|(scenario, _)| scenario))
 }
 
-/// A list of steps that has the failure of a timed run, or of the recovery phase of a stepped one.
+/// Rewrites a run as an explicit list of steps (deliveries, timers, requests and restarts) that
+/// reaches the violation `found`. A run that is such a list already is rewritten only if it fails
+/// after its last step. `None` if the run is not suited, or the list does not fail.
 pub(crate) fn in_steps(
     system: &dyn System,
     scenario: &Scenario,
@@ -96,6 +100,7 @@ pub(crate) fn in_steps(
     let options = RunOptions { keep_trace: true, stop_at, ..RunOptions::default() };
     let traced = run_until(system, scenario, &options, stop)?;
 
+    // Crashes are first placed between handlers, which is simpler, and then inside them.
     for interrupts in [false, true] {
         let steps = from_trace(&traced, found.found.at, interrupts);
         if steps.len() > STEPS_MAX || !steps.iter().any(|step| matches!(step, Step::Deliver(_))) {

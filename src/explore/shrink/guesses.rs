@@ -22,7 +22,8 @@ const PRELUDE: Duration = Duration::from_secs(1);
 
 type Script = Vec<ScriptedOperation>;
 
-/// Keeps the shortest guess with which the scenario still fails. Returns whether there is one.
+/// Guesses from the violation which client operations it needs, and keeps the shortest such script
+/// with which the scenario still fails. Returns whether there is one.
 pub(super) fn keep_suspects(shrinker: &mut Shrinker<'_>) -> bool {
     let best = shrinker.best().clone();
     let script = best.workload.script.as_deref().unwrap_or_default();
@@ -125,7 +126,8 @@ impl<'a> Call<'a> {
 /// Positions among the calls.
 type Selection = SortedSet<usize>;
 
-/// The scripts to try, the shortest first. None if the violation names no operation.
+/// Shorter scripts that may still cause the violation, the shortest first. Each keeps the
+/// operations that the violation is about, and more or less around them. Empty if it names none.
 fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Vec<Script> {
     let position =
         |request: &RequestId| calls.iter().position(|call| call.invocation.request == *request);
@@ -186,8 +188,9 @@ fn last_updates<'a>(calls: &'a [Call<'_>], position: usize) -> impl Iterator<Ite
     })
 }
 
-/// Adds one of the earlier operations of each client. A client's first operation also starts its
-/// program and connects it, which takes time, and may end at another server during a fault.
+/// Adds to `kept` one earlier operation of each of its clients; `choose` says which. A client's
+/// first operation also starts its program and connects it, which takes time, and may end at
+/// another server during a fault.
 fn with_earlier(
     calls: &[Call<'_>],
     kept: &Selection,

@@ -89,7 +89,8 @@ impl FaultOrigins {
         Self((0..original.faults.len()).collect())
     }
 
-    /// Follows an edit. It may change faults, remove some, or sort them.
+    /// Updates the original index of each fault after an edit has turned the list `old` into `new`.
+    /// The edit may have changed faults, removed some, or sorted them.
     pub fn follow(&mut self, old: &[ScheduledFault], new: &[ScheduledFault]) {
         let origin = |(index, fault): (usize, &ScheduledFault)| {
             // A fault that has changed is recognised by its random stream.
@@ -102,7 +103,8 @@ impl FaultOrigins {
         self.0 = new.iter().enumerate().map(origin).collect();
     }
 
-    /// The faults that are harsher in `new`.
+    /// Describes each fault that shrinking has made harsher than it was in `old`, as in
+    /// `faults[0] (partition) now isolates a node`.
     pub fn harsher(&self, old: &Scenario, new: &Scenario) -> Vec<String> {
         let mut found = Vec::new();
         for (index, (&origin, scheduled)) in self.0.iter().zip(&new.faults).enumerate() {

@@ -17,32 +17,35 @@ const CLIENTS_MERGED_MAX: u32 = 8;
 /// to do. Later passes remove it again.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 
-/// Removes the faults that the failure does not need.
+/// Removes the faults that the failure does not need. Returns whether it removed any.
 pub(super) fn remove_faults(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().faults.clone();
     shrinker.minimize(&all, |scenario, kept| scenario.faults = kept)
 }
 
-/// Removes the faults of the nemesis that the failure does not need. Stated faults stay.
+/// Removes the randomly generated faults that the failure does not need, and returns whether it
+/// removed any. The faults that the scenario's author wrote stay.
 pub(super) fn remove_random_faults(shrinker: &mut Shrinker<'_>) -> bool {
     let faults = shrinker.best().faults.iter().cloned();
     let (random, stated): (Vec<_>, Vec<_>) = faults.partition(|fault| fault.can_be_held_back);
     shrinker.minimize(&random, |scenario, kept| scenario.faults = [stated.clone(), kept].concat())
 }
 
-/// Switches patterns on again if the failure does not need them off.
+/// Switches the system's design patterns on again if the failure does not need them off. Returns
+/// whether it restored any.
 pub(super) fn restore_patterns(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().without.clone();
     shrinker.minimize(&all, |scenario, kept| scenario.without = kept)
 }
 
-/// Removes the explicit fates that the failure does not need.
+/// Removes the listed losses, delays and other fates of single messages that the failure does not
+/// need. Returns whether it removed any.
 pub(super) fn remove_fates(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().network.fates.clone();
     shrinker.minimize(&all, |scenario, kept| scenario.network.fates = kept)
 }
 
-/// Removes clients without operations, and merges pairs of clients.
+/// Removes clients without operations, and merges pairs of clients. Returns whether fewer remain.
 pub(super) fn remove_clients(shrinker: &mut Shrinker<'_>) -> bool {
     let count = client_count(shrinker.best());
     let idle = (0..count).rev().map(|client| -> ScenarioEdit {
@@ -64,7 +67,7 @@ pub(super) fn remove_clients(shrinker: &mut Shrinker<'_>) -> bool {
     shrinker.apply_all(merges) || changed
 }
 
-/// Removes all clients without operations at once.
+/// Removes all clients without operations at once. Returns whether that change was kept.
 pub(super) fn remove_idle_clients(shrinker: &mut Shrinker<'_>) -> bool {
     shrinker.apply(|scenario| {
         for client in (0..client_count(scenario)).rev() {
@@ -135,7 +138,7 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
 }
 
 /// Removes the nodes that the failure does not need. A system that elects leaders never shrinks to
-/// two nodes, because both would have to be up.
+/// two nodes, because both would have to be up. Returns whether it removed any.
 pub(super) fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
     let elects_leaders = !shrinker.report().overview.leaders.is_empty();
     let nodes = |shrinker: &Shrinker<'_>| shrinker.best().cluster.nodes().collect::<Vec<_>>();

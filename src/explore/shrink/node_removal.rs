@@ -20,6 +20,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     }
 
     let mut smaller = scenario.clone();
+    // Nodes that may compute with the numbers in their names must find no gap in them.
     if scenario.system.description.host.first_node_number.is_some() {
         smaller.cluster.names.remove(members - 1);
     } else {

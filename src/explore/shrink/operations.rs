@@ -17,7 +17,7 @@ const SHORT_SCRIPT_SEEDS: u64 = 64;
 const SLOW_DISKS: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(10)];
 
 /// Removes the operations that the failure does not need: whole clients and whole keys, then pieces
-/// of the script.
+/// of the script. Returns whether it removed anything.
 pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
     let Some(script) = &shrinker.best().workload.script else { return false };
     let clients: SortedSet<u32> = script.iter().map(|entry| entry.client).collect();
@@ -38,7 +38,8 @@ pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
     remove_assigned_logs(shrinker) || shorter || changed
 }
 
-/// Removes single logs from the assignments of consumers. Each keeps at least one.
+/// In a Kafka-like workload, removes single logs from those that consumers are assigned to. Each
+/// assignment keeps at least one. Returns whether it removed any.
 fn remove_assigned_logs(shrinker: &mut Shrinker<'_>) -> bool {
     let is_assignment =
         |entry: &ScriptedOperation| entry.operation.function == functions::LIST_COMMITTED_OFFSETS;
@@ -63,7 +64,8 @@ fn remove_assigned_logs(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Keeps only the last operations, and tries many seeds. A failure that needs a late message is
-/// rarer with fewer messages, and each removed operation changes which message is late.
+/// rarer with fewer messages, and each removed operation changes which message is late. Returns
+/// whether the script has become shorter.
 fn keep_last_operations(shrinker: &mut Shrinker<'_>) -> bool {
     let seeds = std::mem::replace(&mut shrinker.seeds, SHORT_SCRIPT_SEEDS);
     let mut changed = false;
@@ -90,15 +92,16 @@ fn is_short(shrinker: &Shrinker<'_>) -> bool {
     script_length(shrinker.best()) <= SHORT_SCRIPT_MAX
 }
 
-/// Removes ever smaller pieces of the script, until no single operation can be left out.
+/// Removes ever smaller pieces of the script, until no single operation can be left out. Returns
+/// whether it removed any.
 pub(super) fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let script = shrinker.best().workload.script.clone().unwrap_or_default();
     shrinker.minimize(&script, |scenario, kept| scenario.workload.script = Some(kept))
 }
 
-/// Most operations of a long script only pass the time or fill the log, so none can be removed
-/// alone. Each substitute has the same effect without them. It is kept only if operations can then
-/// be removed.
+/// Tries substitutes for the operations of a long script that only pass the time or fill the log,
+/// and so cannot be removed alone. A substitute is kept only if operations can then be removed.
+/// Returns whether any were.
 ///
 /// - The actual invocation times: a client runs one operation after the other, so an early one
 ///   delays the next.

@@ -16,7 +16,7 @@ const SEEDS_FOR_LISTS: u64 = 16;
 /// The number of seeds for any candidate if the nodes are real programs.
 const SEEDS_OF_PROGRAMS: u64 = 2;
 
-/// Runs all passes that pay for this system.
+/// Runs all shrinking passes that are worth their time for this system.
 pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     if shrinker.best().steps.is_some() {
         return steps::run_passes(shrinker);
@@ -28,7 +28,8 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     try_fifo_tasks(shrinker);
 }
 
-/// Tries to run async tasks in tokio's plain order.
+/// Tries to run async tasks first in, first out, as tokio does. If the run still fails, the failure
+/// needs no unusual order of tasks.
 fn try_fifo_tasks(shrinker: &mut Shrinker<'_>) {
     if shrinker.best().host().has_tasks {
         shrinker.apply(|scenario| scenario.cpu.fifo_tasks = true);
@@ -38,6 +39,7 @@ fn try_fifo_tasks(shrinker: &mut Shrinker<'_>) {
 /// The passes for a run whose faults and operations have times.
 fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     explicit::fix_roles(shrinker);
+    // A test script may rely on all that the scenario states, so only random faults can go.
     if has_script(system) {
         shrinker.apply(explicit::fix_stream_ids);
         while lists::remove_random_faults(shrinker) {}

@@ -11,7 +11,8 @@ use crate::shrink::Shrinker;
 /// The seeds with which a name and a role are compared.
 const SEEDS: u64 = 8;
 
-/// The fault with a role in place of its victim; `None` unless it names exactly one.
+/// The fault with a role in place of the node that it hits: "crash n2" becomes "crash the leader".
+/// `None` unless it names exactly one node, or cuts one off from another side.
 pub(crate) fn with_role(fault: &Fault, role: &Target) -> Option<Fault> {
     let mut changed = fault.clone();
     if let Fault::Partition(partition) = &mut changed
@@ -27,7 +28,8 @@ pub(crate) fn with_role(fault: &Fault, role: &Target) -> Option<Fault> {
     Some(changed)
 }
 
-/// Replaces the victim of each fault by a role, if more seeds fail with that.
+/// Aims each fault at the node that triggers it, or at the leader, instead of at a fixed node, if
+/// more seeds fail that way. The failure then depends less on who wins an election.
 pub(super) fn name_victims(shrinker: &mut Shrinker<'_>) {
     if shrinker.report().overview.leaders.is_empty() || shrinker.best().host().has_slow_events() {
         return;

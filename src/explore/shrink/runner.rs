@@ -89,11 +89,14 @@ impl FailingRun {
         })
     }
 
-    /// Whether the run is stepped, and ends before its recovery phase begins.
+    /// Whether the run follows an explicit list of steps, and ends before the recovery phase that
+    /// comes after that list.
     fn ends_among_steps(&self) -> bool {
         self.scenario.steps.is_some() && self.report.overview.health.recovery_since().is_none()
     }
 
+    /// How plainly the clients' history shows the data loss that this checker has found. Shrinking
+    /// must not make a loss harder to see. Any other kind of violation counts as shown.
     fn visibility(&self, checker: &str) -> Visibility {
         let found = violation_by(&self.report, checker);
         let Some(loss) = found.filter(|found| found.severity() == Severity::DataLoss) else {
@@ -217,7 +220,7 @@ impl<'a> CandidateRunner<'a> {
         Some((index, failing))
     }
 
-    /// How many of the first seeds give a scenario the failure.
+    /// Counts the seeds from 1 to `seeds` with which a scenario has the failure.
     pub fn count_failing_seeds(&self, scenario: &Scenario, seeds: u64) -> usize {
         let fails = |seed: &u64| {
             let options = RunOptions { seed: Some(*seed), ..self.run_options.clone() };

@@ -22,7 +22,8 @@ use crate::shrink::{ScenarioEdit, Shrinker, edit, harsher};
 /// The rates per million to which rare faults of messages are raised, the highest first.
 const RAISED_RATES: [u64; 4] = [500_000, 300_000, 100_000, 30_000];
 
-/// Removes all randomness from the network and the machines at once.
+/// Tries to remove all randomness from the network and the machines at once, or else parts of it.
+/// Returns whether the scenario changed.
 pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
     let changed = shrinker.apply_all(vec![
         edit(|scenario| {
@@ -38,7 +39,7 @@ pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need
-/// a long run.
+/// a long run. Returns whether it raised any.
 fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
     let edits = RAISED_RATES.map(Probability::per_million).map(|raised| {
         edit(move |scenario| {
@@ -53,7 +54,7 @@ fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
     shrinker.apply_first(&edits)
 }
 
-/// Simplifies network, disks, clocks, processors and workload.
+/// Simplifies network, disks, clocks, processors and workload. Returns whether anything changed.
 pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
     let regions = shrinker.best().network.regions.len();
     let changed = remove_randomness(shrinker);
@@ -91,13 +92,13 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Lowers the system's limits, so that two operations may be enough to reach one, instead of a
-/// thousand.
+/// thousand. Returns whether it lowered any.
 pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
     lower_limits(shrinker, true)
 }
 
 /// Lowers only the limits that differ from their default, because fewer operations may reach an
-/// even lower one.
+/// even lower one. Returns whether it lowered any.
 pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
     lower_limits(shrinker, false)
 }
@@ -116,7 +117,9 @@ pub(super) fn restore_limits(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(edits.collect());
 }
 
-/// Sets each limit to the lowest power of two with which the scenario still fails.
+/// Sets each limit among the system's options to the lowest power of two with which the scenario
+/// still fails. A limit at its default is tried only with `include_defaults`. Returns whether it
+/// lowered any.
 fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
     let mut changed = false;
     for option in shrinker.best().system.description.options {
@@ -198,8 +201,8 @@ fn reset_unused_settings(workload: &mut WorkloadOptions) {
     workload.clients.iter_mut().for_each(|group| group.operations.clear());
 }
 
-/// Clients with a fixed node make one attempt and always reach their node. If they had less time,
-/// or were cut off, requests would fail for a new reason.
+/// Whether each client has a fixed node. Such clients make one attempt and always reach their node.
+/// If they had less time, or were cut off, requests would fail for a new reason.
 fn has_fixed_clients(scenario: &Scenario) -> bool {
     scenario.workload.routing == Routing::Fixed
 }
@@ -218,7 +221,7 @@ fn client_edits() -> Vec<ScenarioEdit> {
     ]
 }
 
-/// Simplifies each fault.
+/// Tries to make each fault shorter and plainer. Returns whether any has changed.
 pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
     let best = shrinker.best();
     let mut edits = Vec::new();
@@ -315,15 +318,18 @@ fn restart_after_constant_time(fault: &mut Fault) {
     }
 }
 
+/// Makes a power failure hit all of its nodes at the same moment, and never repeat.
 fn single_power_failure(fault: &mut Fault) {
     if let Fault::PowerFailure(failure) = fault {
         failure.again = Probability::NEVER;
+        // This span no longer matters, so it gets the default of scenario files.
         failure.again_within = Duration::from_secs(1);
         failure.again_after_operations = None;
         failure.within = Duration::ZERO;
     }
 }
 
+/// Makes a power failure happen when it is due, without waiting for a node to have unsynced data.
 fn without_aim(fault: &mut Fault) {
     if let Fault::PowerFailure(failure) = fault {
         failure.aim = Duration::ZERO;

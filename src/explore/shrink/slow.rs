@@ -34,7 +34,8 @@ const MARGIN: Duration = Duration::from_millis(20);
 /// The least delay after which a fault follows all that has happened at its moment.
 const MARGIN_MIN: Duration = Duration::from_micros(1);
 
-/// Makes the large cuts.
+/// The first shrinking passes for real programs, whose runs are slow. In few runs, they remove the
+/// time after the violation, most faults and operations, and long idle gaps.
 pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     let history = &shrinker.report().recording.history;
     let set_up = history.first().map_or(Instant::ZERO, |first| first.at);
@@ -57,8 +58,8 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     times::close_long_gaps(shrinker, set_up);
 }
 
-/// The last passes for real servers. Their number stays, because their commands and their set-up
-/// depend on it.
+/// The last shrinking passes for real servers. No server is removed, because their commands and
+/// their set-up depend on how many there are.
 pub(super) fn finish(shrinker: &mut Shrinker<'_>) {
     if script_length(shrinker.best()) > FEW_OPERATIONS {
         operations::remove_pieces(shrinker);
@@ -76,9 +77,9 @@ pub(super) fn finish(shrinker: &mut Shrinker<'_>) {
     explicit::fix_losses(shrinker);
 }
 
-/// Makes faults independent of the operations that will be removed. A trigger or an aim counts the
-/// actions of a node, so it becomes a time. A drawn or listed loss depends on the offsets in a
-/// file, so power failures lose all that is unsynced.
+/// Makes faults independent of the operations that will be removed. A fault that waits for a node's
+/// actions gets a fixed time. A partial loss of data depends on the offsets in a file, so power
+/// failures lose all that is unsynced.
 fn detach_faults(shrinker: &mut Shrinker<'_>) {
     let losing_all = |mut scenario: Scenario| {
         for index in 0..scenario.faults.len() {

@@ -27,7 +27,7 @@ use crate::shrink::{Shrinker, lists, simplify};
 /// The passes that try all pairs of steps are for lists of at most this length.
 const SHORT_LIST_MAX: usize = 64;
 
-/// The passes for a stepped run.
+/// Shrinks a run that is an explicit list of steps: deliveries, timers, requests and restarts.
 pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     simplify::remove_randomness(shrinker);
     remove_silent_timers(shrinker);
@@ -65,8 +65,8 @@ pub(super) fn is_among_steps(run: &RunReport, violation_ns: u64) -> bool {
         && recovery.is_none_or(|since| violation_ns <= since.as_nanos())
 }
 
-/// The steps of the best run. Each request states its operation, and each tick its purpose. These
-/// then survive the removal of other steps.
+/// The steps that actually happened in the best run, rewritten to survive the removal of others: a
+/// request states its operation, and a tick that has sent a message now fires until it sends one.
 fn played(shrinker: &Shrinker<'_>) -> Vec<Step> {
     let all = shrinker.report().overview.played.steps.iter().flatten();
 
@@ -92,7 +92,7 @@ fn played(shrinker: &Shrinker<'_>) -> Vec<Step> {
     all.map(explicit).collect()
 }
 
-/// Replaces the listed steps by those that were [`played`].
+/// Replaces the scenario's steps by those that actually happened, as [`played`] returns them.
 fn list_played(shrinker: &mut Shrinker<'_>) {
     let steps = Some(played(shrinker));
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
@@ -127,7 +127,8 @@ fn at_each_position(
     steps.len() < length
 }
 
-/// Removes all ticks that only count, at once. The next one that sends makes up for them.
+/// Removes at once all timer steps that send no message. Most only count ticks towards a timeout,
+/// and the next tick that sends makes up for them, because it repeats until it sends.
 fn remove_silent_timers(shrinker: &mut Shrinker<'_>) {
     let all = shrinker.report().overview.played.steps.as_deref().unwrap_or_default();
     let is_silent = |position: usize| {
@@ -138,6 +139,7 @@ fn remove_silent_timers(shrinker: &mut Shrinker<'_>) {
 }
 
 /// Removes ever smaller, overlapping pieces of the list, and then each step with its effects.
+/// Returns whether the list has become shorter.
 fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let mut is_shorter = false;
     let mut size = played(shrinker).len();
@@ -150,13 +152,15 @@ fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     is_shorter | at_each_position(shrinker, 1, |steps, first| Some(without_effects(steps, first)))
 }
 
+/// Removes nodes, or else hands their steps to other nodes. Returns whether fewer remain.
 fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
     list_played(shrinker);
     lists::remove_nodes(shrinker) || nodes::merge(shrinker)
 }
 
 /// Replaces two steps by one. A client asks the right node at once, and a node learns from any
-/// message what it has learned from an answer, such as a higher term.
+/// message what it has learned from an answer, such as a higher term. Returns whether the list has
+/// become shorter.
 fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
     let mut is_shorter = at_each_position(shrinker, 1, |steps, position| {
         let Step::Retry { client, to } = steps[position] else { return None };
@@ -189,7 +193,8 @@ fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
     is_shorter
 }
 
-/// Tries a short list without each range of steps, and without each pair of steps.
+/// Tries a short list without each range of steps, and without each pair of steps. Returns whether
+/// it has become shorter.
 fn remove_ranges_and_pairs(shrinker: &mut Shrinker<'_>) -> bool {
     let length = played(shrinker).len();
     if length > SHORT_LIST_MAX {
@@ -210,7 +215,8 @@ fn remove_ranges_and_pairs(shrinker: &mut Shrinker<'_>) -> bool {
     is_shorter
 }
 
-/// Lets each restart wait for the end of the previous step, and keep its power.
+/// Tries to make each restart plainer: first so that it does not interrupt the previous step, and
+/// then so that it is a crash of the process instead of a power failure.
 fn simplify_restarts(shrinker: &mut Shrinker<'_>) {
     for keeps_power in [false, true] {
         at_each_position(shrinker, 1, |steps, position| {
@@ -248,7 +254,8 @@ fn sender_of(step: &Step) -> Option<usize> {
     (message.sent_in? as usize).checked_sub(1)
 }
 
-/// The steps at these positions. A delivery whose sender is gone names the step before that.
+/// The steps at the positions in `order`. A delivery refers to the step that sent its message by a
+/// number from 1, so those numbers are updated. If that step is gone, the one before it is named.
 fn in_order(steps: &[Step], order: &[usize]) -> Vec<Step> {
     // For each old number of a step, the new one.
     let mut numbers = vec![0; steps.len() + 1];

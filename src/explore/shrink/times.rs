@@ -38,7 +38,7 @@ const UNITS: [Duration; 4] = [
 ];
 
 /// Ends the run immediately after the violation, or as early as possible if it is only found at the
-/// end.
+/// end. Returns whether the run has become shorter.
 pub(super) fn drop_end(shrinker: &mut Shrinker<'_>) -> bool {
     let duration = shrinker.best().duration;
     let end = shrinker.violation_time().since(Instant::ZERO) + Duration::from_millis(1);
@@ -131,7 +131,8 @@ pub(crate) fn end_at(scenario: &mut Scenario, duration: Duration) {
     scenario.cluster.roles.retain(|role| role.at <= end);
 }
 
-/// Removes the beginning: the last events before the violation often suffice.
+/// Removes the beginning of a long run, because the last events before the violation often suffice.
+/// Tries the largest cut first, and returns whether one was kept.
 pub(super) fn drop_beginning(shrinker: &mut Shrinker<'_>) -> bool {
     let elapsed = shrinker.violation_time().since(Instant::ZERO);
     let edits = [15, 14, 12, 8, 4].map(|sixteenths| -> ScenarioEdit {
@@ -152,7 +153,8 @@ fn starting_at(scenario: &Scenario, begin: Instant) -> Option<Scenario> {
     move_earlier(&shorter, first, by)
 }
 
-/// Removes time in which no operation and no fault starts: whole gaps, or parts of them.
+/// Removes time in which no operation and no fault starts: whole gaps, or parts of them. Returns
+/// whether it removed any.
 pub(super) fn remove_idle_time(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
     let event_times: Vec<Instant> = event_times(scenario).into_iter().collect();

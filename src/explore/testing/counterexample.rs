@@ -108,6 +108,8 @@ fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
     budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none()
 }
 
+/// Reruns a failure with fewer faults, as a cheap substitute for shrinking. `None` if reruns are
+/// not allowed, or there is nothing to remove.
 fn reduce(
     system: &dyn System,
     scenario: &Scenario,
@@ -121,8 +123,9 @@ fn reduce(
     ReducedRun::of(system, scenario, run, Pool::default(), &|| start.elapsed() >= budget.time)
 }
 
-/// `None` if the run is not shrunk. Real servers only have their faults reduced, because each
-/// of their runs takes seconds, and a test shows no progress.
+/// Shrinks a failing run within the budget, and notes in `run` if it proves not to be
+/// deterministic. `None` if it is not shrunk. Real servers never are, because each of their runs
+/// takes seconds, and a test shows no progress.
 fn try_shrink(
     system: &dyn System,
     scenario: &Scenario,
@@ -240,7 +243,8 @@ fn test_command(variable: &str, value: &str) -> String {
     format!("{setting} cargo test{package}{target} {test}")
 }
 
-/// Cargo tests an example only if it is named. Its program is `examples/NAME-HASH`.
+/// The option ` --example NAME` if the current test is in an example, which Cargo tests only if it
+/// is named. The program of an example is `examples/NAME-HASH`.
 fn example_option() -> Option<String> {
     let program = env::current_exe().ok()?;
     let (name, _) = program.file_name()?.to_str()?.rsplit_once('-')?;

@@ -55,11 +55,13 @@ pub(super) struct Neighbourhood<'a> {
 }
 
 impl<'a> Neighbourhood<'a> {
+    /// Prepares the variations of a recorded failure that `checker` has found.
     pub fn new(trials: &'a Trials<'a>, record: &Scenario, checker: &str) -> Self {
         let mut centre = for_single_run(record);
         fix_stream_ids(&mut centre);
 
         let is_rigid = has_script(trials.system) || checks_performance(checker);
+        // Bounds on performance hold only for the recorded timing, which the variations change.
         let has_bounds = centre.watch.is_some()
             || centre.service_level.is_some()
             || centre.availability.is_some();
@@ -81,12 +83,15 @@ impl<'a> Neighbourhood<'a> {
         Self { trials, centre, origin, is_rigid, moments }
     }
 
-    /// The scenario that has found the failure, if this variation is one of its seeds.
+    /// The unshrunk scenario that has found the failure, if the variation with this number runs it
+    /// with a new seed instead of editing the record. One in `SEARCH_EVERY` does.
     pub const fn origin_of(&self, number: u64) -> Option<&Scenario> {
         if number % SEARCH_EVERY == SEARCH_EVERY - 1 { self.origin.as_ref() } else { None }
     }
 
-    /// A valid scenario, which depends only on the record, the code and `number`.
+    /// The variation with this number: the unshrunk scenario with a new seed, or the recorded one
+    /// with a moved fault or with random edits. It is valid, and depends only on the record, the
+    /// code and `number`.
     pub fn variation(&self, number: u64) -> Scenario {
         let random = &mut Stream::new(self.centre.seed, Purpose::Variation, number, 0);
         if let Some(origin) = self.origin_of(number) {
@@ -106,7 +111,8 @@ impl<'a> Neighbourhood<'a> {
     }
 
     /// Moves one fault across some events. The faults take turns, the last one first. Most edits of
-    /// the code add work, so most moves go forward: by 1, 2, -1, 3, 4, -2 ... events.
+    /// the code add work, so most moves go forward: by 1, 2, -1, 3, 4, -2 ... events. `turn` is the
+    /// number of this move, from 0. `None` if the move is impossible.
     fn scan(&self, turn: u64) -> Option<Scenario> {
         let faults = self.centre.faults.len() as u64;
         if faults == 0 || self.is_rigid {
@@ -212,7 +218,8 @@ fn distance(random: &mut Stream) -> isize {
     if random.one_in(3) { -events } else { events }
 }
 
-/// A time just after the moment that is `distance` moments away from `from`.
+/// The time that `from` reaches by moving across `distance` of the sorted event times in `moments`,
+/// backwards if that is negative. It lies just after an event. `None` beyond the first or last one.
 fn across(moments: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
     let passed = moments.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
     let last = *moments.get(passed.checked_sub(1)?)?;
@@ -273,7 +280,8 @@ fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
     }
 }
 
-/// Gives each step more time, for code that has become slower.
+/// Widens all gaps between the scenario's faults and operations by one random amount of at most 256
+/// ms, for code that has become slower.
 fn stretch(scenario: &mut Scenario, random: &mut Stream) {
     let times = Vec::from_iter(event_times(scenario));
     let more = Duration::from_micros(500) * (1 << random.below(10));
@@ -281,7 +289,8 @@ fn stretch(scenario: &mut Scenario, random: &mut Stream) {
     map_times(scenario, |at| at + more * times.partition_point(|earlier| *earlier < at) as u32);
 }
 
-/// Prolongs the run by up to [`SLACK`], on one of four scales.
+/// Prolongs the run, and so delays the final healing of its faults, by a random time of up to
+/// [`SLACK`], or up to 1/4, 1/16 or 1/64 of it.
 fn heal_later(scenario: &mut Scenario, random: &mut Stream) {
     let limit = SLACK / (1 << (2 * random.below(4)));
     scenario.duration += random.duration(limit / 4, limit);
@@ -332,7 +341,8 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
     }
 }
 
-/// Makes listed losses random again. They name files and offsets, which the new code may not have.
+/// Lets power failures lose random unsynced data, or all of it, instead of what the record lists.
+/// Those lists name files and offsets, which the new code may not have.
 fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     let survival =
         if random.one_in(2) { Probability::NEVER } else { DiskOptions::default().survival };
@@ -345,8 +355,8 @@ fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     }
 }
 
-/// Moves some fates to nearby messages. A fate names its message by a number, which grows with each
-/// message that is added before it.
+/// Moves some fates, the listed losses or delays of single messages, to nearby messages. A fate
+/// names its message by a number, which grows with each message that new code sends before it.
 fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
     for fate in &mut scenario.network.fates {
         if random.one_in(2) {

@@ -19,7 +19,8 @@ const NODES_MIN: usize = 3;
 /// Five nodes map onto three in 390 ways. This many draws find most of them.
 const DRAWS: usize = 800;
 
-/// Tries ways to map the nodes onto two fewer. Returns whether one of them still fails.
+/// Tries to shrink the cluster by up to two nodes, with random choices of which remaining node
+/// takes over whose steps. Returns whether one of the choices still fails.
 pub(super) fn merge(shrinker: &mut Shrinker<'_>) -> bool {
     let size = shrinker.best().cluster.size();
     if size <= NODES_MIN {
@@ -51,7 +52,8 @@ pub(super) fn merge(shrinker: &mut Shrinker<'_>) -> bool {
     found.is_some()
 }
 
-/// For each node, the one that takes over its steps, if any does.
+/// Randomly maps `size` nodes onto `remaining` ones: for each old node, the new one that takes over
+/// its steps, or `None` if they are dropped. Each new node is used. `draw` serves as the seed.
 fn draw_heirs(size: usize, remaining: usize, draw: u64) -> Vec<Option<NodeId>> {
     let mut random = Stream::new(0, Purpose::Variation, draw, 0);
 

@@ -57,6 +57,8 @@ struct LatestStep {
 }
 
 impl TraceReader<'_> {
+    /// Adds the step that an event begins. Any other event is attributed to the step that has led
+    /// to it, so that a delivery can later name the step that sent its message.
     fn read(&mut self, event: &Event) {
         let Some(node) = event.node else { return };
         let latest_place = self.latest.get(&node).map(|latest| latest.place);
@@ -87,9 +89,11 @@ impl TraceReader<'_> {
     /// The step that an event of this node begins, if it begins one.
     fn step_of(&mut self, node: NodeId, event: &Event) -> Option<Step> {
         match event.fact {
+            // A hello that is not the first message on its link reopens the connection.
             Fact::Sent { to, kind: HELLO, number: 1.., .. } if node.0 < to.0 => {
                 Some(Step::Reconnect([node, NodeId(to.0)]))
             }
+            // Endpoints are numbered with the nodes first, and then the clients.
             Fact::Delivered { from, kind, .. } if (from.0 as usize) < self.nodes() => {
                 if from.0 == node.0 || kind == HELLO {
                     return None;
@@ -147,6 +151,7 @@ impl TraceReader<'_> {
     /// The step in which a request reaches a node: a first attempt, a retry or a reconfiguration.
     fn request(&mut self, client: u32, to: NodeId, id: RequestId) -> Option<Step> {
         let invoked = self.index.operation(id).map(|operation| operation.invoked);
+        // A client beyond those of the workload is the one that requests changes of membership.
         if client as usize >= self.run.overview.clients.len() {
             let change =
                 &invoked.filter(|line| line.operation.function == functions::RECONFIGURE)?;
