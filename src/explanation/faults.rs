@@ -10,7 +10,8 @@ use elara_base::words::format_duration;
 use elara_run::report::{Absence, Fact, FaultOrigin, FaultSpan, Overview, Stop};
 use elara_simulation::world::fault::Fault;
 
-/// Describes a fault as a clause, with its duration if it ended before `end`.
+/// Describes a fault as a clause, such as "n1 crashes for 2 s". The duration is left out unless the
+/// fault ended before `end`.
 #[must_use]
 pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     let describe_fault =
@@ -68,8 +69,8 @@ pub fn is_repeat(overview: &Overview, node: NodeId, at: Instant) -> bool {
     outages.any(|outage| outage.is_repeat && (outage.node, outage.at) == (node, at))
 }
 
-/// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It
-/// may also include repeated failures, or end because another fault keeps them down.
+/// Whether the length of a fault can be reported as the downtime of its nodes. It cannot if a node
+/// goes down twice during the fault, or stays down after it. True if the fault halts no node.
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     if !span.fault.traits().halts_nodes() {
         return true;

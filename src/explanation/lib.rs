@@ -82,7 +82,8 @@ impl Explanation {
         Self::explain(scenario, run, found, is_reduced)
     }
 
-    /// `is_reduced` says that experiments have removed needless faults, so all others are shown.
+    /// Selects the events of a run that lead to a violation, and puts them into words. `is_reduced`
+    /// says that reruns have removed needless faults, so all remaining ones are shown.
     fn explain(
         scenario: &Scenario,
         run: &RunReport,
@@ -255,7 +256,8 @@ fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a Vi
     seen.min_by_key(|other| other.severity()).unwrap_or(found)
 }
 
-/// The patterns that were off, each with its naive replacement, in a sentence.
+/// A sentence for each design pattern that was switched off in this run. It begins "Without NAME:",
+/// and says what the system does instead.
 fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
     let describe = |off: &String| {
         let mut ablations = scenario.system.description.ablations.iter();

@@ -22,7 +22,9 @@ use crate::step::{ExplanationStep, StepSource};
 /// The number of claims, notes and results that are shown of one step.
 const EFFECTS_MAX: usize = 8;
 
-/// Lists the played steps until the violation, and then the `selected` steps of the recovery phase.
+/// Explains a run that follows an explicit list of `steps`, by showing each one until the
+/// violation. Of the heuristically `selected` steps, it appends those that come after the end of
+/// the list.
 pub(crate) fn of(
     steps: &[PlayedStep],
     selected: Vec<ExplanationStep>,
@@ -61,6 +63,8 @@ struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
+    /// Describes the step at this position: its input, such as a delivery, and then its effects,
+    /// which are changes of the node's state, notable events, and the objections of checkers.
     fn step(&self, position: usize) -> ExplanationStep {
         let step = &self.steps[position].step;
         let events = self.events_of(position);
@@ -94,7 +98,8 @@ impl<'a> Listing<'a> {
         listed
     }
 
-    /// Describes the input of a step, without its effects.
+    /// Describes the input of a step, without its effects. `main` is the event of that input, such
+    /// as the arrival of the message or the firing of the timer.
     fn action(&self, position: usize, main: Option<&Event>) -> String {
         let words = self.renderer.words;
         let sentence =
@@ -212,6 +217,7 @@ impl<'a> Listing<'a> {
         recording.snapshot_gaps.is_empty().then(|| changes(before, after, self.renderer.words))
     }
 
+    /// Describes an event briefly, for the list of its step's effects.
     fn effect(&self, event: &Event) -> String {
         let mut sentence = match event.fact {
             Fact::DiskLost { .. } | Fact::Note(_) => self.renderer.sentence(event),
@@ -243,7 +249,7 @@ impl<'a> Listing<'a> {
         checkers.next().unwrap_or(StepSource::Event)
     }
 
-    /// The generation that a node has last claimed, when this many steps are over.
+    /// The generation (in Raft, the term) that a node has last reported after this many steps.
     fn generation_after(&self, node: NodeId, steps: usize) -> Option<Generation> {
         // A message does not say to which group it belongs.
         if self.renderer.words.index().has_groups() {
@@ -300,7 +306,8 @@ fn is_invocation(event: &Event) -> bool {
     matches!(&event.fact, Fact::History(line) if line.phase == Phase::Invoke)
 }
 
-/// Whether an event is among the effects of its step. Claims mostly repeat changes of the state.
+/// Whether an event is worth listing among the effects of its step. `shows_state` says that the
+/// node's changed fields are listed too. Its claims, such as "appended", mostly repeat those.
 fn is_notable(event: &Event, shows_state: bool) -> bool {
     match &event.fact {
         Fact::History(line) => line.phase == Phase::Ok || line.phase == Phase::Fail,

@@ -148,7 +148,8 @@ impl Renderer<'_> {
         Some(format!("receives {text} from {}", self.words.endpoint(from)))
     }
 
-    /// The phrase "while handling ...", if a message from another node has led to a claim.
+    /// The phrase " while handling ... from n2", if a message from another node has led to `claim`:
+    /// an event in which a node reports a change, such as a truncation of its log.
     fn input(&self, claim: &Event) -> Option<String> {
         let arrival = self.words.index().event(claim.cause)?;
         let Fact::Delivered { from, kind, .. } = arrival.fact else { return None };
@@ -164,7 +165,8 @@ impl Renderer<'_> {
         Some(format!(" while handling {message} from {}", self.words.endpoint(from)))
     }
 
-    /// The votes that were cast for a leader before its election. Some may still be in flight.
+    /// The phrase ", after the votes of n1 and n2" for the election of a leader; `None` without
+    /// votes. It names all votes that were cast by then, so some may still be in flight.
     fn votes(&self, election: &Event, generation: Generation) -> Option<String> {
         let vote = Fact::Claimed(Claim::Vote { generation, candidate: election.node? });
         let claims = self.words.index().select(Interest::ELECTIONS, election.number).into_iter();
@@ -176,7 +178,8 @@ impl Renderer<'_> {
         Some(format!(", after the {}{ending} of {names}", self.words.vote()))
     }
 
-    /// A fault, its results, and the event for which it has waited.
+    /// Describes a fault, its results, and the event that has triggered it. `position` is the
+    /// fault's index in the schedule.
     fn fault(&self, began: &Event, position: u32) -> String {
         let overview = &self.run.overview;
         let index = self.words.index();

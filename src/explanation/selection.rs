@@ -90,7 +90,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks all that may explain a violation. `rules` are the broken rules of the run, in order.
+    /// Picks all that may explain a violation. `proof` has the client operations that show it, and
+    /// `rules` the invariants that the run has broken, in order. `is_reduced` says that reruns have
+    /// removed needless faults, so all remaining ones are picked.
     pub fn explain(
         &mut self,
         violation: &'a ViolationReport,
@@ -129,7 +131,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the course of these operations in a run that has passed.
+    /// Picks the events to show of a run that has passed: these operations with the nodes' notes
+    /// about them, the last changes of leader, and the nearest faults.
     pub fn summarize(&mut self, operations: &[&'a TracedOperation<'a>]) {
         for operation in operations {
             self.follow_operation(operation, true);
@@ -221,8 +224,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the first broken rule that touches the proof. Unless that rule blames a decision, also
-    /// picks the first broken rule of the whole run.
+    /// Picks which of the invariants that broke before the violation are shown: the first that
+    /// broke at an event on which the violation depends. Unless that one blames a node's decision,
+    /// also picks the first of the whole run.
     fn pick_findings(
         &mut self,
         violation: &'a ViolationReport,
@@ -252,7 +256,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the events that a reader needs to understand a finding.
+    /// Picks the events that a reader needs to understand a broken invariant: the earlier event
+    /// that is contradicted, the node's note about its decision, and the client's operation.
     fn follow_finding(&mut self, found: &Violation) {
         // The message stands for the last event. The reader also needs the one it contradicts.
         let contradicted = match found.contradiction {

@@ -68,7 +68,8 @@ impl ExplanationStep {
         }
     }
 
-    /// A step of a stepped run.
+    /// A step of a run that follows an explicit list. Its sentence reads
+    /// `action => effect; effect`.
     pub(crate) fn listed(
         at: Instant,
         source: StepSource,

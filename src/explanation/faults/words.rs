@@ -16,7 +16,8 @@ use elara_simulation::world::nemesis::swarm::ANY_PROCESS;
 
 const COMMAND_CHARACTERS_MAX: usize = 200;
 
-/// Describes a fault on these nodes as a clause, with its duration if it has one.
+/// Describes a fault on these nodes as a clause, such as "n1 and n2 crash for 2 s". A `duration` of
+/// zero is left out.
 pub(super) fn describe_fault(
     fault: &Fault,
     nodes: &[NodeId],
@@ -109,6 +110,7 @@ fn duration_phrase(fault: &Fault, nodes: &[NodeId], duration: Duration) -> Strin
 }
 
 /// Describes a fault of a machine. `names` reads "n1 and n2", and `each` "each of n1 and n2".
+/// `lasts` reads " for 2 s", or is empty.
 ///
 /// The results of interventions have their own events, so these clauses only say what was tried.
 fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -> String {
@@ -149,6 +151,8 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
     }
 }
 
+/// Describes a partition, as in "the links between (n1 and n2) and n3 are cut". `names` lists the
+/// nodes that the fault hits.
 fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> String {
     let state = match partition.mode {
         PartitionMode::Cut => "cut",
@@ -195,6 +199,7 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
     }
 }
 
+/// Completes "the links from n1 to n2 ...", as in "are slow and lose messages (50 %)".
 fn link_effect(change: &LinkChange) -> String {
     let loses_all = change.loss == Some(Probability::ALWAYS);
     let effects = [
@@ -220,6 +225,7 @@ fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
     Some(if percent < 100.0 { format!("{effect} ({part} %)") } else { effect.to_owned() })
 }
 
+/// Completes "the disk of n1 ...", as in "fails on fsync (10 %) and is full".
 fn disk_effect(effect: &DiskFault) -> String {
     let flag = |text: &str, applies: bool| applies.then(|| text.to_owned());
     let effects = [
@@ -237,6 +243,7 @@ fn disk_effect(effect: &DiskFault) -> String {
     join_effects(effects, "works without faults")
 }
 
+/// Completes "the clock of n1 ...", as in "jumps back by 2 s and drifts by 100 ppm".
 fn clock_effect(effect: &ClockFault) -> String {
     let mut text = Vec::new();
     if let Some(step) = effect.step {

@@ -56,7 +56,9 @@ fn synced_path(event: &Event) -> Option<&str> {
 }
 
 impl<'a> Selection<'a> {
-    /// Picks the faults that seem to matter, each with its effects, and counts the others.
+    /// Picks the faults that seem to matter, each with its effects, and counts the others. With
+    /// `is_reduced`, reruns have removed needless faults, so all are picked. `complaints` are the
+    /// log lines with signs of trouble.
     pub(super) fn pick_faults(&mut self, is_reduced: bool, complaints: &[LoggedComplaint<'a>]) {
         let overview = &self.run.overview;
         let mut events = self.index.select(Interest::FAULTS.and(Interest::DISK), self.last);
@@ -109,7 +111,8 @@ impl<'a> Selection<'a> {
         self.pick_retried_syncs();
     }
 
-    /// The first complaint or exit after a fault, unless the same node's same error is picked.
+    /// The first sign of trouble after a fault `began`: a log line among `complaints`, or the exit
+    /// of a process among the `later` events. `None` if that node's same error is picked already.
     fn first_error(
         &self,
         began: &Event,
@@ -126,8 +129,9 @@ impl<'a> Selection<'a> {
         is_new.then_some(first)
     }
 
-    /// The key by which faults are sorted. First come the faults that destroy a picked node's state
-    /// during the proof, and then the faults that end shortly before a picked event.
+    /// A sort key that puts the likeliest causes first: the faults that destroy an involved node's
+    /// state during the operations that prove the violation, and then those that end shortly before
+    /// a picked event.
     fn remoteness(&self, began: &Event, span: &FaultSpan) -> (bool, Duration, bool, Duration) {
         let hits = span.nodes.iter().any(|node| self.nodes.contains(node));
         let is_during_proof = *self.period.start() > 0 && self.period.contains(&began.number);
@@ -252,7 +256,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Notes the files with losses that their servers complain about afterwards.
+    /// Remembers the files that have lost data in a power failure, and that their server names in a
+    /// later warning or error. The explanation names the losses of these files first.
     pub(super) fn note_files_in(&mut self, complaints: &[LoggedComplaint<'_>]) {
         for outage in &self.run.overview.power_losses {
             let own = complaints

@@ -29,7 +29,8 @@ pub(super) struct LoggedComplaint<'a> {
     severity: LogSeverity,
 }
 
-/// The note of an event, if it has words.
+/// The note in an event: a remark that a node has written into the trace, or a line of its log.
+/// `None` for other events, and for a note that is empty or holds a state.
 pub(super) fn note_of(event: &Event) -> Option<&Note> {
     match &event.fact {
         Fact::Note(note) if note.state.is_none() && !note.text.is_empty() => Some(note),
@@ -47,7 +48,8 @@ impl<'a> Selection<'a> {
         self.index.notes().iter().filter_map(|&event| Some((event, note_of(event)?)))
     }
 
-    /// Picks the note that the handler of an event has written nearest to it.
+    /// Picks the note in which a node explains the decision behind an event. Of the notes from the
+    /// same call of its handler, one that flags a mistake is preferred, and then the nearest.
     pub(super) fn follow_handler(&mut self, event: &Event) {
         let mut notes = self.index.handler_of(event);
 
@@ -82,7 +84,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks a note, the origin of its files, and a newer owner of its partition.
+    /// Picks a node's note and its background: the earlier note that created or removed the files
+    /// that it names, and the latest claim to own its data partition, if another node has made
+    /// that.
     pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
         let Some(note) = note_of(event) else { return };
         self.pick([event], if is_flagged(event) { Essential } else { relevance });
@@ -108,7 +112,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the flagged note that has most in common with the proof, unless one is picked.
+    /// Picks a note in which a node objects to its own decision, unless one is picked already. It
+    /// prefers a note about the keys, then the events, and then the nodes involved in the
+    /// violation.
     pub(super) fn pick_flagged_note(&mut self, violation: &ViolationReport) {
         if self.picked().any(is_flagged) {
             return;
@@ -161,7 +167,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The latest log line of the rarest form, among notes that come newest first.
+    /// The latest log line of the rarest form, among notes that come newest first. Lines have the
+    /// same form if they differ only in details such as numbers and names of nodes.
     fn rarest_line(&self, notes: impl Iterator<Item = (&'a Event, &'a Note)>) -> Option<&'a Event> {
         let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
         for (event, note) in notes.filter(|(_, note)| note.kind == NoteKind::Log).take(LINES_MAX) {
@@ -174,7 +181,8 @@ impl<'a> Selection<'a> {
         rarest.map(|(_, last)| *last)
     }
 
-    /// The complaints of all programs until the violation, in order.
+    /// The log lines with signs of trouble until the violation, in order. Lines like those that
+    /// were logged during the healthy start of the run are left out.
     pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
         let overview = &self.run.overview;
 
@@ -207,8 +215,9 @@ impl<'a> Selection<'a> {
         self.notes().filter(|(_, note)| note.kind == NoteKind::Log)
     }
 
-    /// Picks the most_severe complaint. If work is left undone, also the last line about it, or else
-    /// the last words of the servers that should have done it.
+    /// Picks the most severe of `complaints`, the log lines with signs of trouble, and removes the
+    /// irrelevant ones from that list. If real servers have left work undone, also picks the last
+    /// line about it, or else the last lines of the servers that should have done it.
     pub(super) fn pick_log_lines(
         &mut self,
         violation: &ViolationReport,
@@ -264,7 +273,7 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The last log line during the proof that names a job.
+    /// The last log line that names a job of a task queue, in the period that the violation spans.
     fn last_line_about(&self, job: &TracedOperation<'_>) -> Option<&'a Event> {
         // Libraries log a job like a call, with its argument in parentheses.
         let argument = job.invoked.operation.value.to_string();

@@ -79,7 +79,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks an operation, a message that it has lost, and optionally a note about it.
+    /// Picks a client's operation and, for an update, a message of it that was lost. With
+    /// `with_note`, also picks a remark that a node has written while handling it.
     pub(super) fn follow_operation(&mut self, operation: &'a TracedOperation<'a>, with_note: bool) {
         self.pick([operation.begin], Essential);
         self.touched.insert(end_of(operation));
@@ -195,8 +196,8 @@ impl<'a> Selection<'a> {
         effects
     }
 
-    /// Nodes without claims show their protocol only in messages. Picks the last two on the way to
-    /// the answer of an operation.
+    /// Picks the last two messages between nodes on the way to an operation's answer. If nodes do
+    /// not report their votes, commits and the like, only messages show their protocol.
     fn pick_messages(&mut self, operation: &TracedOperation<'_>) {
         let size = self.run.overview.cluster.size();
         let between_nodes = self.path(operation).into_iter().filter(|event| {

@@ -17,7 +17,8 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The number of changes of leadership, or of votes of stuck nodes, that are shown.
 const CHANGES_MAX: usize = 4;
 
-/// The index and the digest of the entry that a claim is about. An instance counts as an index.
+/// The index and the digest of the log entry that a node reports on in this event. For Paxos and
+/// the like, the number of the consensus instance counts as the index.
 const fn entry(event: &Event) -> Option<(LogIndex, u64)> {
     match event.fact {
         Fact::Claimed(
@@ -63,7 +64,7 @@ impl<'a> Selection<'a> {
         handler.into_iter().find(|event| entry(event).is_some())
     }
 
-    /// Picks the fate of an operation's log entry.
+    /// Picks the events that show how an operation's log entry was removed or replaced, if it was.
     pub(super) fn follow_entry_of(&mut self, operation: &TracedOperation<'_>) {
         let applications = self.index.applications(operation.invoked.request);
         self.touched.extend(applications.iter().map(|event| event.number));
@@ -72,7 +73,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the events that a claim depends on, such as the entry that it commits.
+    /// Picks the events behind a claim, a node's report of a step in its protocol: for a commit,
+    /// for example, the history of the entry. The result only allows `?`, and means nothing.
     pub(super) fn follow_claim(&mut self, event: &'a Event) -> Option<()> {
         match *event.claim()?.1 {
             Claim::Role { role: Role::Leader, .. } => self.follow_election(event),
@@ -138,8 +140,9 @@ impl<'a> Selection<'a> {
         Some(history)
     }
 
-    /// If a log entry was removed, or a rival has the same index, picks the creation of both, the
-    /// first removal, and the election of the later of their leaders.
+    /// If the log entry that `claim` is about was removed, or a rival entry has the same index,
+    /// picks the creation of both, the first removal, and the election of the later of their
+    /// leaders. The result only allows `?`, and means nothing.
     fn follow_entry(&mut self, claim: &Event) -> Option<()> {
         let EntryHistory { own, rivals, removals, commit } = self.entry_history(claim)?;
         let all = own.iter().chain(&rivals).chain(&removals).chain(&commit);
@@ -230,7 +233,9 @@ impl<'a> Selection<'a> {
         self.pick(claims.into_iter().rev().take(CHANGES_MAX), Context);
     }
 
-    /// Picks the last lost message between a node and the one that it has an opinion of.
+    /// Picks the last message that was lost between two nodes shortly before `opinion`, the event
+    /// in which one of them judges whether `other` is alive. A lost ping may explain a false
+    /// suspicion.
     fn pick_lost_probe(&mut self, opinion: &Event, other: NodeId) {
         self.nodes.insert(other);
         let earlier = self.index.before(opinion.number).iter().rev();
@@ -244,7 +249,8 @@ impl<'a> Selection<'a> {
         self.pick(lost, Context);
     }
 
-    /// Picks the last announcement that a node has never learnt, and its lost message.
+    /// Picks the last news that another node has announced about itself and `node` has never
+    /// learnt, and the lost message that carried it. Returns `None` if the node has missed nothing.
     fn pick_missed_announcement(&mut self, node: NodeId) -> Option<()> {
         let notes = self.index.notes().iter().copied().filter(|event| event.number <= self.last);
 
