@@ -144,6 +144,8 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
     items.iter().map(|item| text(item).map(str::to_owned)).collect()
 }
 
+/// Reads regions such as `{ "east": ["n1", "n2"] }`. A fault can name a region in the place of a
+/// node, so the two must not share a name.
 fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
     let object_name = "the regions, each with its nodes";
     let count = entries(json, object_name)?.len();
@@ -175,6 +177,8 @@ fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
 
 /// Checks a name that the user gives to a node, a region or the like. Names appear in reports and
 /// paths, so they must be short and simple. They must also differ from roles such as `leader`.
+/// `kind` is the noun for the error, such as "node", and `id` is the JSON value or key that the
+/// error points at.
 pub fn check_name(id: u32, kind: &str, name: &str) -> Decoded<()> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let has_valid_start = name.starts_with(|c: char| c.is_ascii_alphanumeric());

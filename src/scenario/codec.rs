@@ -145,6 +145,7 @@ pub const fn words<T: Named>() -> Codec<Vec<T>> {
     )
 }
 
+/// The codec of a struct that is written as a JSON object, with the keys that the struct lists.
 pub const fn object<T: Object>() -> Codec<T> {
     Codec::new(schema_of::<T>, read_object, write_object)
 }
@@ -163,6 +164,7 @@ pub fn read_object<T: Object>(json: &Json, context: &Context<'_>) -> Decoded<T> 
     Ok(value)
 }
 
+/// Writes a struct as a JSON object. It is cloned because `keys`, which also reads, needs `&mut`.
 pub fn write_object<T: Object>(value: &T, cluster: &Cluster) -> Value {
     Keys::write(cluster, |keys| value.clone().keys(keys))
 }

@@ -57,6 +57,7 @@ const PARETO: Variant = Variant::new(
     "Few values are very great: a heavy tail, cut at 1000 times the minimum.",
 );
 
+/// Lists the keys of a log-normal distribution. `sigma` is in thousandths: 0.5 in a file is 500.
 fn log_normal_keys(median: &mut Duration, sigma: &mut u32, keys: &mut Keys<'_>) {
     keys.object("the log-normal distribution", "Median and spread.");
     keys.key("median", "half of the values are smaller; at most 1h").required(median, TAIL_SCALE);
@@ -64,6 +65,7 @@ fn log_normal_keys(median: &mut Duration, sigma: &mut u32, keys: &mut Keys<'_>) 
         .required(sigma, decimal::<0, SIGMA_MAX>());
 }
 
+/// Lists the keys of a Pareto distribution. `alpha` is in thousandths: 1.5 in a file is 1,500.
 fn pareto_keys(minimum: &mut Duration, alpha: &mut u32, keys: &mut Keys<'_>) {
     keys.object("the Pareto distribution", "Minimum and weight of the tail.");
     keys.key("minimum", "no value is smaller; at most 1h").required(minimum, TAIL_SCALE);
@@ -96,6 +98,7 @@ fn looks_like_range(json: &Json) -> bool {
     }
 }
 
+/// Reads a constant such as `"5ms"`, or a distribution such as `{ "exponential": "5ms" }`.
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
     if looks_like_range(json) {
         return Err(Problem::expected(json, "a time span or a distribution")
@@ -146,8 +149,8 @@ fn write(distribution: &Distribution, cluster: &Cluster) -> Value {
     }
 }
 
-/// Reads a range from which each node draws a value: a single value, or
-/// `{"uniform": [minimum, maximum]}`.
+/// Reads the minimum and the maximum between which each node gets a random value. They are written
+/// as `{"uniform": [minimum, maximum]}`, or as a single value that is both.
 pub fn value_or_range(
     decode: impl Fn(&Json) -> Decoded<i64>,
 ) -> impl Fn(&Json) -> Decoded<(i64, i64)> {

@@ -112,6 +112,7 @@ impl Problem {
         Self::at(object.get(key).unwrap_or(object), message)
     }
 
+    /// A problem at the JSON value or key with this id, from which its line is looked up later.
     pub fn at_id(id: u32, message: impl Into<String>) -> Self {
         Self { id, message: message.into(), hint: String::new() }
     }

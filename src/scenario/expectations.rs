@@ -104,7 +104,8 @@ pub struct PairedRun {
 }
 
 impl PairedRun {
-    /// The paired run of one pattern.
+    /// The experiment that shows that one pattern is needed: the scenario runs with the pattern and
+    /// without it, and the run without it must violate one of the pattern's checkers.
     #[must_use]
     pub fn for_pattern(pattern: &Ablation) -> Self {
         let violates = pattern.violates.iter().map(|&checker| checker.to_owned()).collect();
@@ -156,7 +157,8 @@ pub struct RecordedFailure {
 }
 
 impl crate::Scenario {
-    /// A digest of all settings that decide the run, without the keys that recording adds.
+    /// A digest of all settings that decide the run, without the keys that recording adds. A
+    /// recorded failure stores it, so that a replay can tell that the file was edited.
     #[must_use]
     #[doc(hidden)]
     pub fn settings_digest(&self) -> String {

@@ -128,13 +128,15 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
     }
 }
 
-/// Lists the key `for`. Its value is a duration in the timeline, and a distribution in the nemesis.
+/// Lists the key `for`, which says how long a fault lasts. `codec` reads a duration for a fault at
+/// a stated time, and a distribution for a random fault.
 pub(super) fn duration_key<T>(
     fault: &Fault,
     lasts: &mut Option<T>,
     codec: Codec<T>,
     keys: &mut Keys<'_>,
 ) {
+    // The administrator is an extra client, which runs commands and asks for membership changes.
     let about = if fault.needs_administrator() {
         "the time after which the administrator gives up; never if left out"
     } else {
@@ -213,6 +215,8 @@ impl FaultSpec {
         self.schema(Timing::Scheduled).keys
     }
 
+    /// Describes the keys of this kind of fault. `timing` chooses between an entry of `faults`,
+    /// which has `at`, and a generator of random faults, which has `every`.
     pub(crate) fn schema(&self, timing: Timing) -> ObjectSchema {
         match timing {
             Timing::Scheduled => {
@@ -301,6 +305,7 @@ pub(super) fn spec_of(fault: &Fault) -> &'static FaultSpec {
 const RESTART: &str = "restart";
 
 /// The kind of fault that the object's keys name. The error suggests the kind that was meant.
+/// `timing` only decides whether the example in that error has `at` or `every`.
 pub(super) fn find_spec(json: &Json, timing: Timing) -> Decoded<&'static FaultSpec> {
     let JsonContent::Object(entries) = &json.content else {
         let problem = Problem::expected(json, "an object (a fault)");

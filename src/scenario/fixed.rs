@@ -14,7 +14,8 @@ pub(super) const PATHS: Codec<Vec<String>> = Codec::new(
     |paths, _| json!(paths),
 );
 
-/// Whether the path `inner` leads to the same value as `outer`, or to a part of it.
+/// Whether the path `inner` leads to the same value as `outer`, or to a part of it. For example,
+/// `faults` covers `faults[0].at`, but `setup` does not cover `setup-timeout`.
 #[must_use]
 pub fn path_covers(outer: &str, inner: &str) -> bool {
     inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
@@ -22,7 +23,8 @@ pub fn path_covers(outer: &str, inner: &str) -> bool {
 
 #[doc(hidden)]
 impl Scenario {
-    /// Keeps its swarm from changing the values of these assignments, each `PATH=VALUE`.
+    /// Marks the paths of these assignments, each `PATH=VALUE`, as fixed. Swarm testing varies
+    /// settings such as the cluster's size from seed to seed, but leaves the fixed ones alone.
     pub fn fix(&mut self, assignments: &[String]) {
         if matches!(self.nemesis, Nemesis::Swarm(_)) {
             let parts = assignments.iter().filter_map(|assignment| assignment.split_once('='));
@@ -30,7 +32,8 @@ impl Scenario {
         }
     }
 
-    /// Whether the value at a path is fixed, or any part of it.
+    /// Whether swarm testing must not vary the value at a path such as `cluster.nodes`, because
+    /// that value, a part of it, or an object around it is listed in `fixed`.
     #[must_use]
     pub fn is_fixed(&self, path: &str) -> bool {
         self.fixed.iter().any(|fixed| path_covers(fixed, path) || path_covers(path, fixed))

@@ -23,8 +23,8 @@ const MODE_MAX: u32 = 0o1777;
 const OWNER_MAY_EXECUTE: u32 = 0o100;
 
 impl ShellCommand {
-    /// The directory and the `PATH`. They decide which program a command starts, so they need the
-    /// same trust as the command.
+    /// Presents the working directory and the `PATH` of a recorded failure as commands that the
+    /// user must accept before a replay, because they decide which program a command starts.
     #[must_use]
     pub fn of_inputs(inputs: &RecordedInputs) -> [Self; 2] {
         let path =
@@ -87,7 +87,7 @@ fn is_name(name: &[u8]) -> bool {
         && !name.iter().any(|byte| b"/\0".contains(byte))
 }
 
-/// The mode that a record leaves out.
+/// The default permissions of this kind of file. The record of a file states only other ones.
 fn usual_mode(kind: &str) -> u32 {
     if kind == "file" { 0o644 } else { 0o755 }
 }
@@ -145,7 +145,8 @@ fn parse(text: &str) -> Option<RecordedFile> {
     })
 }
 
-/// A name as `ls -F` marks it, with unusual bytes as in a URL.
+/// Writes an entry of a directory as one word, marked as by `ls -F` and escaped as in a URL. The
+/// subdirectory `my data` becomes `my%20data/`.
 fn format_name((name, kind): &ListedName) -> String {
     let mut text = String::new();
     for &byte in name {

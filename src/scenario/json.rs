@@ -69,7 +69,8 @@ impl Json {
         Ok(Parser { text, offset: 0, ids, override_origin: None }.value())
     }
 
-    /// Reads the value of a `--set` option: JSON, or else a bare text.
+    /// Reads the value of a `--set` option: JSON, or else a bare text. `index` is the option's
+    /// position among all `--set` options, so that an error can quote it.
     pub fn parse_override(text: &str, index: usize, ids: &mut IdAllocator) -> Self {
         let override_origin = Some(Origin::Override(index));
         if serde_json::from_str::<Value>(text).is_ok() {
@@ -161,7 +162,8 @@ impl Json {
         }
     }
 
-    /// If this is a text, makes it an object with that text under this key.
+    /// If this is a text, makes it an object with that text under this key. With the key `kind`,
+    /// `"queue"` becomes `{ "kind": "queue" }`.
     pub fn wrap_text(&mut self, key: &str, ids: &mut IdAllocator) {
         if self.as_str().is_some() {
             let text = Self { id: ids.next(), ..self.clone() };

@@ -227,7 +227,8 @@ impl<'a> Keys<'a> {
         reader.known.iter().map(|key| key.name).collect()
     }
 
-    /// Whether the object that is read has this key. The schema describes all keys.
+    /// Whether the object that is read has this key. It is always `true` while the schema is built,
+    /// so that keys which depend on this one are described too, and `false` while writing.
     pub fn has(&self, name: &str) -> bool {
         match self {
             Self::Read(reader) => reader.json.get(name).is_some(),
@@ -236,7 +237,8 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// Publishes the values read so far to later keys.
+    /// Runs `update`, which passes values that were just read on to later keys, usually through the
+    /// context. It runs only while an object is read, and only if there was no problem so far.
     pub fn publish(&mut self, update: impl FnOnce(&Context<'_>)) {
         self.check(|_, context| {
             update(context);
@@ -329,7 +331,8 @@ impl Key<'_, '_> {
         }
     }
 
-    /// Reads, writes or describes the key. Returns a value only if a valid one was read.
+    /// Reads, writes or describes the key. Returns a value only if a valid one was read. `to_write`
+    /// is the value for writing; `None` leaves the key out.
     fn bind<T>(self, presence: Presence, to_write: Option<&T>, codec: Codec<T>) -> Option<T> {
         let Self { keys, name, about, synonyms } = self;
         match keys {
@@ -404,7 +407,8 @@ impl<'a> ObjectReader<'a> {
         self.missing.or(self.invalid).map_or(Ok(()), Err)
     }
 
-    /// If the object has one required key, the user probably wrote the value of that key instead.
+    /// The error for a value that should be an object. If the object has one required key, the user
+    /// probably wrote only the value of that key, so the hint wraps it.
     fn not_an_object(&self) -> Problem {
         let problem = Problem::expected(self.json, format!("an object ({})", self.name));
         match self.required[..] {

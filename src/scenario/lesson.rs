@@ -49,7 +49,8 @@ pub const BRANCHES: Codec<Vec<Instant>> = Codec::new(
     |times, cluster| times.iter().map(|time| (TIME.write)(time, cluster)).collect(),
 );
 
-/// Whether a run with this override is still one of the two that a lesson was written for.
+/// Whether the captions of a lesson stay true after this `--set` option. They describe the run
+/// without a pattern and the run with it, and these two options only select the latter.
 pub fn keeps_captions(change: &str) -> bool {
     ["without=[]", "expect=ok"].contains(&change)
 }

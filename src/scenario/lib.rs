@@ -381,6 +381,7 @@ impl Scenario {
     /// Lists the keys. Order matters: a key can only be validated against earlier ones.
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the scenario", "A scenario of elara.");
+        // The next two keys have no field in a scenario, so they are bound to temporary values.
         keys.key("$schema", "the schema, for editors; it has no effect").optional(&mut None, TEXT);
         keys.key("elara", "the version of the format: 1")
             .required(&mut { FORMAT_VERSION }, VERSION);
@@ -475,6 +476,8 @@ impl Scenario {
         Ok(())
     }
 
+    /// Lists the keys that say which faults happen: at stated times (`faults`), at random
+    /// (`nemesis`), or in a stated order of events (`steps`).
     fn fault_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
         keys.check(|json, _| self.check_role_times(json));
@@ -499,6 +502,7 @@ impl Scenario {
         .omit_none(&mut self.tail, word());
     }
 
+    /// Lists the keys that say how a run is judged, and those of lessons and recorded failures.
     fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
 

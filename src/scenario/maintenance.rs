@@ -55,7 +55,8 @@ impl Scenario {
         Some(ShellCommand { option: fault.kind().name(), text: edit.to_string() })
     }
 
-    /// The faults at stated times, and those of the nemesis.
+    /// The faults that the scenario spells out, whether their times are stated or random. Kinds of
+    /// faults that it only names, as in `{ "swarm": ["crash"] }`, are left out.
     fn stated_faults(&self) -> impl Iterator<Item = &Fault> {
         let faults = self.faults.iter().map(|scheduled| &scheduled.fault);
         faults.chain(self.nemesis.stated_faults())
@@ -98,11 +99,12 @@ pub fn upgrade_keys(upgrade: &mut Upgrade, keys: &mut Keys<'_>) {
 }
 
 /// Rejects an upgrade of real servers to a version that they do not list. Other nodes accept any
-/// name.
+/// name. A `version` of `None` means the next version of each node.
 pub fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) -> Decoded<()> {
     let Some(deployment) = context.deployment.get() else { return Ok(()) };
     let known: SortedSet<&str> =
         deployment.servers.iter().flat_map(ServerKind::version_names).collect();
+    // The initial version is always among the known ones.
     if known.len() == 1 {
         let hint = "add \"versions\": { \"new\": COMMAND } to a kind in `servers`";
         return Err(Problem::at(json, "no kind of server has another version").hint(hint));
@@ -170,6 +172,8 @@ pub fn damage_keys(damage: &mut FileDamage, keys: &mut Keys<'_>) {
     });
 }
 
+/// Lists the keys of the fault `administer`: a shell command, such as a compaction, that an extra
+/// client machine runs against a real server.
 pub fn administer_keys(server: &mut Target, command: &mut String, keys: &mut Keys<'_>) {
     keys.key("administer", "the command, which runs on an administrator's machine")
         .required(command, COMMAND);

@@ -21,7 +21,8 @@ const LINK_END: Codec<LinkEnd> =
 
 const CLIENT_PREFIX: &str = "client ";
 
-/// Reads the rules, of which each message may have only one.
+/// Reads the rules that drop, delay, duplicate or damage single messages, and rejects two rules for
+/// the same message. A message is identified by its sender, its receiver and its number.
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<MessageFate>> {
     let messages = list_of(|json| Ok((json, read_object::<MessageFate>(json, context)?)))(json)?;
 
@@ -42,6 +43,8 @@ impl Object for MessageFate {
         Self { from: unset, to: unset, number: 0, fate }
     }
 
+    /// Lists the keys of a rule for one message. A file spells its fate (lost, or how it is
+    /// delivered) with four flat keys, so the enum is taken apart first and rebuilt at the end.
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the message", "The fate of one message, instead of a random one.");
 
@@ -113,7 +116,8 @@ fn read_link_end(json: &Json, context: &Context<'_>) -> Decoded<LinkEnd> {
         return target::read_node(context.cluster())(json).map(LinkEnd::Node);
     };
 
-    // The administrator has the number after the last client.
+    // The administrator, an extra client that runs commands and asks for membership changes, has
+    // the number after the last client of the workload.
     let clients = context.client_count.get();
     let number = number.parse().ok().filter(|&number| u64::from(number) <= clients);
     number.map(|number| LinkEnd::Client(ClientId(number))).ok_or_else(|| {

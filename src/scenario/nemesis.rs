@@ -36,6 +36,8 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
     write_nemesis,
 );
 
+/// Reads the source of random faults: a list of generators, each of which repeats one fault, or a
+/// swarm, in which each seed picks its own mix. A swarm without entries uses the default kinds.
 fn read_nemesis(json: &Json, context: &Context<'_>) -> Decoded<Nemesis> {
     match &json.content {
         JsonContent::Text(text) if text == "swarm" => Ok(Nemesis::Swarm(Vec::new())),
@@ -145,8 +147,8 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
     Ok(SwarmEntry::Stated(fault))
 }
 
-/// Rejects a kind of fault that the system cannot have, as a fault in the timeline would be
-/// rejected. The swarm would never draw it.
+/// Rejects an entry of `{ "swarm": [...] }` that names a kind of fault which the system cannot
+/// have. Otherwise no seed would inject that fault, and the user would believe it tested.
 fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<()> {
     let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     let system = context.system.get();
@@ -167,7 +169,8 @@ fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<(
     }
 }
 
-/// The kinds that a swarm can be limited to: faults, and effects of faults.
+/// The sorted names that limit the random faults in `{ "swarm": [...] }`: kinds of faults such as
+/// `clock`, and single effects of them such as `clock-step`.
 #[must_use]
 pub fn swarm_kinds() -> Vec<&'static str> {
     let faults = FAULTS.iter().map(|spec| spec.name).filter(|name| !NOT_IN_SWARMS.contains(name));

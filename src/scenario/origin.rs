@@ -43,8 +43,9 @@ pub(super) const ORIGIN: Codec<Value> = Codec::new(
     |settings, _| settings.clone(),
 );
 
-/// Rejects a record whose origin has an invalid value: a typo must not silently end the search.
-/// The rest of the record need not fit the origin, so problems elsewhere are ignored.
+/// Rejects a recorded failure with an invalid value in `failure.origin`, the settings of the
+/// scenario that found it. `replay` searches for the bug with them, and a typo must not silently
+/// end that search. The rest of the file need not fit them, so problems elsewhere are ignored.
 pub(super) fn check(
     document: &Document<'_>,
     record: &Json,
@@ -57,7 +58,8 @@ pub(super) fn check(
     if path_covers("failure.origin", &error.path) { Err(error) } else { Ok(()) }
 }
 
-/// The tree of a record with the settings of its origin in place of its own; `None` without any.
+/// The tree of a recorded failure, with the settings of the scenario that found it
+/// (`failure.origin`) in place of its own. `None` if it has no such key.
 fn merged_tree(record: &Json) -> Option<Json> {
     let settings = record.get("failure")?.get("origin")?.as_object()?;
 
@@ -68,8 +70,9 @@ fn merged_tree(record: &Json) -> Option<Json> {
 
 #[doc(hidden)]
 impl Scenario {
-    /// The value of `failure.origin` for the records of this scenario. `None` if its other seeds
-    /// would say little: it lists steps, watches fixed nodes, or has real programs, which are slow.
+    /// The settings that a recorded failure keeps in `failure.origin`, so that `replay` can try
+    /// other seeds of this scenario. `None` if that is not worthwhile: the scenario lists steps,
+    /// watches fixed nodes, or has real programs, which are slow.
     #[must_use]
     pub fn origin_settings(&self) -> Option<Value> {
         if let Some(origin) = self.failure.as_ref().and_then(|failure| failure.origin.as_ref()) {
@@ -84,7 +87,8 @@ impl Scenario {
         Some(settings)
     }
 
-    /// This record with the settings of its origin. `None` if it has none that still fit.
+    /// Rebuilds the scenario that found this recorded failure, from `failure.origin`. `None` for
+    /// real programs, and if those settings are missing or no longer fit the rest of the file.
     #[must_use]
     pub fn origin(&self) -> Option<Self> {
         if self.host().has_processes {

@@ -13,7 +13,8 @@ enum Step {
     Index(usize),
 }
 
-/// Applies one `--set` option.
+/// Applies one `--set` option, whose `text` is such as `network.loss=0.01`. New values remember
+/// `option_index`, its position among these options, so that a later error can quote it.
 pub fn apply(
     root: &mut Json,
     option_index: usize,

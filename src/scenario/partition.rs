@@ -197,7 +197,8 @@ fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluste
     }
 }
 
-/// Reads two different nodes. For roles or regions, the error shows how to write them as sides.
+/// Reads the names of two different nodes. For other targets, such as `leader` or a region, the
+/// error shows how to write them as the sides of a partition.
 fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
     let nodes = non_empty_list_of(target::read_node(cluster))(json).map_err(|problem| {
         let Ok(targets) = non_empty_list_of(target::read(cluster))(json) else { return problem };

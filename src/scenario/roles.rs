@@ -79,6 +79,8 @@ fn is_taken(name: &str, cluster: &Cluster) -> bool {
         || cluster.roles.iter().any(|role| role.name == name)
 }
 
+/// Reads the user's names for nodes that are chosen during the run. For example,
+/// `{ "old": { "is": "leader", "at": "2s" } }` binds the name `old` to the leader at 2 s.
 fn read_roles(json: &Json, context: &Context<'_>) -> Decoded<Vec<NamedRole>> {
     let mut cluster = context.cluster().clone();
     for entry in entries(json, "the roles, each with its name")? {
@@ -107,7 +109,8 @@ fn read_roles(json: &Json, context: &Context<'_>) -> Decoded<Vec<NamedRole>> {
 }
 
 impl Scenario {
-    /// Rejects a role that is bound after its use, or after the run.
+    /// Rejects a role that is bound after its use, or after the run. A role is a name that gets its
+    /// nodes at a stated time, such as "the leader at 2 s", and means nothing before then.
     pub(super) fn check_role_times(&self, json: &Json) -> Decoded<()> {
         for (index, NamedRole { name, at, .. }) in (0..).zip(&self.cluster.roles) {
             let mut script = self.workload.script.iter().flatten();

@@ -225,14 +225,15 @@ pub(super) fn pair(item: &Value) -> Value {
     json!({ "type": "array", "items": item, "minItems": 2, "maxItems": 2 })
 }
 
-/// An object with these keys, or with any keys if `None`.
+/// The schema of an object whose values all have the schema `value`. It allows only these keys, or
+/// any keys if `None`.
 pub(super) fn map(keys: Option<Vec<&str>>, value: &Value) -> Value {
     let additional = if keys.is_none() { value.clone() } else { json!(false) };
     let keys = keys.unwrap_or_default().into_iter().map(|key| (key.to_owned(), value.clone()));
     json!({ "type": "object", "properties": properties(keys), "additionalProperties": additional })
 }
 
-/// A value, or a range from which each node draws one.
+/// The schema of a single `value`, or of a range of them: `{ "uniform": [minimum, maximum] }`.
 pub(super) fn value_or_range(value: Value) -> Value {
     let range = properties([("uniform".to_owned(), pair(&value))].into_iter());
     any_of([

@@ -37,7 +37,8 @@ impl Object for ScriptedOperation {
     }
 }
 
-/// Lists the keys of an operation, in a script or in a step.
+/// Lists the keys of a client's operation, as in `{ "do": "write", "key": 1, "value": 7 }`, and
+/// checks that the key and the value fit the function.
 pub(super) fn operation_keys(
     Operation { function, key, value }: &mut Operation,
     keys: &mut Keys<'_>,
@@ -59,6 +60,7 @@ pub(super) fn operation_keys(
 
     keys.check(|json, context| {
         let definition = definition_of(context.workload.as_ref(), function);
+        // `request` names the fields that are filled from `value`, and the key may be among them.
         let is_key_in_value = definition.request.contains(&"key");
         if is_key_in_value && given_key.is_some() {
             let problem = format!("`{function}` takes its key in `value`");

@@ -93,6 +93,8 @@ impl Scenario {
             self.workload.consistency = context.consistency;
             self.set_server_defaults(&deployment, count);
             if json.get("faults").is_none() {
+                // Without stated faults, the default is random ones. The empty list means the usual
+                // kinds.
                 self.nemesis = Nemesis::Swarm(Vec::new());
             }
 
@@ -183,7 +185,8 @@ fn system_for_servers(json: &Json, context: &Context<'_>) -> Decoded<&'static De
     })
 }
 
-/// Checks the placeholders in all texts that may have some.
+/// Checks the placeholders, such as `{server}`, in the commands, variables and files of the servers
+/// and the clients.
 fn check_texts(scenario: &Json, deployment: &Deployment) -> Decoded<()> {
     let kinds =
         deployment.servers.iter().filter_map(|kind| scenario.get("servers")?.get(&kind.name));
@@ -198,7 +201,8 @@ fn check_texts(scenario: &Json, deployment: &Deployment) -> Decoded<()> {
     parts.into_iter().try_for_each(|json| check_command_text(json, deployment))
 }
 
-/// Checks the placeholders in one part of a scenario.
+/// Rejects malformed or misspelled placeholders, such as `{sever}` for `{server}`, in all texts
+/// inside `json`.
 pub fn check_command_text(json: &Json, deployment: &Deployment) -> Decoded<()> {
     let text = match &json.content {
         JsonContent::Text(text) => text.clone(),
@@ -214,6 +218,7 @@ pub fn check_command_text(json: &Json, deployment: &Deployment) -> Decoded<()> {
         _ => return Ok(()),
     };
 
+    // The text is filled in only to find errors, so any node and any address will do.
     let placeholders = Placeholders {
         deployment,
         machine: NodeId(0),
@@ -275,8 +280,9 @@ const DRAWN: Codec<Vec<&'static str>> = Codec::new(
     |keys, _| json!(keys),
 );
 
-/// Lists `setup-synced` and `drawn`. A swarm draws those settings that a file does not state. A
-/// file that elara writes states all of them, so it needs the list `drawn`.
+/// Lists `setup-synced` and `drawn`. The latter names the settings that swarm testing picks at
+/// random for each seed: by default, those that the file leaves out. A file that elara writes
+/// states all settings, so it needs the explicit list.
 fn swarm_keys(deployment: &mut Deployment, keys: &mut Keys<'_>) {
     keys.key("setup-synced", "whether all disks are synced at the end of the set-up")
         .omit_default(&mut deployment.is_setup_synced, FLAG);
@@ -311,6 +317,7 @@ const DATE: Codec<Duration> = Codec::new(
     },
 );
 
+/// Parses `2030-01-31` or `2030-01-31T12:00:00Z` into the time since the Unix epoch.
 fn parse_date(text: &str) -> Option<Duration> {
     // A clock has 63 bits of nanoseconds, and faults move it in both directions.
     if !text.is_ascii() || !("1980".."2200").contains(&text) {

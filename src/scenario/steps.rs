@@ -82,6 +82,8 @@ fn blank_steps() -> [(&'static str, Step); 9] {
     ]
 }
 
+/// Reads the events of a run whose order the file dictates. They are numbered from 1, and a step
+/// can only deliver a message that was sent before it.
 fn read_steps(json: &Json, context: &Context<'_>) -> Decoded<Vec<Step>> {
     let steps = list_of(|json| Ok((json, read_step(json, context)?)))(json)?;
     for (number, (json, step)) in (1..).zip(&steps) {
@@ -183,8 +185,8 @@ impl Scenario {
             .omit_default(&mut self.skips_impossible_steps, FLAG);
     }
 
-    /// Rejects `steps` if the nodes or the network cannot run them, or if another key also
-    /// depends on times.
+    /// Rejects `steps`, which dictates the order of all events, if the nodes or the network cannot
+    /// run that way, or if the scenario also has a key that relies on times, such as `faults`.
     pub(super) fn check_steps(&self, json: &Json) -> Decoded<()> {
         let Some(steps) = &self.steps else { return Ok(()) };
         let Some(json) = json.get("steps") else { return Ok(()) };

@@ -240,7 +240,7 @@ pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<Node
     }
 }
 
-/// Reads the name of a pattern that the system can switch off.
+/// Reads the name of a pattern that the system can switch off, such as `pre-vote`.
 pub(super) fn read_pattern(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
     |json| {
         let name = text(json)?;
@@ -273,8 +273,9 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownPattern>
     Err(UnknownPattern { problem, hint: suggest::name_hint(name, known) })
 }
 
-/// Accepts the coverage points that the system lists, or any text in the form of a coverage point
-/// if it lists none. The message of an assertion in a program is a coverage point too.
+/// Reads the name of a coverage point: a place in the code that a run should reach, such as
+/// `log.truncated`. If the system lists none, any name of that form is accepted, and for real
+/// programs any text, because the message of an assertion is a coverage point too.
 fn read_coverage_point(json: &Json, system: &Description) -> Decoded<String> {
     let name = text(json)?;
     let is_listed = system.reachable_coverage_points().any(|known| known == name);
@@ -317,7 +318,7 @@ fn write_option(value: &OptionValue, cluster: &Cluster) -> Value {
     }
 }
 
-/// The default of an option as in a file; `None` for nodes.
+/// The default of an option, as a file would state it. `None` for options that name nodes.
 #[must_use]
 pub fn default_value(kind: OptionKind) -> Option<Value> {
     kind.default_value().map(|value| write_option(&value, &Cluster::default()))

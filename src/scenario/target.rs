@@ -62,7 +62,8 @@ pub const REGION: Codec<usize> = Codec::new(
     |region, cluster| region_value(*region, cluster),
 );
 
-/// Reads a target: a node, a region, a role, or a list of targets.
+/// Reads the nodes that a fault hits: a name such as `"n1"`, `"east"` or `"leader"`, a list of
+/// targets, or a choice among them such as `{ "any": ["n1", "n2"] }`.
 pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
         JsonContent::Text(name) => read_name(json, name, cluster),
@@ -94,7 +95,8 @@ pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
     }
 }
 
-/// Resolves a name to a reserved or named role, a region, a kind of server, or a node.
+/// Resolves a name to a role, a region, a kind of server, or a node. A role is a reserved word such
+/// as `leader` or `any`, or a name that the scenario defines in `roles`.
 fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
     if let Some((_, role, _)) = ROLES.iter().find(|(role, ..)| *role == name) {
         return Ok(role.clone());

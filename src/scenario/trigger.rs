@@ -95,6 +95,8 @@ struct FilterKeys {
 }
 
 impl FilterKeys {
+    /// The keys of a trigger that fires at the `nth` event that matches `filter`, on `node` or else
+    /// on any node. The slots of `texts` are `coverage`, `log`, `message` and `file`.
     fn of(filter: EventFilter, node: Option<NodeName>, nth: u64) -> Self {
         let (texts, operation) = match filter {
             EventFilter::CoveragePoint(name) => ([Some(name), None, None, None], None),
@@ -105,6 +107,8 @@ impl FilterKeys {
         Self { texts, operation, node, nth }
     }
 
+    /// Builds the trigger, if exactly one slot of `texts` is set: `coverage`, `log`, `message` or
+    /// `file`. An error points at `json`.
     fn into_trigger(self, json: &Json) -> Decoded<Trigger> {
         let filter = match (self.texts, self.operation) {
             ([Some(name), None, None, None], None) => EventFilter::CoveragePoint(name),
@@ -189,6 +193,8 @@ pub const TRIGGER: Codec<Trigger> = Codec::new(
     },
 );
 
+/// Reads the event that a fault waits for, such as `"commit"`, `{ "disk-operation": 3 }` or
+/// `{ "log": "recovering" }`.
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Trigger> {
     if !json.is_object() {
         return read_named(json);
@@ -234,8 +240,9 @@ pub fn check(
     Ok(())
 }
 
-/// Why real servers never cause this trigger, and a remedy. Coverage points are not known before
-/// the run, because programs may declare their own.
+/// The reason why real servers never cause the event that a fault waits for, and a hint; `None` if
+/// they may cause it. Coverage points always pass, because programs may declare their own during
+/// the run.
 fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, String)> {
     let role = match trigger {
         Trigger::Election => Role::Candidate,

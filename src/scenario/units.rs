@@ -61,7 +61,8 @@ pub fn guess_value(text: &str, units: &[Unit]) -> Option<u64> {
     (!text.is_empty()).then_some(sum)
 }
 
-/// Multiplies a decimal number by `scale`. `None` if the result is not a whole number.
+/// Multiplies a decimal number by `scale`. `None` if the result is not a whole number. For example,
+/// `"2.5"` with a scale of 1,000 is 2,500. It uses no floats, so the result is exact.
 pub fn parse_decimal(text: &str, scale: u64) -> Option<u64> {
     // This many decimals of the largest scale still fit 128 bits.
     const DECIMALS_MAX: usize = 15;

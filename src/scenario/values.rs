@@ -98,7 +98,8 @@ pub fn expected_number(json: &Json, expected: impl Display) -> Problem {
     }
 }
 
-/// Reads a number with at most three decimals, in thousandths.
+/// Reads a number with at most three decimals, in thousandths: 1.5 gives 1,500. `range` is in
+/// thousandths too.
 pub fn thousandths(range: RangeInclusive<u32>) -> impl Fn(&Json) -> Decoded<u32> {
     move |json| {
         let number = json.as_number().and_then(|text| parse_decimal(text, 1_000));

@@ -223,8 +223,8 @@ pub(super) fn definition_of(kind: Option<&Workload>, name: &str) -> &'static Fun
     function.definition()
 }
 
-/// The functions of keys, plus the transactions and `custom` if the system has functions of its
-/// own.
+/// The functions that clients may call: the standard ones on a single key, such as `read`, and, if
+/// the system has `custom` functions of its own, also those and the transactions.
 pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
     let mut names = functions::OF_KEYS.to_vec();
     if !custom.is_empty() {
@@ -246,12 +246,15 @@ pub(super) enum Functions {
 }
 
 impl Functions {
+    /// The functions that a scenario of this system may call if it names no workload. A user's
+    /// system that lists none accepts any name, because elara cannot know them.
     pub fn of(system: &Description) -> Self {
         let is_listed = is_built_in(system) || !system.functions.is_empty();
         if is_listed { Self::Listed(system.functions) } else { Self::Any }
     }
 
-    /// Reads the name of a function. Errors refer to the value or key with this id.
+    /// Checks that clients may call the function `name`, such as `read`, and returns its canonical
+    /// name. An error points at the JSON value or key with this id.
     pub fn read(self, id: u32, name: &str) -> Decoded<&'static str> {
         let (kind, known) = match &self {
             Self::Of(kind) if kind.drawn_functions().any(|function| function.is_called(name)) => {
@@ -287,7 +290,8 @@ fn served_by(system: &Description) -> impl Iterator<Item = &'static str> {
     system.functions.iter().chain(system.standard_functions).copied()
 }
 
-/// The defaults of the workload that a scenario names. Programs and servers need one.
+/// The default settings of the workload that `workload.kind` names, adapted to the system and the
+/// consistency level. It is an error if none is named, because programs and servers need one.
 pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<WorkloadOptions> {
     let kind = context.workload.ok_or_else(|| {
         let problem = Problem::at_key(json, "workload", "the workload is not named");
@@ -295,7 +299,8 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     })?;
 
     let mut workload = WorkloadOptions::of_kind(kind);
-    // The checkers of transactions, logs and sessions need each value to have one writer.
+    // The checkers of transactions, logs and sessions need each value to have one writer. With
+    // `once`, clients never repeat an update whose outcome is unknown.
     workload.once = kind.writes_per_key.is_some();
     if let Some(level) = context.consistency {
         workload.operations.retain(|(function, _)| level.judges(function));

@@ -11,6 +11,8 @@ pub fn pretty(value: &Value) -> String {
     text
 }
 
+/// Appends a value to `text`: on the current line if it fits, or else with a line for each item.
+/// `indent` is the depth of nesting.
 fn write_value(value: &Value, indent: usize, text: &mut String) {
     const WIDTH: usize = 100;
 

@@ -84,6 +84,8 @@ pub fn drop_keys(drop: &mut DropMessage, keys: &mut Keys<'_>) {
     keys.check(|json, context| reject_self_link(json, &drop.from, &drop.to, context));
 }
 
+/// Rejects a link whose two ends are the same single node. Targets that are only resolved during
+/// the run, such as `leader`, are accepted.
 fn reject_self_link(json: &Json, from: &Target, to: &Target, context: &Context<'_>) -> Decoded<()> {
     let single_node =
         |target: &Target| target.nodes(context.cluster()).filter(|nodes| nodes.len() == 1);
@@ -135,7 +137,8 @@ pub fn clock_keys(target: &mut Target, effect: &mut ClockFault, keys: &mut Keys<
     require_effect(*effect == ClockFault::default(), "clock", keys);
 }
 
-/// Rejects a fault without any effect. All keys but the first (`nodes`) are effects.
+/// Rejects a fault of the `device` ("disk" or "clock") if `is_empty` says that it sets no effect.
+/// The hint offers all keys listed so far but the first, which is `nodes`.
 fn require_effect(is_empty: bool, device: &str, keys: &mut Keys<'_>) {
     let names = keys.names();
     keys.check(|json, _| {
@@ -160,7 +163,8 @@ const POINT: Codec<&'static str> = Codec::new(
     |name, _| json!(name),
 );
 
-/// The fault points of a system. It is an error at `json` if there are none.
+/// The names of a system's fault points: the places in its code that a scenario can make fail
+/// (failpoints). It is an error at `json` if there are none.
 pub fn fault_points(json: &Json, system: &Description) -> Decoded<&'static [&'static str]> {
     if !system.fault_points.is_empty() {
         return Ok(system.fault_points);
@@ -233,7 +237,8 @@ pub fn intervention_keys(
     });
 }
 
-/// Rejects an intervention that the nodes of the scenario cannot carry out.
+/// Rejects a fault of processes or TCP connections if the scenario's kind of nodes does not support
+/// it. The hint names a similar fault, such as `crash` for `kill-process`.
 pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
     let host = context.system.get().host;
     if host.can_have(intervention.kind()) {
@@ -283,6 +288,7 @@ fn read_losses(json: &Json, cluster: &Cluster) -> Decoded<Vec<(NodeId, Vec<Loss>
     })
 }
 
+/// Reads one unsynced change that a power failure undoes, such as `"rename count.new"`.
 fn read_loss(json: &Json) -> Decoded<Loss> {
     let text = text(json)?;
     text.parse().map_err(|hint: String| {

@@ -131,6 +131,8 @@ fn read_kind(entry: &JsonEntry, context: &Context<'_>) -> Decoded<ServerKind> {
     Ok(ServerKind { name: entry.key.clone(), ..read_object(&entry.value, context)? })
 }
 
+/// Reads the key `servers`. Each entry is a kind: servers that run the same command, such as `db1`
+/// and `db2` of the kind `db`.
 fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
     let servers = read_entries(json, "the kinds of servers, each with its name", |entry| {
         read_kind(entry, context)

@@ -27,6 +27,8 @@ pub(super) const LOGS: Codec<Vec<(LogMeaning, String)>> = Codec::new(
     |patterns, _| write_logs(patterns),
 );
 
+/// Reads the regular expressions that give a meaning to lines of a server's log, as in
+/// `{ "leader": "became leader" }`. A meaning with several expressions gives one pair for each.
 fn read_logs(json: &Json) -> Decoded<Vec<(LogMeaning, String)>> {
     let lists = read_entries(json, "meanings with their regular expressions", |entry| {
         let meaning = read_meaning(entry)?;
@@ -98,7 +100,8 @@ fn write_logs(patterns: &[(LogMeaning, String)]) -> Value {
 }
 
 impl Scenario {
-    /// Whether the logs of its servers can show a leader without its term.
+    /// Whether a regular expression that finds a leader in a server's log does not capture the
+    /// term. The capture `group` does not count, because it names a shard or the like.
     #[must_use]
     #[doc(hidden)]
     pub fn has_leaders_without_terms(&self) -> bool {

@@ -38,12 +38,14 @@ fn kinds(scenario: &mut Json) -> impl Iterator<Item = &mut Json> {
     all.filter(|entry| entry.key != crate::comment::KEY).map(|entry| &mut entry.value)
 }
 
-/// Turns each kind that is only a name into an object.
+/// Expands the short form of each entry of `servers`: `"db": "postgresql"` becomes
+/// `"db": { "use": "postgresql" }`.
 pub fn expand_names(scenario: &mut Json, ids: &mut IdAllocator) {
     kinds(scenario).for_each(|kind| kind.wrap_text(USE, ids));
 }
 
-/// Gives each kind the keys of the server that it uses. The reader rejects an unknown one.
+/// Completes each entry of `servers` that has the key `use` with the keys of that built-in server.
+/// An unknown name is skipped here, and rejected when the tree is read.
 pub fn expand(scenario: &mut Json, ids: &mut IdAllocator) {
     let mut installs = Vec::new();
     for kind in kinds(scenario) {

@@ -34,7 +34,8 @@ pub(super) const CONSISTENCY: Codec<Level> = Codec::new(
     |level, _| json!(level_name(level)),
 );
 
-/// The workload of a scenario and its level, if it names them.
+/// Reads `workload.kind` and `workload.consistency`; each is `None` if it is left out. They are
+/// read ahead of the other keys, whose defaults depend on them.
 pub(crate) fn read_kind(
     scenario: &Json,
     known: &[Workload],
@@ -88,7 +89,8 @@ pub fn level_name(level: &Level) -> String {
     }
 }
 
-/// Why a level cannot judge calls of this function, if it cannot.
+/// The error message if the checker of a consistency level does not support this function; `None`
+/// if it does. Some levels know only `read` and `write`, for example.
 #[must_use]
 pub fn why_level_cannot_judge(level: &Level, function: &str) -> Option<String> {
     (!level.judges(function)).then(|| {
@@ -125,15 +127,16 @@ impl Scenario {
         levels
     }
 
-    /// Whether one of its levels gives the system time after the faults.
+    /// Whether one of its consistency levels need only hold eventually, so that the system gets
+    /// time to converge after the faults.
     #[must_use]
     #[doc(hidden)]
     pub fn has_eventual_level(&self) -> bool {
         self.levels().iter().any(|level| level.property.when == When::Eventually)
     }
 
-    /// Rejects a checker or a level that does not fit the workload: it would accuse a correct
-    /// system.
+    /// Rejects a checker or a consistency level that does not fit the workload, because it would
+    /// report violations of a correct system.
     pub(crate) fn check_levels(&self, json: &Json) -> Decoded<()> {
         let Some(kind) = self.workload.kind else { return Ok(()) };
         let mut levels = self.levels();
