@@ -125,6 +125,7 @@ pub(crate) struct Closure {
 }
 
 impl Closure {
+    /// Identifies a closure by its type. One that captures nothing has the size 0.
     fn of<F: 'static>(_: &F) -> Self {
         Self { id: TypeId::of::<F>(), captures: size_of::<F>() > 0 }
     }
@@ -189,6 +190,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self.with_host(OtherHost { name, is_script: true }, main)
     }
 
+    /// Adds a machine besides the nodes of the service, such as a proxy or a test script, which
+    /// runs `main` at each start.
     fn with_host<T: 'static>(
         mut self,
         host: OtherHost,
@@ -284,6 +287,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         Self { state_format: Some(debug_format::<V>()), ..self }
     }
 
+    /// Adds a condition on the states of all nodes; `when` says whether it must hold always,
+    /// eventually or sometimes. It fails if it reads a clock, because only nodes have clocks.
     fn with_invariant<R: InvariantResult>(
         mut self,
         name: &'static str,
@@ -335,8 +340,9 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// Call this before each change that a traced node would have to know. It refuses a change that
-    /// comes too late, and clears the cached description.
+    /// Call this before each change of the cluster's definition. It clears the cached description,
+    /// and panics after `traced`: the nodes' processes run the test only up to that call, so they
+    /// would miss the change.
     fn redefine(&mut self) {
         assert!(self.tracer.is_none(), "call `traced` after the cluster is defined");
         self.whole_description.take();
@@ -382,6 +388,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             });
         }
         for function in self.functions {
+            // All functions get the same weight.
             scenario["workload"]["operations"][function] = json!(1);
         }
         if !self.has_scripts() {
@@ -398,7 +405,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         }
     }
 
-    /// The code of the hosts that come after the nodes of the service.
+    /// The code of the extra hosts, such as proxies and test scripts, in the order of their ids.
+    /// They execute no client operations, and show invariants no state.
     pub(crate) fn other_code(&self) -> Vec<HostCode> {
         let HostCode { skips_destructors, .. } = self.service;
         let mains = self.other_hosts.iter().map(|(_, main)| Arc::clone(main));
@@ -435,6 +443,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
 }
 
 impl<S: 'static, V: 'static> System for Cluster<S, V> {
+    /// The user's description, completed with the extra hosts. If the nodes run as real processes
+    /// (`tracer`), the name, the options and the kind of host are those of elara's kernel.
     fn description(&self) -> &'static Description {
         // A scenario keeps its description for ever, so a few hundred bytes are leaked.
         self.whole_description.get_or_init(|| {
@@ -456,6 +466,8 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         })
     }
 
+    /// Creates the nodes of one run: as real processes if the cluster is traced, or else as tokio
+    /// runtimes in this process.
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
         if let Some(tracer) = &self.tracer {
             return (tracer.host)(config);
@@ -463,8 +475,9 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         in_process(config, self.service.clone(), self.other_code())
     }
 
-    /// A lazy static is built by the first run that needs it. If it has a `HashMap`, all later ones
-    /// of that run get other keys. So the first run of each service in a program does not count.
+    /// Makes one throwaway run for each service, so that lazy statics are initialised. A static
+    /// with a `HashMap` changes the hash seeds of all later maps in the run that builds it, so that
+    /// run would not repeat.
     fn warm_up(&self, run: &dyn Fn()) {
         static FIRST_RUNS: Mutex<BTreeMap<Vec<Closure>, Arc<Once>>> = Mutex::new(BTreeMap::new());
         if self.tracer.is_some() {
@@ -478,6 +491,8 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         first_run.call_once_force(|_| run());
     }
 
+    /// Calls `run` on a new thread whose randomness and clocks are simulated, and whose `tracing`
+    /// events go to the nodes' logs. Nodes that are real processes (`tracer`) need none of this.
     fn enclose(&self, seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
         if self.tracer.is_some() {
             return run();
@@ -489,6 +504,8 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         sandbox::enclose(seed, &self.fixtures, || dispatcher::with_default(log, run));
     }
 
+    /// The checkers of one run: that no node ends with an error, that main functions return where
+    /// the test depends on it, and the user's own.
     fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
         let mut checkers = match &self.tracer {
             Some(tracer) => tracer.kernel.checkers(config),
@@ -496,6 +513,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         };
 
         if self.has_scripts() || !self.invariants.is_empty() {
+            // The nodes of the service have the lowest ids, and the other hosts follow.
             let nodes = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
             let scripts = (nodes..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
             let scripts = scripts.map(|(id, _)| NodeId(id)).collect();
@@ -515,10 +533,13 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         &self.invariants
     }
 
+    /// The sources of nondeterminism that the simulation cannot control, each with its remedy.
     fn leaks(&self) -> Vec<&'static str> {
         sandbox::leaks()
     }
 
+    /// Checks that this computer can run the nodes. Only real processes (`tracer`) have
+    /// requirements.
     fn check_machine(&self) -> std::result::Result<(), String> {
         self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_machine())
     }
@@ -532,6 +553,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         Ok(())
     }
 
+    /// A warning for the user if this computer runs the nodes only with a restriction.
     fn machine_notice(&self) -> Option<&'static str> {
         match &self.tracer {
             Some(tracer) => tracer.kernel.machine_notice(),

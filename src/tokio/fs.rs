@@ -91,6 +91,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
     let to = on_disk(to)?;
 
     let job = process.submit(move |disk| {
+        // The simulated disk has few kinds of errors, so these checks produce those of Linux.
         for path in [&from, &to] {
             let (parent, _) = path.rsplit_once('/').unwrap_or_default();
             require(is_directory(disk, parent)?, ErrorKind::NotADirectory)?;
@@ -143,6 +144,7 @@ pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// Creates a directory and its parents, as far as they are missing.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let Some(process) = Process::current() else { return tokio::fs::create_dir_all(path).await };
+    // With the dot, an empty path succeeds, as it does in the standard library.
     let path = on_disk(Path::new(".").join(path))?;
     let job = process.submit(move |disk| {
         for end in path.match_indices('/').map(|(end, _)| end).chain([path.len()]) {

@@ -46,6 +46,7 @@ pub(crate) fn main_of<S: 'static>(
             match start(host.clone()).await {
                 Ok(state) => {
                     assert!(slot.set(Box::new(state)).is_ok(), "a process starts once");
+                    // A checker waits for this coverage point, to notice a start that hangs.
                     elara_sdk::cover(RETURNED);
                 }
                 Err(error) => host.exit(error),
@@ -54,7 +55,8 @@ pub(crate) fn main_of<S: 'static>(
     })
 }
 
-/// Erases the types of a test's client function.
+/// Wraps the test's function that executes one client operation, so that code which is not generic
+/// can store and call it. `slot` gets the service's state once the node has started.
 pub(crate) fn execute_with<S: 'static, A: IntoReply>(
     client: impl AsyncFn(ClientContext<S>, Operation) -> A + Send + Sync + 'static,
 ) -> Execute {

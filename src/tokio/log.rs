@@ -26,7 +26,8 @@ pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> 
     result
 }
 
-/// Records a claim of `elara_sdk` on the machine that is running.
+/// Passes a service's report about itself, made through `elara_sdk`, to the checkers, in the name
+/// of the node that is running.
 fn pass_on(claim: ServiceClaim<'_>) {
     Machine::current(|machine| match claim {
         ServiceClaim::Role { term, leads } => {
@@ -54,7 +55,8 @@ pub(crate) struct NodeLog {
 }
 
 impl NodeLog {
-    /// The subscriber for the thread of a run.
+    /// A `tracing` subscriber that writes events up to `level` to the log of the simulated node
+    /// that is running. It formats nothing unless that log is read.
     pub fn simulated(level: LevelFilter) -> Dispatch {
         let write = |line: &str| Machine::current(|machine| machine.log(line));
         Dispatch::new(Self { level, is_read: || IS_READ.get(), write })
@@ -66,6 +68,8 @@ impl NodeLog {
 }
 
 impl Subscriber for NodeLog {
+    /// Never answers `always`, which `tracing` would cache: whether the log is read differs from
+    /// run to run.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         if self.wants(metadata) { Interest::sometimes() } else { Interest::never() }
     }
@@ -78,6 +82,7 @@ impl Subscriber for NodeLog {
         Some(self.level)
     }
 
+    /// Writes the event as one line: `INFO raft: elected term=3`.
     fn event(&self, event: &Event<'_>) {
         let mut line = format!("{} {}:", event.metadata().level(), event.metadata().target());
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
@@ -89,6 +94,7 @@ impl Subscriber for NodeLog {
         (self.write)(&line);
     }
 
+    /// Spans are ignored, so all get the same id. `tracing` does not allow 0.
     fn new_span(&self, _: &Attributes<'_>) -> Id {
         Id::from_u64(1)
     }

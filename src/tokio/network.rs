@@ -52,16 +52,20 @@ impl Network {
         }
     }
 
+    /// Starts the numbering of connections and ephemeral ports at a random value, so that a
+    /// restarted node does not take old connections for its own.
     pub const fn seed(&mut self, random: u64) {
         self.counter = random;
     }
 
+    /// A fresh number, to identify a connection or to choose an ephemeral port.
     const fn next_number(&mut self) -> u64 {
         self.counter = self.counter.wrapping_add(1);
         self.counter
     }
 
-    /// Begins a step.
+    /// Moves the network stack's clock to `now`, and handles the TCP timers that are due. The node
+    /// calls this before each input.
     pub fn advance(&mut self, now: LocalTime) {
         assert!(self.now <= now, "the clock of a process is monotonic");
         self.now = now;
@@ -77,7 +81,8 @@ impl Network {
         }
     }
 
-    /// Ends a step, and takes its packets for other nodes.
+    /// Takes the packets for other nodes, after the node has handled an input. TCP data is put into
+    /// segments only now, so that several writes and an acknowledgement can share one.
     pub fn take_output(&mut self) -> impl Iterator<Item = (NodeId, Packet)> {
         assert!(self.loopback.is_empty(), "each call of a socket delivers its local packets");
         self.flush_changed();
@@ -91,6 +96,7 @@ impl Network {
         }
     }
 
+    /// Delivers the packets that the node has sent to itself, and the responses that these cause.
     fn deliver_local(&mut self) {
         while let Some(payload) = self.loopback.pop_front() {
             self.receive(Packet(payload));
@@ -130,7 +136,7 @@ fn shown(address: SocketAddr, is_ipv6: bool) -> SocketAddr {
     }
 }
 
-/// The reverse of [`shown`].
+/// Turns a mapped address such as `::ffff:10.0.0.1` back into IPv4, which reverses [`shown`].
 fn canonical(address: SocketAddr) -> SocketAddr {
     (address.ip().to_canonical(), address.port()).into()
 }

@@ -104,7 +104,8 @@ impl AsyncNode {
         !self.pauses.is_empty()
     }
 
-    /// Lets the process catch up on its pause.
+    /// Continues after a pause. The process shuts down if it was asked to meanwhile, and otherwise
+    /// serves the requests that have waited.
     fn resume(&mut self, ctx: &mut Context<'_, Self>) {
         if self.must_stop {
             return ctx.shut_down();
@@ -113,7 +114,9 @@ impl AsyncNode {
         self.serve(requests, ctx);
     }
 
-    /// A step that begins with a new task for each of these requests.
+    /// Spawns a task for each client request, which executes it and replies, and runs all tasks
+    /// until they wait. The error of the last reply is kept, to explain a run that makes no
+    /// progress.
     fn serve(&mut self, requests: impl IntoIterator<Item = Request>, ctx: &mut Context<'_, Self>) {
         let execute = self.code.execute.clone();
         let state = Rc::clone(&self.state);
@@ -136,7 +139,8 @@ impl AsyncNode {
         });
     }
 
-    /// A step of a paused process. `input` must not spawn tasks.
+    /// Applies `input` while the process is paused. No task runs, but TCP goes on, as a real
+    /// kernel's does. `input` must not spawn tasks.
     fn step_network(&self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
         self.process.network().advance(ctx.now());
         input(&self.process);
@@ -148,7 +152,8 @@ impl AsyncNode {
         }
     }
 
-    /// Applies `input`, runs the tasks until all of them wait, and passes on their output.
+    /// Applies `input`, runs the tasks until all of them wait, and passes on their output. The node
+    /// fails if its code tries to escape from the simulation, for example by opening a real socket.
     fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
         if self.is_paused() {
             return self.step_network(ctx, input);
@@ -176,6 +181,7 @@ impl AsyncNode {
             // An escape also fails its call, so a panic or an error may only be its consequence.
             (_, Some(escape)) => return process.fail(escape, ctx.machine()),
             (Err(panic), None) => panic::resume_unwind(Box::new(panic)),
+            // The process has exited.
             (Ok(None), None) => return,
             (Ok(Some(next)), None) => next,
         };
@@ -187,6 +193,7 @@ impl AsyncNode {
         }
         drop(network);
 
+        // A completed disk job wakes its task after a short delay, as if another thread had run it.
         if self.jobs.run(&mut ctx.disk()) {
             next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
         }
@@ -194,6 +201,8 @@ impl AsyncNode {
     }
 }
 
+/// Sets the node's only timer to `time`. The minimum delay makes virtual time pass even if rounding
+/// has fired the timer a little early.
 fn wake_at(time: LocalTime, ctx: &mut Context<'_, AsyncNode>) {
     ctx.set_timer(Wake, time.since(ctx.now()).max(TIMER_DELAY_MIN));
 }
@@ -202,6 +211,7 @@ impl Node for AsyncNode {
     type Message = Packet;
     type Timer = Wake;
 
+    /// Spawns the host's main function, and runs the tasks until all of them wait.
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         self.process.network().seed(ctx.random().word());
         script::show_state(ctx.id(), Some(&self.state));
@@ -213,6 +223,7 @@ impl Node for AsyncNode {
         self.step(ctx, |process| process.network().receive(packet));
     }
 
+    /// A timer of tokio or of TCP may be due. A step without any input fires it.
     fn on_timer(&mut self, Wake: Wake, ctx: &mut Context<'_, Self>) {
         self.step(ctx, |_| ());
     }
@@ -241,6 +252,8 @@ impl Node for AsyncNode {
         }
     }
 
+    /// Completes "the node waits for ..." in the report of a stuck run. It is empty unless the
+    /// node's last reply to a client was an error.
     fn waits_for(&self) -> String {
         match self.last_error.get() {
             Some(error) => format!("the end of its errors; the last was {error:?}"),
@@ -250,6 +263,8 @@ impl Node for AsyncNode {
 }
 
 impl KernelHooks<Self> for AsyncNode {
+    /// Begins or ends the fault with the number `fault`, which resets TCP connections or pauses the
+    /// process. Pauses may overlap, so the process resumes when the last one ends.
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -280,6 +295,9 @@ impl KernelHooks<Self> for AsyncNode {
         }
     }
 
+    /// The FINs and resets that the operating system sends when the process ends. After an exit, or
+    /// a crash in the middle of a handler (`is_interrupted`), they carry no data, because that may
+    /// have been written after the moment at which the process ended.
     fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {
         let mut packets = self.process.network().close_all();
         if is_interrupted || self.process.has_exited() {
@@ -290,6 +308,8 @@ impl KernelHooks<Self> for AsyncNode {
         packets
     }
 
+    /// The state that invariants see: the test's view of it, or else the value that the service has
+    /// returned. `None` while the service is starting.
     fn memory(&self) -> Option<&dyn Any> {
         if self.code.view.is_some() {
             return self.view.as_deref();
@@ -320,8 +340,9 @@ impl Drop for AsyncNode {
     }
 }
 
-/// Runs code of a process. Returns its result or its first panic, and its escape from the sandbox.
-/// Once the process has exited, nothing that its code does counts, and the result is `None`.
+/// Runs code of a process with these clock readings. Returns its result or its first panic, and a
+/// description of its first attempt to use the real machine, if any. Once the process has exited,
+/// nothing that its code does counts, and the result is `None`.
 fn run_code<R>(
     process: &Arc<Process>,
     (now, wall): (LocalTime, WallTime),

@@ -42,12 +42,14 @@ pub(crate) fn take() -> Option<String> {
     FIRST.take()
 }
 
-/// The replacement for a call that has panicked with this message, if it needs a real runtime.
+/// Advice for the user, if this panic message is tokio's complaint about something that the
+/// simulated runtime lacks, such as signals.
 pub(crate) fn remedy(message: &str) -> Option<&'static str> {
     REMEDIES.iter().find(|(part, _)| message.contains(part)).map(|(_, remedy)| *remedy)
 }
 
-/// Installs the hook, unless it is there.
+/// Installs a panic hook that records the panics of simulated nodes, unless it is there. tokio
+/// catches the panics of tasks, so they would not fail the run otherwise.
 pub(crate) fn install_hook() {
     static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
     static INSTALLING: Mutex<()> = Mutex::new(());
@@ -72,6 +74,7 @@ pub(crate) fn install_hook() {
     let previous = panic::take_hook();
     let installed = Installed;
     panic::set_hook(Box::new(move |panic| {
+        // The hook owns the guard, so dropping the hook clears `IS_INSTALLED`.
         let _owned = &installed;
         if Process::current().is_none_or(|process| record(panic, &process)) {
             previous(panic);

@@ -40,6 +40,7 @@ thread_local! {
 pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
     builder.on_after_task_poll(|_| {
+        // A task that has used up tokio's whole budget by itself may be in a busy loop.
         if !IS_PREEMPTED.take() && !coop::has_budget_remaining() {
             sandbox::count_busy_turn();
         }
@@ -48,6 +49,7 @@ pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
         return;
     }
 
+    // One poll in `rate` is made to yield early, which lets other tasks overtake its task.
     let mut random = Stream::new(seed, Purpose::Entropy, 0, 0);
     let rate = RATES[random.below(RATES.len() as u64) as usize];
     let random = Mutex::new(random);
@@ -60,10 +62,12 @@ pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
     });
 }
 
+/// Does nothing: without `--cfg tokio_unstable`, tokio has no way to seed its scheduler.
 #[cfg(not(tokio_unstable))]
 pub(crate) const fn seed_runtime(_: &mut Builder, _seed: u64, _is_fifo: bool) {}
 
-/// Leaves the turn that begins now only this many operations.
+/// Makes the task that is polled next yield after this many operations on locks, channels, timers
+/// or sockets, by using up the rest of tokio's cooperative budget.
 fn preempt_after(operations: u64) {
     IS_PREEMPTED.set(true);
 

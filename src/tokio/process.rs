@@ -106,7 +106,8 @@ impl Process {
         self.network.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a job. Jobs run in order, even if nobody awaits them.
+    /// Queues work for the simulated disk, and returns a future of its result. Such jobs run in
+    /// order when all tasks of the node wait, even if nobody awaits them.
     pub fn submit<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
@@ -134,7 +135,8 @@ impl Process {
         !self.has_exited.swap(true, Ordering::Relaxed)
     }
 
-    /// Ends the running process with an error. That is a violation, unless its disk has failed.
+    /// Ends the running process with an error. That is a violation, unless its disk has failed. An
+    /// escape, which is an attempt to use the real machine, is reported in its place.
     pub fn exit(&self, error: &str) {
         // The error may only be the consequence of an escape, which the node reports.
         if sandbox::has_escaped() || !self.end() {
@@ -150,7 +152,8 @@ impl Process {
         });
     }
 
-    /// Stops the node with a violation.
+    /// Stops the node, and reports a crash that fails the test. The report's signature is the
+    /// reason without numbers and node names, so it is equal in all runs with this bug.
     pub fn fail(&self, reason: &str, machine: &mut Machine<'_>) {
         self.end();
         let signature = masked(reason, self.host.config().node_names());
@@ -184,6 +187,7 @@ impl JobQueue {
         self.fsyncs.len() < started
     }
 
+    /// Passes the result of a background fsync to the task that awaits it.
     pub fn complete_fsync(&mut self, ticket: DiskTicket, result: DiskResult) {
         // The service may also have started one itself, through `Machine::current`.
         if let Some(sender) = self.fsyncs.remove(&ticket) {
@@ -208,7 +212,8 @@ impl<T> Future for Completion<T> {
     }
 }
 
-/// Passes an error of the disk on to the running process.
+/// Converts an error of the simulated disk to an `io::Error`. It also records a failure of the
+/// device, because after one the process may exit without failing the test.
 fn report(error: DiskError) -> io::Error {
     if error.is_fault()
         && let Some(process) = Process::current()

@@ -30,12 +30,15 @@ pub(crate) struct MainReturns {
 }
 
 impl MainReturns {
+    /// A checker that waits for the main functions of the hosts in `scripts`, and of the first
+    /// `watched` nodes, whose states invariants need.
     pub fn new(scripts: Vec<NodeId>, watched: u32) -> Self {
         Self { scripts, watched, ..Self::default() }
     }
 }
 
-/// The violation of a script that would go on without the faults that it relies on.
+/// The violation for a test script that still uses faults when the scenario's `duration` is over
+/// and all faults are healed. `script` is its host.
 fn overrun(at: Instant, script: NodeId) -> Violation {
     let problem = format!("all faults end after `duration`, but {script} is not done with them");
     Violation::new(at, format!("{problem}: its script hangs, or it needs a longer `duration`"))
@@ -50,10 +53,14 @@ impl Checker for MainReturns {
         }
     }
 
+    /// Subscribes to starts, stops and faults, and to coverage points, one of which signals that a
+    /// main function has returned.
     fn interest(&self) -> Interest {
         Interest::FAULTS.and(Fact::Covered(RETURNED).class())
     }
 
+    /// Tracks which main functions have yet to return. It fails if a test script still uses faults
+    /// in the recovery phase, which heals them all.
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::Recovery(Milestone::LimitPassed), _) => self.is_complete = true,
@@ -80,6 +87,7 @@ impl Checker for MainReturns {
         Ok(())
     }
 
+    /// Asks the run to go on while a test script is unfinished or a service is still starting.
     fn awaits(&self, _: Instant) -> Option<Awaited> {
         let is_running = !self.scripts.is_empty() || !self.starting.is_empty();
         is_running.then_some(Awaited::Nodes)

@@ -33,11 +33,14 @@ thread_local! {
     static IDLE_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
+/// Whether tokio has run out of work and is about to sleep. That tells its sleep from a blocking
+/// call in a task.
 pub(crate) fn is_parking() -> bool {
     IS_PARKING.get()
 }
 
-/// Makes the current step return. tokio has nothing to do for this long.
+/// Makes the running `SteppedRuntime::step` return to the simulation. `idle_for` is the time for
+/// which tokio has nothing to do.
 pub(crate) fn end_step(idle_for: Duration) {
     if let Some(step) = STEP.take() {
         IDLE_FOR.set(Some(idle_for));
@@ -53,8 +56,11 @@ pub(crate) struct SteppedRuntime {
 }
 
 impl SteppedRuntime {
-    /// For `seed` and `is_fifo`, see [`seed_runtime`].
+    /// Builds a single-threaded runtime that returns to the simulation whenever it would sleep.
+    /// `seed` varies `select!` and, unless `is_fifo`, the order of tasks: see [`seed_runtime`].
     pub fn new(seed: u64, is_fifo: bool, now: LocalTime) -> Self {
+        // Without the sandbox, tokio would read the real clock. So its clock is paused, and
+        // advanced by hand.
         let is_paused = !sandbox::is_active();
         let mut builder = Builder::new_current_thread();
         builder.enable_time().start_paused(is_paused);
@@ -69,6 +75,8 @@ impl SteppedRuntime {
         let runtime = builder.build_local(LocalOptions::default());
         let runtime = runtime.expect("a runtime without I/O needs no resources");
 
+        // With a timer always set, tokio never sleeps without a timeout, which the sandbox would
+        // miss.
         runtime.spawn_local(async {
             loop {
                 tokio::time::sleep(SLEEP_MAX).await;
@@ -88,6 +96,7 @@ impl SteppedRuntime {
                 tokio::time::advance(passed).await;
             }
             input();
+            // This stays pending until tokio runs out of work, and `end_step` wakes it.
             poll_fn(|context| {
                 let idle_for = IDLE_FOR.take();
                 STEP.set(idle_for.is_none().then(|| context.waker().clone()));

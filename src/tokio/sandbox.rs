@@ -105,8 +105,9 @@ struct Clocks {
     readings: u32,
 }
 
-/// Makes a run on a thread of its own. `HashMap` and `rand` draw their seeds once for each thread.
-/// Its nodes may read the real files in `fixtures`.
+/// Calls `run` on a new thread, whose random bytes come from `seed`. It must be new, because
+/// `HashMap` and `rand` seed themselves once for each thread. Its nodes may read the real files in
+/// `fixtures`.
 pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send) {
     let (watchdog, watched) = Watchdog::new();
     thread::scope(|scope| {
@@ -123,7 +124,8 @@ pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send
     });
 }
 
-/// The self-test: whether the standard library of this program calls the overrides.
+/// Whether our overrides of the C library take effect in this program. If they do, two runs with
+/// the same seed (0 is as good as any) see the same hash keys and the same time.
 pub(crate) fn is_available() -> bool {
     static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
         let [one, other] = [(); 2].map(|()| {
@@ -154,7 +156,8 @@ pub(crate) fn leaks() -> Vec<&'static str> {
     leaks
 }
 
-/// Whether the overrides apply to this thread.
+/// Whether this thread runs a simulation, and gets simulated clocks and randomness from our
+/// overrides of the C library.
 pub(crate) fn is_active() -> bool {
     ENTROPY.with_borrow(Option::is_some) && is_available()
 }
@@ -192,7 +195,8 @@ pub(crate) fn without_clock<R>(invariant: impl FnOnce() -> R) -> Option<R> {
     Some(result.unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
-/// Whether the running node has tried to leave the simulation.
+/// Whether the running node has tried to leave the simulation, for example by opening a real socket
+/// or starting a thread.
 pub(crate) fn has_escaped() -> bool {
     ESCAPE.get().is_some()
 }
@@ -202,11 +206,13 @@ pub(crate) fn has_unwound() -> bool {
     HAS_UNWOUND.get()
 }
 
-/// Notes that a task has had to yield. A loop around a closed socket reads no clock.
+/// Notes that a task has used up tokio's cooperative budget. Busy loops are detected by counting
+/// clock readings, but a loop around a closed socket makes none, so this counts as many.
 pub(crate) fn count_busy_turn() {
     count_readings(READINGS_PER_BUSY_TURN);
 }
 
+/// Whether this thread is running the code of a simulated node. Only then are its clocks set.
 fn is_in_node() -> bool {
     CLOCKS.get().is_some()
 }
@@ -222,6 +228,7 @@ fn read_clocks() -> Option<Clocks> {
 }
 
 /// Adds to the running node's readings of its clocks, and fails the node if it seems to spin.
+/// Returns the clocks, or `None` outside a node.
 fn count_readings(count: u32) -> Option<Clocks> {
     let clocks = CLOCKS.get()?;
     CLOCKS.set(Some(Clocks { readings: clocks.readings.saturating_add(count), ..clocks }));
@@ -243,7 +250,8 @@ fn on_timed_wait(timeout: Duration) {
     }
 }
 
-/// Returns whether a node is running. If so, it fails for this reason after its step.
+/// Handles a call that simulated nodes must not make. In a node it returns true, and the node fails
+/// for this reason once its tasks wait. Elsewhere it returns false: the real call may go ahead.
 fn forbid(reason: &'static str) -> bool {
     let Some(mut clocks) = CLOCKS.get() else { return false };
     ESCAPE.set(ESCAPE.get().or(Some(reason)));

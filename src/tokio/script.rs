@@ -21,7 +21,7 @@ thread_local! {
     static STATES: RefCell<BTreeMap<NodeId, StateSlot>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Lets scripts read the state of a host that starts; `None` if it stops.
+/// Lets test scripts read the state of a host that starts. Pass `None` when the host stops.
 pub(crate) fn show_state(host: NodeId, state: Option<&StateSlot>) {
     STATES.with_borrow_mut(|states| match state {
         Some(state) => states.insert(host, Rc::clone(state)),
@@ -147,6 +147,7 @@ impl<S: 'static> ScriptContext<S> {
         self.begin(ScriptFault::Heal).await;
     }
 
+    /// Injects a fault, and waits until it is in effect. Returns the handle that heals it.
     async fn begin(&self, fault: ScriptFault) -> ActiveFault {
         let number = self.faults_begun.get();
         self.faults_begun.set(number + 1);
@@ -163,6 +164,7 @@ impl<S: 'static> ScriptContext<S> {
         ids
     }
 
+    /// The ids of hosts that are to be crashed, switched off or paused.
     fn victims(&self, hosts: impl Hosts) -> Vec<NodeId> {
         let victims = self.ids(hosts);
         assert!(!victims.contains(&self.host.id), "a script cannot stop its own host");
@@ -197,7 +199,8 @@ impl ActiveFault {
     }
 }
 
-/// Returns when the simulation has carried out an order, which it does after the current step.
+/// Asks the simulation to begin or end a fault, and waits until it has. It does so once all tasks
+/// of this host wait.
 async fn carry_out(order: ScriptOrder) {
     let Some(process) = Process::current() else {
         // A traced node reaches the simulation through its standard output, as claims do.
@@ -206,6 +209,7 @@ async fn carry_out(order: ScriptOrder) {
     };
 
     Machine::current(|machine| machine.order(order));
+    // An empty disk job completes only after control has returned to the simulation.
     process.submit(|_| Ok(())).await.expect("a running node completes its jobs");
 }
 

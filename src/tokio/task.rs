@@ -18,6 +18,7 @@ where
     R: Send + 'static,
 {
     let Some(process) = Process::current() else { return tokio::task::spawn_blocking(work) };
+    // An empty disk job completes only when all other tasks of the node wait.
     let turn = process.submit(|_| Ok(()));
     tokio::spawn(async move {
         turn.await.expect("a running node completes its jobs");
@@ -35,7 +36,8 @@ pub fn block_in_place<R>(work: impl FnOnce() -> R) -> R {
     tokio::task::block_in_place(work)
 }
 
-/// Blocking code may poll a future itself. If tokio made that yield, nothing would wake it.
+/// Runs `work` without tokio's cooperative budget. Blocking code may poll a future itself, and if
+/// tokio made that yield, nothing would wake it.
 fn without_preemption<R>(work: impl FnOnce() -> R) -> R {
     match pin!(unconstrained(async { work() })).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,

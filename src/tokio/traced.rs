@@ -46,6 +46,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             panic!("this cluster cannot be traced: {obstacle}");
         }
 
+        // The variable is set only in a node's process. For this cluster's, `guest::run` never
+        // returns.
         let node = env::var(NODE).ok();
         if node.as_deref() == Some(name) {
             guest::run(&self.service, &self.other_code(), self.log_level);
@@ -62,7 +64,9 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// The reason why the processes that this command starts would not be this cluster.
+    /// The reason why the nodes cannot run as separate processes, if there is one. Each would
+    /// rebuild the cluster by running the test again with `command`, and must get the same
+    /// definition.
     fn obstacle(&self, command: &str) -> Option<&'static str> {
         static DEFINED: Mutex<BTreeMap<String, Vec<Closure>>> = Mutex::new(BTreeMap::new());
         let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);

@@ -20,6 +20,8 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Wraps a function that copies the part `V` that invariants see out of a service's state `S`.
+    /// It erases both types, and adds the JSON conversions that carry `V` between processes.
     pub fn new<S: 'static, V: Serialize + DeserializeOwned + 'static>(
         view: impl Fn(&S) -> V + Send + Sync + 'static,
     ) -> Self {
@@ -32,7 +34,8 @@ impl View {
         }
     }
 
-    /// The view of a node now; `None` until its service has returned.
+    /// Copies the part that invariants see out of a node's state. `None` until the service's start
+    /// function has returned that state.
     pub fn of(&self, state: &StateSlot) -> Option<Box<dyn Any>> {
         Some((self.project)(&**state.get()?))
     }

@@ -70,6 +70,7 @@ fn open(
     options: &OpenOptions,
 ) -> Result<Option<FileId>, JobError> {
     let &OpenOptions { read, write, append, truncate, create, create_new } = options;
+    // These are the combinations of options that `std::fs::OpenOptions` accepts.
     let is_valid = if append {
         !truncate || create_new
     } else {
@@ -125,6 +126,8 @@ impl SimulatedFile {
         Self { descriptor: Arc::clone(&self.descriptor), read: None, write: None, seek: None }
     }
 
+    /// Queues disk work on this file. It runs when all tasks of the node wait, even if nobody
+    /// awaits the result.
     fn submit<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Descriptor, &mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
@@ -141,6 +144,8 @@ impl SimulatedFile {
         self.sync(SyncScope::data(0..u64::MAX))
     }
 
+    /// Queues an fsync of this part of the file. A descriptor without a file is a directory, whose
+    /// entries are synced instead.
     fn sync(&self, scope: SyncScope) -> Completion<()> {
         match self.descriptor.file {
             Some(file) => self.descriptor.process.submit_fsync(file, scope),
@@ -156,6 +161,8 @@ impl SimulatedFile {
         self.submit(Descriptor::metadata)
     }
 
+    /// Queues a read unless one is in progress, and waits for it. The position moves only by the
+    /// bytes that fit into `buffer`, which may be smaller than at the first poll.
     pub fn poll_read(
         &mut self,
         context: &mut Context<'_>,
@@ -179,6 +186,8 @@ impl SimulatedFile {
         Poll::Ready(Ok(()))
     }
 
+    /// Waits for the previous write, queues this one, and reports success at once, as tokio does.
+    /// The next write or flush reports its error.
     pub fn poll_write(
         &mut self,
         context: &mut Context<'_>,
@@ -188,6 +197,7 @@ impl SimulatedFile {
         let count = bytes.len().min(TRANSFER_MAX);
         let bytes = bytes[..count].to_vec();
 
+        // The result of an unfinished read would be stale.
         self.read = None;
         self.write = Some(self.submit(move |descriptor, disk| {
             let file = descriptor.writable()?;
@@ -228,6 +238,7 @@ impl SimulatedFile {
         Ok(())
     }
 
+    /// Waits for the seek in progress, if any, and returns the position in the file.
     pub fn poll_complete(&mut self, context: &mut Context<'_>) -> Poll<io::Result<u64>> {
         finish(&mut self.seek, context).map_ok(|to| to.unwrap_or(self.descriptor.position()))
     }

@@ -182,6 +182,7 @@ impl TcpStream {
         }
     }
 
+    /// Closes the writing direction, so that the peer reads the end of the stream.
     pub(super) fn shut_down(&self) {
         match &self.0 {
             // It only fails if the connection has ended already.

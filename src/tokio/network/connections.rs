@@ -56,11 +56,14 @@ pub(super) struct Listener {
 }
 
 impl Socket {
+    /// Whether a read would return at once: with data, the end of the stream, or an error.
     pub fn is_readable(&self) -> bool {
         let receiver = &self.connection.receiver;
         receiver.unread() > 0 || receiver.is_finished() || self.connection.has_ended()
     }
 
+    /// Whether a write would return at once: the buffer has room, or the write fails because this
+    /// direction is closed.
     pub fn is_writable(&self) -> bool {
         let Connection { phase, sender, .. } = &self.connection;
         *phase != Phase::Opening && (sender.buffered() < SEND_BUFFER || sender.is_closed())
@@ -151,6 +154,7 @@ impl Network {
                 sockets.remove(key);
             }
         } else if self.host.owns(route.to.ip()) {
+            // Segments within the node go out at once. Others wait, so that writes can share one.
             self.flush(key);
         } else if changed.last() != Some(&key) {
             changed.push(key);
@@ -176,6 +180,7 @@ impl Network {
         }
     }
 
+    /// Sends the pending segments of all sockets that have changed since the last call.
     pub(super) fn flush_changed(&mut self) {
         for index in 0..self.connections.changed.len() {
             self.flush(self.connections.changed[index]);
@@ -187,7 +192,8 @@ impl Network {
         self.transmit(segment.route.to, IpPayload::Segment(Box::new(segment)));
     }
 
-    /// When the next step must begin at the latest.
+    /// The deadline of the earliest TCP timer, at which the node must wake up; `None` if none is
+    /// set.
     pub fn next_timeout(&self) -> Option<LocalTime> {
         assert!(self.connections.changed.is_empty(), "taking the output sets the timers");
         self.connections.timers.first().map(|&(at, _)| at)
@@ -205,6 +211,9 @@ impl Network {
         }
     }
 
+    /// Passes a segment to the connection with its addresses. A new SYN (`Content::Open`) for
+    /// addresses that are in use gets a challenge, to which a peer without that connection responds
+    /// with a reset.
     pub(super) fn receive_segment(&mut self, segment: TcpSegment) {
         let Some(&key) = self.connections.routes.get(&segment.route.reversed()) else {
             return self.receive_unknown(&segment);
@@ -222,8 +231,10 @@ impl Network {
         self.settle(key);
     }
 
+    /// Handles a segment that belongs to the connection of the socket `key`.
     fn receive_known(&mut self, key: usize, segment: TcpSegment) {
         let Socket { connection, owner, .. } = &mut self.connections.sockets[key];
+        // The program has closed its socket, so nobody can read new data. A reset tells the peer.
         if connection.is_orphan && connection.has_new_bytes(&segment) {
             return self.abort(key);
         }
@@ -240,7 +251,8 @@ impl Network {
         connection.receive(segment, self.now);
     }
 
-    /// Handles a segment that belongs to no connection: a SYN for a listener opens one.
+    /// Handles a segment that belongs to no connection: a SYN for a listener opens one. Most others
+    /// are answered with a reset.
     fn receive_unknown(&mut self, segment: &TcpSegment) {
         if segment.content == Content::Open && self.listeners.find(segment.route.to).is_some() {
             let number = self.next_number();

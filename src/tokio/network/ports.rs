@@ -68,7 +68,8 @@ impl<T: Default> Ports<T> {
     }
 }
 
-/// `0.0.0.0` covers all of IPv4, and `::` covers both families.
+/// Whether a socket that is bound to `bound` gets the packets for `ip`. `0.0.0.0` covers all of
+/// IPv4, and `::` covers both families.
 fn covers(bound: IpAddr, ip: IpAddr) -> bool {
     bound == ip || (bound.is_unspecified() && (bound.is_ipv6() || ip.is_ipv4()))
 }

@@ -72,6 +72,8 @@ pub(crate) struct SimulatedStream {
 }
 
 impl SimulatedStream {
+    /// Takes ownership of the socket with this key in the node's table. If `is_ipv6`, the stream
+    /// reports IPv4 addresses in their mapped form, such as `::ffff:10.0.0.1`.
     fn new(process: &Arc<Process>, key: usize, is_ipv6: bool) -> Self {
         let socket = &mut process.network().connections.sockets[key];
         socket.owner = Owner::Stream;
@@ -86,6 +88,7 @@ impl SimulatedStream {
         process.network().deliver_local();
 
         let stream = Self::new(process, key, to.is_ipv6());
+        // The socket becomes writable when the handshake has succeeded or failed.
         stream.writable().await?;
         stream.take_error()?.map_or(Ok(stream), Err)
     }
@@ -182,7 +185,9 @@ impl SimulatedStream {
     }
 }
 
-/// As on Linux, the bytes that have arrived come before an error, and an error is reported once.
+/// Copies received bytes without consuming them, and returns their number; 0 at the end of the
+/// stream. As on Linux, the bytes that have arrived come before an error, and an error is reported
+/// once.
 fn peek(connection: &mut Connection, buffer: &mut ReadBuf<'_>) -> io::Result<usize> {
     if connection.receiver.unread() > 0 || connection.receiver.is_finished() {
         let bytes = connection.receiver.peek(0, buffer.remaining());

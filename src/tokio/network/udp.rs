@@ -46,6 +46,8 @@ impl Mailbox {
 }
 
 impl Network {
+    /// Queues a datagram at its socket, or drops it if the queue is full. If no socket accepts it,
+    /// the sender gets an ICMP "port unreachable".
     pub(super) fn receive_datagram(&mut self, datagram: Datagram) {
         let route = datagram.route;
         let mailbox = self.mailboxes.find(route.to);
@@ -59,6 +61,8 @@ impl Network {
         }
     }
 
+    /// Handles an ICMP "port unreachable" for a datagram that this node has sent on `route`. As on
+    /// Linux, only a connected socket learns of it.
     pub(super) fn on_unreachable(&mut self, route: Route) {
         let mailbox = self.mailboxes.find(route.from);
         if let Some(mailbox) = mailbox.filter(|mailbox| mailbox.connected == Some(route)) {
@@ -124,6 +128,7 @@ impl SimulatedUdp {
         bytes: &[u8],
         to: SocketAddr,
     ) -> Poll<io::Result<usize>> {
+        // The socket is always ready (`true`). The poll only makes a busy task yield now and then.
         ready!(self.mailbox(|mailbox| mailbox.waiters.poll(true, context)))?;
         Poll::Ready(self.try_send_to(bytes, to))
     }
@@ -140,6 +145,8 @@ impl SimulatedUdp {
         self.try_send_to(bytes, self.peer_addr()?)
     }
 
+    /// A simulated UDP socket is always writable, so this only makes a busy task yield now and
+    /// then.
     pub async fn writable(&self) -> io::Result<()> {
         poll_fn(|context| self.mailbox(|mailbox| mailbox.waiters.poll(true, context))).await
     }
@@ -154,7 +161,8 @@ impl SimulatedUdp {
         poll_fn(|context| self.poll_recv_ready(context)).await
     }
 
-    /// The part of a datagram that does not fit is lost.
+    /// Copies as much of the next datagram as fits, and leaves it in the queue. Returns the number
+    /// of bytes copied, and the sender.
     pub fn try_peek_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         self.mailbox(|mailbox| {
             mailbox.take_error()?;

@@ -108,12 +108,14 @@ overrides! {
     }
 
     fn nanosleep(time: *const timespec, rest: *mut timespec) -> c_int {
+        // A node that blocks its thread fails the test. The call succeeds (0) without sleeping.
         forbid(BLOCKS).then_some(0)
     }
 
     fn clock_nanosleep(
         id: c_int, flags: c_int, time: *const timespec, rest: *mut timespec
     ) -> c_int {
+        // A node that blocks its thread fails the test. The call succeeds (0) without sleeping.
         forbid(BLOCKS).then_some(0)
     }
 
@@ -165,6 +167,7 @@ overrides! {
     }
 
     fn sched_getaffinity(process: c_int, bytes: usize, mask: *mut u8) -> c_int {
+        // A node sees the same number of processors on every computer.
         (is_in_node() && bytes > 0).then(|| {
             // SAFETY: the caller provides room for `bytes` bytes, and that is at least one.
             unsafe {
@@ -244,7 +247,9 @@ unsafe fn fill(bytes: *mut u8, count: usize) -> Option<()> {
     Some(())
 }
 
-/// Ends a timed wait of a node at once; `None` for all other operations.
+/// Makes a node's timed futex wait time out at once, and tells the simulation how long it would
+/// have slept. An idle tokio sleeps in this way. `None` lets the real call handle all other
+/// operations.
 ///
 /// # Safety
 /// The arguments must be valid for futex(2).
@@ -280,6 +285,8 @@ unsafe fn refuse(path: *const c_char, flags: c_int) -> Option<c_int> {
     (!may_read(path.as_ref())).then(|| fail(libc::ENOENT))
 }
 
+/// Refuses a simulated node's change to a real file with `EACCES`, and fails the test. Outside a
+/// node it returns `None`, which lets the real call go ahead.
 fn forbid_change() -> Option<c_int> {
     forbid(FILE).then(|| fail(libc::EACCES))
 }

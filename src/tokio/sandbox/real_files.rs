@@ -32,7 +32,9 @@ pub(super) fn allow(fixtures: &[PathBuf]) {
     READABLE.set(fixtures.chain(PROGRAM_FOLDER.clone()).collect());
 }
 
-/// Whether the running node may read a path. If that would be an escape, the node fails.
+/// Whether the running node may read this real path: system files and the test's fixtures are
+/// allowed. Files that reveal the number of processors are only hidden. Any other path also fails
+/// the test.
 pub(super) fn may_read(path: &Path) -> bool {
     // An empty path stands for a file that is open.
     if path.as_os_str().is_empty() || thread::panicking() {

@@ -46,12 +46,14 @@ impl Watchdog {
         (Self { progress, end }, watched)
     }
 
-    /// Returns when the run has ended.
+    /// Waits until the run has ended. If a node's code does not return for too long in real time,
+    /// it aborts the program, and names `seed` in the message.
     pub fn wait(self, seed: u64) {
         let mut previous = 0;
         let mut checks = 0;
         while self.end.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let progress = self.progress.load(Ordering::Relaxed);
+            // The counter is odd while the code of a node runs.
             let is_in_same_step = progress == previous && progress % 2 == 1;
             checks = if is_in_same_step { checks + 1 } else { 0 };
             previous = progress;
@@ -65,13 +67,15 @@ impl Watchdog {
 }
 
 impl Watched {
+    /// Calls `run`, and lets the watchdog see this thread's progress until it returns.
     pub fn run(self, run: impl FnOnce()) {
         PROGRESS.set(self.progress);
         run();
     }
 }
 
-/// Runs code that must return soon. It must not panic.
+/// Runs code that must return soon. It must not panic. The watchdog's counter is odd meanwhile, and
+/// the watchdog aborts the program if it stays at that value.
 pub(super) fn step<R>(run: impl FnOnce() -> R) -> R {
     let count = || PROGRESS.with_borrow(|progress| progress.fetch_add(1, Ordering::Relaxed));
     count();

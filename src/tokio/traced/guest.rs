@@ -36,7 +36,9 @@ thread_local! {
     static PUBLISH: RefCell<Box<dyn FnMut()>> = RefCell::new(Box::new(|| ()));
 }
 
-/// Runs one host: a node of the service with its clients, or one of the `others`.
+/// The main function of a process that elara has started for one host: a node of the service with
+/// its clients, or one of the `others`. Standard input says which, and then brings the clients'
+/// operations.
 pub(super) fn run(service: &HostCode, others: &[HostCode], level: LevelFilter) -> ! {
     super::backtrace::exit_at_panics();
     let log = NodeLog { level, is_read: || true, write: |line| eprintln!("{line}") };
@@ -68,14 +70,17 @@ pub(super) fn run(service: &HostCode, others: &[HostCode], level: LevelFilter) -
 )]
 fn new_runtime() -> LocalRuntime {
     let mut builder = Builder::new_current_thread();
+    // Whenever all tasks wait, the node sends its state to elara, for the invariants.
     builder.enable_all().on_thread_park(|| PUBLISH.with_borrow_mut(|publish| publish()));
 
     let is_fifo = env::var_os(FIFO_TASKS).is_some_and(|value| value == "1");
+    // The hash is a random seed. It repeats, because elara's kernel supplies the entropy.
     seed_runtime(&mut builder, std::hash::RandomState::new().hash_one(()), is_fifo);
     builder.build_local(LocalOptions::default()).expect("a runtime starts")
 }
 
-/// Answers `init`, which names this host and all others.
+/// Reads and answers the `init` message of Maelstrom's protocol. Returns this host's id, and a
+/// configuration with the names of all hosts.
 async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> (NodeId, SystemConfig) {
     let line = lines.next_line().await.ok().flatten().unwrap_or_default();
     let init: Json = serde_json::from_str(&line).unwrap_or_default();
@@ -90,7 +95,8 @@ async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> (NodeId, SystemCo
     (id, SystemConfig::default_of(&SERVICE).with_node_names(names))
 }
 
-/// Sends elara each new view of the state, when all tasks wait.
+/// Prints the part of the state that invariants see, as JSON for elara, whenever all tasks wait and
+/// it has changed.
 async fn publish_views(view: View, state: StateSlot) {
     let mut published = String::new();
     PUBLISH.set(Box::new(move || {
@@ -103,6 +109,7 @@ async fn publish_views(view: View, state: StateSlot) {
         }
     }));
 
+    // Other threads may change the state too, so the runtime must wake up now and then.
     loop {
         tokio::time::sleep(VIEW_INTERVAL).await;
     }
