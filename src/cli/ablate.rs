@@ -69,7 +69,8 @@ struct Job<'a> {
     is_search: bool,
 }
 
-/// Makes paired runs, and prints them in the order of the patterns.
+/// Runs `elara ablate`: runs scenarios with and without a pattern, such as `pre-vote`, and prints
+/// the violation that each pattern prevents.
 pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let jobs = select_jobs(&arguments.names, &arguments.set, program)?;
 
@@ -87,7 +88,8 @@ pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit
     Ok(Exit::of_ablation(&report))
 }
 
-/// Makes the paired runs of all jobs. A search keeps only the patterns that prevent a violation.
+/// Runs each job's scenario with its patterns on and off. A job with `is_search` tries every
+/// pattern of its system, and keeps only those that prevent a violation.
 fn run_jobs(
     jobs: &[Job<'_>],
     arguments: &AblateArguments,
@@ -104,6 +106,7 @@ fn run_jobs(
             pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
             command: program.run_command(&job.name, &[], &arguments.set),
             stop: &interrupt::is_interrupted,
+            // Violations are expected here, so the bar counts no run as failed.
             ended: &|| bar.borrow_mut().record_run(runs, false),
         };
         let mut job_rows = run_pairs(job.system, &job.scenario, &options)
@@ -138,7 +141,8 @@ fn run_jobs(
     })
 }
 
-/// The scenarios that these names refer to; without any name, all shipped ones.
+/// The scenarios for these names of files, patterns, systems or shipped scenarios; without any
+/// name, all shipped ones. `set` has the `--set` options, which apply to each.
 fn select_jobs<'a>(
     names: &[String],
     set: &[String],
@@ -171,8 +175,8 @@ fn select_jobs<'a>(
     Ok(jobs)
 }
 
-/// The shipped scenarios, each with only the paired runs that a name selects by their scenario,
-/// system or pattern. Without any name, all are selected.
+/// The shipped scenarios, each with only those `ablations` (runs with patterns off) that a name
+/// selects by their scenario, system or pattern. Without any name, all are selected.
 fn shipped_jobs<'a>(
     names: &[&String],
     set: &[String],

@@ -150,7 +150,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// The arguments that may name patterns.
+    /// The arguments that may name patterns, as in `--without pre-vote`. They are mutable so that
+    /// the caller can replace synonyms by the proper names.
     pub fn pattern_names(&mut self) -> &mut [String] {
         match self {
             Self::CrashTest(args) => &mut args.of_scenario.without,
@@ -407,7 +408,7 @@ fn parse_trace_file(name: &str) -> Result<TraceFile, String> {
     Ok(TraceFile { path, format })
 }
 
-/// A name without an extension is valid, because it may be a pipe.
+/// Accepts a path that ends in `.svg`, or one without an extension, because that may be a pipe.
 fn parse_svg_path(name: &str) -> Result<PathBuf, String> {
     let path = PathBuf::from(name);
     match path.extension() {

@@ -66,6 +66,7 @@ pub fn open_url(url: &str, terminal: &Terminal) {
     }
 }
 
+/// The reason to assume that no user is watching, so that no browser is opened; else `None`.
 fn reason_to_skip() -> Option<&'static str> {
     if is_ci() {
         Some("this is CI")

@@ -98,6 +98,7 @@ impl From<ObjectsArgument> for Objects {
 
 /// A value in the JSON syntax of histories. A plain word is a string.
 fn parse_value(text: &str) -> Result<Value, String> {
+    // The parser reads whole entries of a history, so the value is wrapped in a dummy one.
     let entry = format!("{{\"process\":0,\"type\":\"invoke\",\"value\":{text}}}");
     let mut entries = HistoryReader::new("--initial", entry.as_bytes());
     match entries.next() {
@@ -174,7 +175,8 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     Ok(exit)
 }
 
-/// Checks with the given budget of steps, or with growing budgets while there is time.
+/// Checks a history, with at most `--budget` steps of search. With `--for`, a search that has spent
+/// its steps starts again with more, as long as there is time.
 fn check_within_budget(
     recording: &Recording,
     arguments: &CheckArguments,
@@ -202,8 +204,8 @@ fn check_within_budget(
     }
 }
 
-/// A larger budget that fits into the remaining time. It must be larger by more than half, so that
-/// it may change the result.
+/// The number of search steps for the next attempt, given that `steps` took `elapsed`. `None`
+/// unless over 1.5 times as many fit into the remaining time: fewer would hardly change the result.
 fn next_budget(steps: u64, elapsed: Duration, remaining: Duration) -> Option<u64> {
     let affordable = u128::from(steps) * remaining.as_nanos() / elapsed.as_nanos().max(1);
     let next = affordable.min(u128::from(steps.saturating_mul(BUDGET_GROWTH_MAX))) as u64;

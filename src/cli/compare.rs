@@ -110,7 +110,8 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     Ok(Exit::AsExpected)
 }
 
-/// The data of the page for a scenario that was read already, as `--report` writes it.
+/// Makes both runs of a comparison for the playground, and returns the JSON that `--report` would
+/// write. `text` is the scenario, `set` has its overrides, and `scene_of` builds the animations.
 pub fn page_data(
     name: &str,
     text: &[u8],
@@ -137,7 +138,7 @@ struct Pair {
 impl Pair {
     fn run(variants: [Variant; 2], program: &Program<'_>) -> Result<Self, Failure> {
         let [first, second] = &variants;
-        // Each may have another command, and neither runs unless both may.
+        // Both are loaded first, so that neither runs unless the user trusts the commands of both.
         let (first_scenario, first_system) = load_variant(first, program)?;
         let (second_scenario, second_system) = load_variant(second, program)?;
 
@@ -180,7 +181,9 @@ impl Pair {
     }
 }
 
-/// The two runs. They differ in the first option that applies; all other options apply to both.
+/// Chooses the settings and the labels of the two runs to compare; `text` is the first scenario.
+/// They differ in the first of these that is given: a second scenario, a second seed, patterns that
+/// are off, `--set`, or a seed. All other options apply to both.
 fn select_variants(
     arguments: &CompareArguments,
     text: Vec<u8>,
@@ -241,6 +244,8 @@ fn select_variants(
     Ok([one, other])
 }
 
+/// Parses the scenario of one of the two runs, and finds its system. Fails if the user does not
+/// trust the scenario's shell commands.
 fn load_variant<'a>(
     variant: &Variant,
     program: &Program<'a>,
@@ -251,7 +256,7 @@ fn load_variant<'a>(
     Ok((scenario, system))
 }
 
-/// Runs a variant with its trace.
+/// Makes one of the two runs to compare, and records its events and the command that repeats it.
 fn run_variant(
     variant: &Variant,
     scenario: Scenario,

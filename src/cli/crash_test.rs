@@ -83,7 +83,7 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     for group in report.groups.iter_mut().chain(&mut report.known) {
         group.replay = format!("{command}{}", CaseArguments::text_of(&group.case));
     }
-    // Without the patterns, a replay may trace a new mistake back to a known one.
+    // Without the `--known` options, a replay may trace a new bug back to a known one.
     for group in &mut report.groups {
         group.replay += &known_options(arguments);
     }
@@ -92,8 +92,8 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     finish(&report, &CrashAdvice { native, next }, &arguments.output, program)
 }
 
-/// Tests the scenario with this name. Writes each mistake to a record in the current folder, which
-/// `replay` and `shrink` take like any other.
+/// Cuts the power at each step of the nodes of the scenario `name`. Each bug that this finds is
+/// written to a scenario file in the current folder, for `replay` and `shrink`.
 fn test_scenario(
     name: &str,
     arguments: &CrashTestArguments,
@@ -155,8 +155,8 @@ fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
     })
 }
 
-/// Tests all states or the chosen one. If a folder is exported, also returns the command that
-/// checks it without elara.
+/// Tests the states of the disk that a crash of the command can leave, or only the one of `--at`.
+/// If a state is exported to a folder, also returns the command that checks it without elara.
 fn test_commands(
     commands: &Commands,
     options: &CrashOptions<'_>,
@@ -194,6 +194,8 @@ fn test_commands(
     }
 }
 
+/// Checks that `--export` can have a crash state to write, and that it would overwrite neither the
+/// folder nor the file `FOLDER.stdout` beside it.
 fn check_export(folder: &Path, arguments: &CrashTestArguments) -> Result<(), Failure> {
     if arguments.check.is_none() && arguments.case.at.is_none() {
         let message =
@@ -205,7 +207,9 @@ fn check_export(folder: &Path, arguments: &CrashTestArguments) -> Result<(), Fai
     files::check_writable(folder)
 }
 
-/// The command that runs the check on an exported folder.
+/// The shell command that runs the check on an exported folder without elara, such as
+/// `(cd ./crashed && sh -c ./load) < ./crashed.stdout`. Its input is the output of the program
+/// before the crash. `None` without a check.
 fn native_command(commands: &Commands, folder: &Path) -> Option<String> {
     let path = |path: &Path| quoted(&Path::new(".").join(path).to_string_lossy());
     let mut words = Vec::new();
@@ -219,7 +223,8 @@ fn native_command(commands: &Commands, folder: &Path) -> Option<String> {
     Some(format!("(cd {} && {}) < {}", path(folder), words.join(" "), path(&printed)))
 }
 
-/// The command without the options that only select states.
+/// This `crash-test` command line with `file_system`, and without the options that choose crashes,
+/// such as `--at` or `--errors`. Suggested commands append their own.
 fn base_command(
     arguments: &CrashTestArguments,
     file_system: Option<FileSystem>,

@@ -35,8 +35,8 @@ fn render_json(entries: &[ListEntry], program: &Program<'_>) -> String {
     format!("{all:#}\n")
 }
 
-/// A system includes its ablations, so that a UI can offer a switch for each. A pattern includes
-/// the texts of its lesson.
+/// An entry of `elara list --format json`. A system includes the patterns that it can switch off,
+/// so that a UI can offer a switch for each. A pattern includes the texts of its lesson.
 fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenario)]) -> Value {
     let mut record =
         json!({ "kind": entry.kind.singular(), "name": entry.name, "about": entry.about });
@@ -74,6 +74,8 @@ fn table(entries: &[ListEntry], colors: ColorMode) -> String {
     tables.join("\n")
 }
 
+/// A heading, and a line with the name and the summary of each entry. Patterns also get subheadings
+/// by their source, and those of the book begin with their chapter. `entries` must not be empty.
 fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
     let mut text = format!("{}\n", colors.paint(TextColor::Bold, entries[0].kind.plural()));
@@ -151,6 +153,7 @@ fn require_entries<'a>(
     Ok(found)
 }
 
+/// The text that `elara explain` prints for an entry: its name, summary, details and synonyms.
 fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
     let terminal = &program.terminal;
     let width = terminal.width;
@@ -177,6 +180,7 @@ fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
     }
 
     for line in details.lines() {
+        // Indented lines are preformatted, and the items of a list get a hanging indent.
         let wrapped_line = match line.as_bytes().first() {
             Some(b' ') => line.to_owned(),
             Some(b'-') => wrapped(line, width - 2).join("\n  "),

@@ -40,7 +40,8 @@ pub fn read_scenario(name: &str, shipped: &Shipped<'_>) -> Result<Vec<u8>, Failu
     read_within_limit(name, File::open(path).map_err(to_failure)?)
 }
 
-/// The size of a pipe or a device is unknown, so reading stops at the limit.
+/// Reads a scenario of at most `SIZE_MAX` bytes. The size of a pipe or a device is not known in
+/// advance, so this reads one byte more to find out whether it is too large.
 fn read_within_limit(name: &str, source: impl Read) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     source.take(SIZE_MAX + 1).read_to_end(&mut bytes).map_err(|error| cannot_read(name, &error))?;
@@ -140,6 +141,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 /// Checks that files can be written into a folder, which need not exist yet.
 pub fn check_folder(path: &Path) -> Result<(), Failure> {
     if path.is_dir() {
+        // Any name will do, because the check only creates and removes a temporary file.
         return check_writable(&path.join("file"));
     }
     check_absent(path).and_then(|()| check_writable(path))

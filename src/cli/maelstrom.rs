@@ -44,7 +44,8 @@ pub enum NemesisKind {
 }
 
 impl NemesisKind {
-    /// The name of this kind in a scenario's swarm.
+    /// The name of this kind in a scenario's list of random faults, `{ "swarm": [...] }`. `None`
+    /// for `Swarm`, which is no fault itself.
     const fn in_swarm(self) -> Option<&'static str> {
         match self {
             Self::Partition => Some("partition"),
@@ -156,11 +157,13 @@ impl Test {
         Ok(scenario)
     }
 
-    /// The scenario's key `nemesis`: a swarm, or a list of fault generators.
+    /// The scenario's key `nemesis`: a list of generators of random faults, or a swarm, in which
+    /// each seed picks its own mix of faults.
     fn nemesis(&self) -> Value {
         let mut faults = self.faults.clone();
         faults.sort_unstable();
         faults.dedup();
+        // `Swarm` is the last variant, so sorting has moved it to the end.
         match faults[..] {
             [NemesisKind::Swarm] => json!({ "swarm": MAELSTROM_KINDS }),
             [.., NemesisKind::Swarm] => {
@@ -171,7 +174,8 @@ impl Test {
         }
     }
 
-    /// The levels for the consistency models. They replace the workload's default one.
+    /// Translates Elle's names in `--consistency-models` to elara's consistency levels, without
+    /// duplicates. They replace the workload's default level.
     fn levels(&self) -> Result<Vec<&'static str>, String> {
         let mut levels = Vec::new();
         for model in &self.consistency_models {
@@ -186,6 +190,8 @@ impl Test {
         Ok(levels)
     }
 
+    /// The scenario's key `workload`, with clients like Maelstrom's: each stays with one node and
+    /// never repeats an update, and their pauses are chosen so that together they reach `rate`.
     fn workload_section(&self, workload: &Workload) -> Result<Value, String> {
         if programs().is_empty() {
             return Err("programs can only run on Linux on x86-64 or arm64".into());
@@ -223,8 +229,9 @@ impl Test {
         wakeups + operations * events_per_operation
     }
 
-    /// The generators of a kind of faults. The first fault of each comes at once, so that every run
-    /// tests it.
+    /// The entries of the scenario's `nemesis` that repeat this kind of fault at random intervals.
+    /// With `in-turn`, the first fault comes at once, so that every run tests it, and each interval
+    /// counts from the end of the previous fault.
     fn generators(&self, kind: NemesisKind) -> Vec<Value> {
         let interval = self.fault_interval;
         let up_to = |longest| uniform(Duration::ZERO, longest);

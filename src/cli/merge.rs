@@ -22,6 +22,7 @@ const CRASH_TEST: &str = "crash-test";
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let mut files: Vec<ShardFile> =
         arguments.files.iter().map(|path| ShardFile::read(path)).collect::<Result<_, _>>()?;
+    // Only the report of a crash test has this key, for its crash points.
     if files[0].documents[0].get("points").is_some() {
         return merge_crash_tests(files, arguments, program);
     }
@@ -69,7 +70,8 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     }
 
     let mut printed = Ok(());
-    // Each scenario begins with the same setting.
+    // Each scenario has a report for each setting of `--vary`, in the same order. So the next
+    // scenario begins where the first setting comes again.
     for settings in merged.chunk_by(|_, next| next.setting != merged[0].setting) {
         printed = printed.and(sweep::print_text(settings, output, metrics, program));
     }
@@ -133,7 +135,8 @@ impl ShardFile {
         Ok(Self { name, documents })
     }
 
-    /// Removes the rows of each sweep from its document.
+    /// Removes the rows, one for each run, from the document of each sweep, and returns them. The
+    /// rest of a document can then be parsed as a report.
     fn take_rows(&mut self) -> Vec<Vec<Value>> {
         let take =
             |document: &mut Value| match document.as_object_mut()?.shift_remove(sweep::ROWS_KEY)? {

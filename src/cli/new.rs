@@ -116,6 +116,7 @@ fn starting_point(name: &str, systems: &[&'static Description]) -> String {
     with_schema(&scenario_text(name, systems))
 }
 
+/// Inserts `$schema` as the first key of a scenario's text, so that editors can check the file.
 fn with_schema(scenario: &str) -> String {
     // Editors resolve the path relative to the file only if it begins with a dot.
     let schema = format!("{{\n  \"$schema\": \"./{SCHEMA_FILE}\",\n");

@@ -18,7 +18,9 @@ pub enum ScenarioSource<'a> {
     Record(&'a str),
 }
 
-/// The next command after this run, if there is one. The run must have its `replay` command.
+/// The command to suggest after this run: more seeds after a pass, `shrink` after a violation, and
+/// the HTML report if the verdict is unknown or the run is shrunk already. The run must have its
+/// `replay` command.
 pub fn command(
     origin: ScenarioSource<'_>,
     scenario: &Scenario,
@@ -43,6 +45,7 @@ pub fn command(
             Some(shrink(name) + &other_checker(scenario, run))
         }
         (RunVerdict::Violation, ScenarioSource::Program) => {
+            // `shrink` needs a scenario file, so `--drawn` first writes this run to one.
             let file = file_name(run);
             Some(format!("{} --drawn {} -q; {}", run.replay, quoted(&file), shrink(&file)))
         }
@@ -54,7 +57,8 @@ fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
     scenario.failure.as_ref().is_some_and(|record| record.shrunk && record.digest == run.digest)
 }
 
-/// `shrink` looks for the recorded violation, so it needs an option if the run has only others.
+/// The option `--checker NAME` after a space, if the run fails only other checkers than the one
+/// that its file records; else empty. Without it, `shrink` would look for the recorded violation.
 fn other_checker(scenario: &Scenario, run: &RunReport) -> String {
     let is_found =
         |checker: &str| run.conclusive_violations().any(|found| found.checker == checker);

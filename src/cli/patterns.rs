@@ -97,7 +97,8 @@ pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, Stri
     files
 }
 
-/// The section with the marked functions of a pattern's file; empty if it has no file.
+/// The section "In Rust" of a pattern's page. It quotes each function of the pattern's source file
+/// that follows a `CODE_MARK` line, without attributes. It is empty if there is none.
 fn code(pattern: &Pattern) -> String {
     let mut functions = Vec::new();
     let mut lines = pattern.source.lines();
@@ -170,8 +171,9 @@ fn page(
     (format!("# {}\n\n{}\n", title(pattern), paragraphs.join("\n\n")), picture)
 }
 
-/// The name of a pattern as a title: `singular-update-queue` is Singular Update Queue. A rule of a
-/// protocol keeps its name.
+/// The title of a pattern: the text before the first colon in the header of its file. Without one,
+/// a pattern of the book gets its name in title case, as in Singular Update Queue, and any other
+/// keeps its name.
 pub(super) fn title(pattern: &Pattern) -> String {
     match (header(pattern).split_once(": "), pattern.origin) {
         (Some((title, _)), _) => title.to_owned(),
@@ -180,8 +182,8 @@ pub(super) fn title(pattern: &Pattern) -> String {
     }
 }
 
-/// The paragraph of a pattern's header that begins with this bold word, without the word; empty if
-/// there is none.
+/// The text after a label such as `**Rule**: ` in the module comment of a pattern's file, to the
+/// end of its paragraph and on one line. It is empty if no paragraph has the label `word`.
 pub(super) fn part(pattern: &Pattern, word: &str) -> String {
     let header = header(pattern);
     let beginning = format!("**{word}**: ");
@@ -201,6 +203,7 @@ pub(super) fn explanation<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenar
     let is_off =
         |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
     let candidates = scenarios.iter().filter(|(_, scenario)| is_off(scenario));
+    // `false` sorts first, so a scenario in the folder of the patterns is preferred.
     let best = candidates.min_by_key(|(name, _)| !name.starts_with(PATTERN_SCENARIOS));
     best.map_or("", |(_, scenario)| &scenario.about)
 }
@@ -255,7 +258,8 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     facts.join("\n")
 }
 
-/// The bug of each system without the pattern, and a small run that shows it, with its picture.
+/// Markdown paragraphs on what breaks in each system without the pattern. If a small failing
+/// scenario is shipped for it, this runs it, adds its explanation, and also returns an SVG picture.
 fn ablation_paragraphs(
     pattern: &Pattern,
     systems: &[&dyn System],

@@ -45,6 +45,8 @@ pub struct PlaygroundArguments {
     worker: bool,
 }
 
+/// Runs `elara playground`, which serves the page on this machine. With `--worker` it answers one
+/// request of that page instead, and with `--wasm` it prints a page that needs no server.
 pub fn playground(arguments: &PlaygroundArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     if arguments.worker {
         request::work(program).map_err(|error| Failure::Other(error.to_string()))?;

@@ -75,7 +75,8 @@ impl<'a> Program<'a> {
         format!("{:#}\n", schema(&self.descriptions(), &custom))
     }
 
-    /// Reads a scenario, applies the overrides, and [admits](Self::admit) it.
+    /// Reads a scenario, applies the `--set` options in `set`, and finds the system that runs it.
+    /// Fails if the user does not trust the scenario's shell commands.
     pub fn load_scenario(
         &self,
         name: &str,
@@ -100,7 +101,7 @@ impl<'a> Program<'a> {
     }
 
     /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command
-    /// line alone.
+    /// line alone. The user has typed its shell commands, so they run without a question.
     pub fn parse_own_scenario(
         &self,
         name: &str,
@@ -135,6 +136,8 @@ impl<'a> Program<'a> {
         self.parse_and_warn_once(name, text, set, &mut SortedSet::new())
     }
 
+    /// Parses a scenario with the `--set` options in `set`, whose values no seed may then vary.
+    /// Prints the warnings that are not in `printed` yet, and adds them to it.
     fn parse_and_warn_once(
         &self,
         name: &str,
@@ -175,8 +178,9 @@ impl<'a> Program<'a> {
         Ok(system)
     }
 
-    /// The system of a scenario that starts no process and names no file of the machine. No trust
-    /// admits any other.
+    /// The system that runs a scenario in the playground. Anybody may have written that scenario,
+    /// so it is rejected if it starts a process or names a file of this machine, even with
+    /// `--trust`.
     pub fn admit_simulated(
         &self,
         name: &str,
@@ -198,8 +202,8 @@ impl<'a> Program<'a> {
         )))
     }
 
-    /// Writes a scenario to a file. If it was admitted, the file runs in this working directory
-    /// without a question.
+    /// Writes a scenario to a file. Those of its shell commands that this process may run are saved
+    /// as accepted, so that a replay in this working directory does not ask about them.
     pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
         files::write_atomically(path, &scenario.to_json())?;
         self.trust.remember(scenario, &self.terminal);
@@ -215,7 +219,8 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// The command that runs a scenario in this way, without its seed.
+    /// The command line that runs a scenario, without its seed, such as
+    /// `elara run my.json --without pre-vote --set network.loss=0.05`.
     pub fn run_command(&self, scenario: &str, without: &[String], set: &[String]) -> String {
         self.command_for("run", &quoted(scenario), without, set)
     }

@@ -17,7 +17,8 @@ use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
 const BAR_DELAY: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Does the work. If it takes long, shows how much of `length` in virtual time is done.
+/// Calls `work`. If that takes long, another thread shows a progress bar: the virtual time that the
+/// run reports in `progress`, out of `length`.
 pub fn with_bar<T>(
     name: &str,
     length: Duration,
@@ -28,6 +29,7 @@ pub fn with_bar<T>(
         return work();
     }
 
+    // Nothing is ever sent: dropping the sender tells the thread that the work is done.
     let (end, ended) = channel::<()>();
     thread::scope(|scope| {
         // If the machine has no room for a thread, there is no bar.
@@ -78,7 +80,8 @@ impl SweepBar {
         Self { bar, start: WallClock::now(), limit, runs: 0, failures: 0 }
     }
 
-    /// Counts one of `total` runs as finished.
+    /// Counts one of `total` runs as finished, and estimates the time left. The bar shows the share
+    /// of the runs or of the time limit, whichever is greater.
     pub fn record_run(&mut self, total: u64, failed: bool) {
         self.runs += 1;
         self.failures += u64::from(failed);
@@ -87,6 +90,7 @@ impl SweepBar {
         }
 
         let elapsed = self.start.elapsed();
+        // Without a limit this is 1, the least position, so only the runs count.
         let by_time = self
             .limit
             .map_or(1, |limit| position(elapsed.as_millis() as u64, limit.as_millis() as u64));

@@ -221,6 +221,8 @@ fn checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
     general.chain(own).collect()
 }
 
+/// The entry of a checker for `elara list` and `elara explain`. `text` says what it checks, and
+/// also serves as the summary if the property has no description.
 fn checker_entry(property: &Property, text: &str) -> ListEntry {
     let Property { name, about, .. } = property;
     if about.is_empty() {
@@ -236,6 +238,8 @@ fn checker_entry(property: &Property, text: &str) -> ListEntry {
     ListEntry::new(EntryKind::Checkers, name, about).with_text(format!("{kind}\n\n{text}"))
 }
 
+/// The entry of a fault for `elara explain`: an example, and a table of its keys in `width`
+/// columns. Keys are indented by 2 spaces, and the forms of their values by 4.
 fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
     let mut text = format!("  {}\n\nKeys:\n", spec.example);
     for key in spec.keys() {
@@ -245,7 +249,8 @@ fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
     ListEntry::new(EntryKind::Faults, spec.name, spec.about).synonyms(spec.synonyms).with_text(text)
 }
 
-/// The keys and the words that are valid in a value, with their descriptions from the schema.
+/// Table rows with the keys and the words that the JSON Schema `value` allows, each with its
+/// description. They are indented by `indent` spaces, nested keys by more, and wrapped at `width`.
 fn describe_value(value: &Value, indent: usize, width: usize) -> String {
     let mut text = String::new();
     let description =

@@ -57,7 +57,9 @@ impl Job<'_> {
         !self.system.description().host.has_processes && !is_built_in(self.system.description())
     }
 
-    /// Whether a second run would repeat the user's output, and hit their breakpoints again.
+    /// Whether to explain a violation from the first run, instead of running again. That is so in a
+    /// replay of the user's own code, where a second run would repeat their output and hit their
+    /// breakpoints again.
     fn is_single_run(&self) -> bool {
         self.is_replay && self.runs_own_code()
     }
@@ -125,7 +127,8 @@ fn run_each(
     result.map(|()| exit)
 }
 
-/// Writes the scenario with the random choices of its seed, and with the patterns that are off.
+/// Writes the file of `--drawn`, if that option is given: the scenario with the faults and settings
+/// that its seed chose at random spelled out, and with the patterns that are off.
 fn write_drawn(
     job: &Job<'_>,
     run: &RunReport,
@@ -227,6 +230,8 @@ struct FirstRun {
     written: Result<(), Failure>,
 }
 
+/// Runs a job, and meanwhile writes the system calls and packets that `output` asks for. Later
+/// runs, which explain a violation or check determinism, do not write them again.
 fn first_run(
     job: &Job<'_>,
     output: &OutputArguments,
@@ -277,6 +282,7 @@ fn report_run(
     } else if is_identical {
         program.terminal.notice(&format!("2 runs, identical: digest {}", report.digest));
     } else if job.check_determinism {
+        // The second run was cut short, so determinism is neither shown nor refuted.
         exit = exit.more_severe(Exit::Unknown);
     }
     Ok(Reported { run: report, explanation, exit: written.map(|()| exit) })
@@ -307,6 +313,8 @@ fn repeater<'a>(job: &'a Job<'_>) -> Repeater<'a> {
     Repeater { system: job.system, scenario: &job.scenario, stop: &interrupt::is_interrupted }
 }
 
+/// Repeats `run` with `options`, which may record more, and tells whether both runs were the same.
+/// If they differ, that is noted in `run`.
 fn repeat_job(
     job: &Job<'_>,
     run: &mut RunReport,
@@ -319,14 +327,15 @@ fn repeat_job(
     result.map_err(|error| Failure::cannot_run(&job.name, &error))
 }
 
-/// The explanation of the first violation, or of one that a broken assumption explains. It needs
-/// the trace, so the run is repeated if it has none.
+/// Explains the first violation, or else one that is excused because the faults broke an assumption
+/// of the system. That needs the trace, so a run without one is repeated, and `report` is replaced.
 fn build_explanation(
     job: &Job<'_>,
     report: &mut RunReport,
     program: &Program<'_>,
 ) -> Option<Explanation> {
-    // If variations have decided the verdict, a known or excused violation needs no explanation.
+    // If reruns with small changes (variations) have decided the verdict, a known or excused
+    // violation needs no explanation.
     if report.violations.is_empty() || (report.variations.is_some() && !report.fails()) {
         return None;
     }
@@ -360,7 +369,8 @@ fn build_explanation(
         return Some(explanation);
     }
 
-    // Losses are listed in the records of `shrink` and `crash-test`, which are short.
+    // Only the files of `shrink` and `crash-test` list what a power failure loses. Their runs are
+    // short, so the full search for a missing fsync is affordable.
     let is_reduced =
         job.scenario.faults.iter().any(
 |scheduled| matches!(&scheduled.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
@@ -408,7 +418,8 @@ fn move_states_to_focus(
 /// [`Scene::of`] or [`Scene::outline`].
 pub type SceneOf = fn(&RunReport, Option<&Explanation>) -> Scene;
 
-/// The data of the page of a run, as `--report` writes it.
+/// Runs a scenario for the playground, and returns the JSON that `--report` would write. `scene_of`
+/// builds the animation. The overrides in `set` are applied already, and only appear in commands.
 pub fn page_data(
     name: &str,
     scenario: Scenario,

@@ -22,7 +22,7 @@ impl SeedFile {
         path.is_file().then(|| Self { path: path.with_extension("seeds.jsonl") })
     }
 
-    /// The seeds to run first.
+    /// The seeds that have failed before, which a sweep runs first.
     pub fn seeds(&self) -> Result<SortedSet<u64>, Failure> {
         Ok(self.read()?.iter().map(|line| line.seed).collect())
     }
@@ -38,7 +38,8 @@ impl SeedFile {
         files::write_atomically(&self.path, &remembered::render(&all))
     }
 
-    /// A notice if some of the seeds were found with other packages than these.
+    /// A notice if a saved seed has failed with other installed programs or libraries than `now`
+    /// describes. The same seed may then give another run.
     pub fn mismatch(&self, now: &Fingerprint) -> Option<String> {
         let names = self.read().ok()?.iter().find_map(|line| line.fingerprint.mismatch(now))?;
         Some(format!(

@@ -93,7 +93,8 @@ const SCHEDULERS: &[Scheduler] = &[
     },
 ];
 
-/// The shard that the first scheduler in the environment defines.
+/// Finds this process's shard of the work in the environment of a job scheduler such as Slurm.
+/// `total` is the N of `--shard auto/N`, and `variable` looks up an environment variable.
 fn detect_shard(
     total: Option<NonZeroU64>,
     variable: &dyn Fn(&str) -> Option<String>,
@@ -138,6 +139,7 @@ fn detect_shard(
         })?,
     };
 
+    // Shards count from 1: the tasks 10, 12 and 14 get the shards 1, 2 and 3.
     let number = index.checked_sub(first).map(|distance| distance / step + 1);
     number.and_then(|number| Shard::new(number, total)).ok_or_else(|| {
         format!(

@@ -14,8 +14,8 @@ pub struct Shipped<'a> {
 }
 
 impl<'a> Shipped<'a> {
-    /// The text of a scenario, if it is about one of the systems. The name of a pattern selects its
-    /// scenario.
+    /// The text of the built-in scenario of this name, if this program has its system. The name of
+    /// a pattern, such as `majority-quorum`, selects that pattern's scenario in `patterns/`.
     pub fn text(&self, name: &str) -> Option<&'a str> {
         let exact = self.texts.iter().find(|(known, _)| *known == name);
         let (name, text) = exact.or_else(|| {
@@ -34,8 +34,8 @@ impl<'a> Shipped<'a> {
         parsed.filter_map(|(name, scenario)| Some((name.to_owned(), scenario?))).collect()
     }
 
-    /// Tests check that every shipped scenario is valid, so parsing only fails if its system is not
-    /// among these.
+    /// Parses a built-in scenario; `None` if this program lacks its system. Tests check that all of
+    /// them are valid, so no other error is hidden.
     fn parse(&self, name: &str, text: &str) -> Option<Scenario> {
         Scenario::parse_with(&self.systems, name, text.as_bytes(), &[]).ok()
     }

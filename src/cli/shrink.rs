@@ -126,6 +126,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     Ok(Exit::AsExpected)
 }
 
+/// Writes the page of `--report` for a shrunk failure. `replay` is the command that repeats it.
 fn write_failure_page(
     Shrunk { scenario, explanation, report, .. }: &Shrunk,
     replay: &str,
@@ -192,6 +193,8 @@ impl SavedBest {
     /// Rust may be quicker than a write.
     const PAUSE_FACTOR: u32 = 20;
 
+    /// Saves the smallest failing scenario so far, if it has changed. Writes are spaced out, so
+    /// that they take only a small share of the time.
     fn update(&mut self, file: &Path, best: &Scenario, program: &Program<'_>) {
         let start = WallClock::now();
         let is_due = self.next_write.is_none_or(|next| next <= start);
@@ -204,7 +207,7 @@ impl SavedBest {
             "The best result so far of `elara shrink`, which has not finished. Shrink this \
             file to go on."
                 .into();
-        // If the cause of an error lasts, the write of the record reports it.
+        // An error is ignored here. If it persists, the write of the final result reports it.
         let is_written = program.write_scenario(file, &Scenario { about, ..best.clone() }).is_ok();
         self.scenario = is_written.then(|| best.clone());
         self.next_write = Some(WallClock::now() + start.elapsed() * Self::PAUSE_FACTOR);

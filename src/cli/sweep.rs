@@ -124,8 +124,9 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     result.and(finish(&reports, &examples, rows.as_ref(), output, metrics))
 }
 
-/// Repeats the example of each cause with its trace. If that fails, the page shows the first run,
-/// which has no events.
+/// Reruns one failing seed for each cause of failures, to record its events for the HTML report.
+/// The version with needless faults removed is preferred. If a rerun does not succeed, the page
+/// shows the first run, which has no events.
 fn trace_examples(
     job: &Job<'_>,
     report: &mut SweepReport,
@@ -221,7 +222,8 @@ fn new_job<'a>(
     })
 }
 
-/// Names the setting in which a scenario is invalid.
+/// Adds to an error the values of `--vary` with which it occurred, each as `PATH=VALUE`. They are
+/// applied like `--set`, so an error that blames one of them as `--set` is reworded.
 fn in_setting(failure: Failure, setting: &[String]) -> Failure {
     if setting.is_empty() {
         return failure;
@@ -251,8 +253,8 @@ fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the output files first, so that hours of work are not lost. Returns a file for the rows,
-/// if an output has them.
+/// Checks the output files first, so that hours of work are not lost. If a JSON or CSV output needs
+/// a row for each run, returns a temporary file that collects these rows.
 pub fn open_outputs(
     output: &SweepOutput,
     metrics: &MetricsOutput,
@@ -278,7 +280,8 @@ fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
     places.iter().try_for_each(|(folder, _)| files::create_folder(folder))
 }
 
-/// Returns the results, and the error that has ended the sweep, if any.
+/// Runs one scenario with all its seeds, for at most `time` of real time, and adds a row for each
+/// run to `rows`. Returns the results so far even if an error has ended the sweep, with that error.
 fn run_job(
     job: &Job<'_>,
     time: Option<Duration>,
@@ -335,7 +338,8 @@ fn run_job(
     (report, result)
 }
 
-/// Saves the runs that the report explains, so that its commands replay just these.
+/// Saves the example of each cause of failures from which needless faults were removed, and adds
+/// the command that replays it to the report. The seed alone would give the longer, original run.
 fn save_reduced(
     report: &mut SweepReport,
     job: &Job<'_>,
@@ -365,7 +369,8 @@ fn record_failure(
     Ok(path.display().to_string())
 }
 
-/// Prints the report of one scenario, with all its settings, if it is text.
+/// Prints the results of one scenario, if the format is text. `settings` has a report for each
+/// combination of the values of `--vary`, or a single one without that option.
 pub fn print_text(
     settings: &[SweepReport],
     output: &SweepOutput,

@@ -28,7 +28,8 @@ pub struct LiveOutput {
 }
 
 impl LiveOutput {
-    /// Checks that the options fit the scenario, and begins the capture.
+    /// Checks that the scenario has real programs if their system calls or packets are asked for,
+    /// and creates the `.pcap` file for the packets.
     pub fn open(
         output: &OutputArguments,
         scenario: &Scenario,
@@ -58,7 +59,7 @@ impl LiveOutput {
         Ok(Self { strace: output.strace.clone(), capture })
     }
 
-    /// Reports a capture that has failed, or is empty.
+    /// Fails if the `.pcap` file could not be written, and prints a notice if it has no packets.
     pub fn finish(&self, terminal: &Terminal) -> Result<(), Failure> {
         let Some(Capture { path, written, .. }) = &self.capture else { return Ok(()) };
         match &*written.lock().expect("a write does not panic") {
@@ -110,6 +111,8 @@ impl Capture {
         Ok(Self { path: path.to_owned(), file, written: Mutex::new(Ok(0)) })
     }
 
+    /// Appends a packet to the `.pcap` file. The first error is kept for later, and ends the
+    /// writing.
     fn add(&self, at: Instant, frame: &[u8]) {
         let mut written = self.written.lock().expect("a write does not panic");
         if let Ok(count) = *written {
@@ -119,7 +122,7 @@ impl Capture {
 }
 
 /// Checks that the scenario has a machine of this name: a node, or with real servers also a client
-/// or the administrator.
+/// or the administrator, which is the machine that runs set-up and maintenance commands.
 pub fn check_machine_name(name: &str, scenario: &Scenario) -> Result<(), Failure> {
     let names = machine_names(scenario);
     if name == ALL_NODES || names.iter().any(|known| known == name) {

@@ -168,7 +168,8 @@ pub fn is_ci() -> bool {
     std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false")
 }
 
-/// Follows <https://no-color.org>. Some terminals do not support colours.
+/// Whether the environment allows colours: `NO_COLOR` is unset or empty (<https://no-color.org>),
+/// and the terminal is not a dumb one.
 fn colors_wanted() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");

@@ -65,6 +65,8 @@ struct Allowed {
 }
 
 impl Trust {
+    /// Begins with only the current directory and `PATH` allowed. `has_option` says whether the
+    /// command line has `--trust`.
     pub fn new(has_option: bool) -> Self {
         // A record that was made here chooses no other programs than the user's shell would.
         let own = ShellCommand::of_inputs(&own_inputs());
@@ -72,8 +74,8 @@ impl Trust {
         Self { has_option, allowed: Mutex::new(allowed.into()) }
     }
 
-    /// Shows the commands that come from a file, and asks the user about new ones. `name` is the
-    /// name of the file.
+    /// Fails unless all shell commands of a scenario may run. The user's own always may; for new
+    /// ones from a file, the user is asked. `name` is the name of that file.
     pub fn require(
         &self,
         name: &str,
@@ -110,8 +112,9 @@ impl Trust {
         }
     }
 
-    /// Fails unless the user accepts the commands: by `--trust`, by the environment, by an earlier
-    /// answer, or by an answer now. Commands that are accepted already are shown only if brief.
+    /// Fails unless the user accepts the commands of the file `name`: by `--trust`, by the
+    /// environment, by an earlier answer, or by an answer now. `is_brief` says that they are short
+    /// enough to be shown even if they are accepted already.
     fn decide(
         &self,
         name: &str,
@@ -165,7 +168,8 @@ impl Trust {
     }
 }
 
-/// A store that cannot be written costs a question later, so it is not an error.
+/// Saves commands as accepted in this folder. If that fails, the user is only asked again later, so
+/// it is a notice and not an error.
 fn save(commands: &[&ShellCommand], terminal: &Terminal) {
     if let Err(reason) = commands.iter().copied().try_for_each(store::add) {
         terminal.notice(&format!(
@@ -175,8 +179,8 @@ fn save(commands: &[&ShellCommand], terminal: &Terminal) {
     }
 }
 
-/// Shows the whole listing, page by page, and then asks. It uses the terminal, because standard
-/// input may be the scenario. `None` if nobody is there to answer.
+/// Shows the whole listing, page by page, and returns whether the user answers the question with
+/// yes; `None` if nobody is there. It uses `/dev/tty`, because standard input may be the scenario.
 fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     // Some CI services give their jobs a terminal, on which a question would wait for ever.
     if !stderr().is_terminal() || is_ci() {
@@ -195,6 +199,7 @@ fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     };
 
     while listing.len() > SHOWN_MAX {
+        // Enter gives a newline, so an empty answer is the end of the input (Ctrl-D).
         if prompt(format!("{}; press Enter to see them ", first_page(listing)))?.is_empty() {
             return Some(false);
         }

@@ -188,7 +188,7 @@ pub struct CaseArguments {
 }
 
 impl CrashTestArguments {
-    /// The faults that `--faults` chooses.
+    /// The faults that `--faults` chooses. Naming both kinds is the same as naming none.
     pub fn faults(&self) -> CrashFaults {
         match FAULTS.map(|name| self.faults.iter().any(|fault| fault == name)) {
             [true, false] => CrashFaults::Kill,
@@ -197,7 +197,8 @@ impl CrashTestArguments {
         }
     }
 
-    /// The arguments that say what is tested, on which disk, quoted for a shell.
+    /// The options that say what is tested, quoted for a shell, as in
+    /// `--run ./save --check ./load`. Suggested commands repeat them.
     pub fn subject(&self) -> String {
         let mut words = Vec::new();
         let mut add = |name: &str, value: &str| words.push(format!("--{name} {}", quoted(value)));
@@ -224,7 +225,8 @@ impl CrashTestArguments {
 }
 
 impl CaseArguments {
-    /// The crash state that these options choose, if any.
+    /// The single crash to test: its step, the changes that it loses, and perhaps a disk error and
+    /// a second crash. `None` without `--at`.
     pub fn case(&self) -> Result<Option<CrashCase>, String> {
         let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
         let second = match self.second_at {
@@ -242,8 +244,11 @@ impl CaseArguments {
         }))
     }
 
-    /// The arguments that choose this state, quoted for a shell, each after a space.
+    /// The options that repeat this crash, such as `--at 3 --lose 'writes data'`. They are quoted
+    /// for a shell, and each comes after a space.
     pub fn text_of(case: &CrashCase) -> String {
+        // `prefix` goes before the option's name and `command` before the step:
+        // `--second-at check:3`.
         let crash = |prefix: &str, command: &str, ChosenCrash { at, loses }: &ChosenCrash| {
             let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
             format!(" --{prefix}at {command}{at}{}", loses.iter().map(lose).collect::<String>())
@@ -259,6 +264,8 @@ impl CaseArguments {
     }
 }
 
+/// Parses the step of a second crash: `3` is a step of the program's second run, and `check:3` a
+/// step of the check.
 fn parse_second_step(text: &str) -> Result<(SecondStart, usize), String> {
     let (start, step) = match text.strip_prefix("check:") {
         Some(step) => (SecondStart::Check, step),
@@ -276,8 +283,8 @@ fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {
     })
 }
 
-/// An empty check would pass every state. It usually comes from a variable of the shell that is not
-/// set.
+/// Rejects an empty command, which usually comes from a shell variable that is not set. As a check,
+/// it would pass every state.
 fn parse_command(text: &str) -> Result<String, String> {
     if text.trim().is_empty() { Err("the command is empty".into()) } else { Ok(text.to_owned()) }
 }

@@ -95,6 +95,7 @@ pub struct LogArguments {
 }
 
 impl LogArguments {
+    /// Whether `--log-stderr` or `--log-net` is given.
     pub const fn is_any(self) -> bool {
         self.errors || self.messages
     }
@@ -134,6 +135,7 @@ enum Concurrency {
 }
 
 impl ProgramArguments {
+    /// Whether the user has named a program to run on each node, instead of a scenario.
     pub const fn is_given(&self) -> bool {
         self.node.is_some() || self.bin.is_some()
     }

@@ -80,8 +80,9 @@ impl ExampleServer {
         }
     }
 
-    /// The first probe that fails. Probes run in `/`, because Python looks for modules in the
-    /// working directory first.
+    /// The first shell command that finds the server or its client's library missing; `None` if
+    /// both are installed. They run in `/`, because Python looks for modules in the working
+    /// directory first.
     fn failed_probe(self) -> Option<&'static str> {
         self.probes().into_iter().find(|probe| {
             let output = Command::new("sh").args(["-c", probe]).current_dir("/").output();
@@ -125,6 +126,7 @@ pub fn new_server(
         files::write_atomically(&folder.join(name), &text)?;
     }
 
+    // These commands come with elara, so they are saved as accepted, and run without a question.
     for (file, scenario) in &scenarios {
         program.trust.require(file, scenario, CommandSource::Own, &program.terminal)?;
         program.trust.remember(scenario, &program.terminal);
@@ -136,7 +138,8 @@ pub fn new_server(
     Ok(Exit::AsExpected)
 }
 
-/// Adds today's date, so that the user's certificates are valid. From then on it is fixed.
+/// Sets the date of the simulated machines in a scenario's text to today, so that the user's
+/// certificates are valid. It is written to the file, so runs on later days stay the same.
 #[expect(clippy::disallowed_types, reason = "the date goes into a file, not into a run")]
 fn with_date(scenario: &str) -> String {
     let now = humantime::format_rfc3339(std::time::SystemTime::now()).to_string();

@@ -62,7 +62,8 @@ struct Entry {
 }
 
 impl Catalog {
-    /// The catalog of a page that opens with `wanted`.
+    /// Lists the lessons, scenarios and systems that the playground offers. The page opens with the
+    /// lesson or scenario `wanted`, or else with the first one.
     pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
         let mut scenarios = program.shipped.scenarios();
         scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
@@ -104,8 +105,9 @@ impl Catalog {
     }
 }
 
-/// The page's name for the scenario of the command line, and its text unless it is shipped. A
-/// user's own lesson becomes the first one.
+/// Resolves the argument of `elara playground`: a file, a lesson, a pattern or a shipped scenario.
+/// Returns its name in the page, and its text unless it is shipped. If a file has a lesson of its
+/// own, that is inserted at the front of `lessons`.
 fn select(
     name: &str,
     lessons: &mut Vec<Entry>,
@@ -189,7 +191,8 @@ fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
 }
 
 /// The entry of a lesson, if this program has its scenario. A lesson is about the pattern of the
-/// same name, or else about the first one that it switches off.
+/// same name, or else about the first one that it switches off. `part` is its section in the table
+/// of contents, such as "book".
 fn entry(
     name: &'static str,
     part: &'static str,

@@ -24,6 +24,7 @@ pub enum HttpRequest {
     Run(Vec<u8>),
 }
 
+/// Reads one HTTP request. Rejects those from other sites, and all but `GET /` and `POST /run`.
 pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
     let mut stream = BufReader::new(stream).take(HEAD_BYTES_MAX);
     let mut head = Vec::new();
@@ -59,8 +60,9 @@ pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
     }
 }
 
-/// Another site can point its own name at this machine (DNS rebinding), or send to our address.
-/// The browser reveals both. The port is not checked, because a tunnel may have another one.
+/// Whether a request comes from the playground's page or the address bar. Another site can point
+/// its own name at this machine (DNS rebinding), or send to our address; the browser's headers
+/// reveal both. Any port is accepted, because a tunnel may have another one.
 fn is_from_own_page(headers: &[httparse::Header<'_>]) -> bool {
     let [host] = values(headers, "host")[..] else { return false };
     let (name, port) = host.split_once(':').unwrap_or((host, "80"));
@@ -79,6 +81,7 @@ fn values<'a>(headers: &[httparse::Header<'a>], name: &str) -> Vec<&'a str> {
     named.map(|header| str::from_utf8(header.value).unwrap_or_default()).collect()
 }
 
+/// Writes an HTTP response with a `status` such as `200 OK`. `kind` is the body's media type.
 pub fn respond(mut stream: impl Write, status: &str, kind: &str, body: &str) -> io::Result<()> {
     let response = format!(
         "HTTP/1.1 {status}\r\n\

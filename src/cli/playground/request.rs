@@ -48,7 +48,8 @@ pub enum Wanted {
 }
 
 impl PageRequest {
-    /// The answer, as one line of JSON.
+    /// Runs the scenario that the playground's page asks for, and returns the wanted result as one
+    /// line of JSON.
     pub fn answer(&self, program: &Program<'_>) -> Result<String, Failure> {
         let Self { want, name, text, set, outline } = self;
         let Some(text) = text.as_deref().or_else(|| program.shipped.text(name)) else {
@@ -69,6 +70,8 @@ impl PageRequest {
                 let run = run(RunOptions::default())?;
                 Ok(page::data(&json!({ "verdict": run.verdict, "digest": run.digest })))
             }
+            // The user has acted at the time `ns` of the run, and gets a scenario with that action.
+            // It is parsed again without `set`, so that it keeps its own `without` and `failure`.
             Wanted::Branch { ns, action } => {
                 let run = run(RunOptions { keep_events: true, ..RunOptions::default() })?;
                 let Scenario { without, failure, .. } = parse(&[])?;
@@ -82,7 +85,7 @@ impl PageRequest {
     }
 }
 
-/// The answer if there is no run.
+/// The JSON answer that tells the page why its request has no result.
 pub fn refusal(message: &str) -> String {
     json!({ "error": message }).to_string()
 }

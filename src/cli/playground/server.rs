@@ -100,7 +100,9 @@ impl Server {
         }
     }
 
-    /// The answer of a new worker.
+    /// Answers a request in a child process, which can be killed if a node loops. The answer is the
+    /// last line of its output. `client` is only watched, to end the run if the browser
+    /// disconnects.
     fn run(&self, request: &PageRequest, client: &TcpStream) -> io::Result<String> {
         let line = serde_json::to_string(request)? + "\n";
         let mut command = Command::new(&self.program);
@@ -137,7 +139,8 @@ impl Server {
         }
     }
 
-    /// Waits until a worker is done, or returns the reason to end it.
+    /// Waits until the child process with the id `worker` is done. An error is the reason to kill
+    /// it: the browser has disconnected, newer runs need its place, or it takes too long.
     fn supervise(
         &self,
         worker: u32,

@@ -15,7 +15,8 @@ use crate::run::Job;
 use crate::terminal::Terminal;
 use crate::{Failure, export, files};
 
-/// Checks the output files before the runs, so that no result is lost.
+/// Checks the output files before the runs, so that no result is lost. Each file holds one run, so
+/// none is allowed if `runs` is above 1. `drawn` is the scenario file that `--drawn` asks for.
 pub(super) fn check_writable(
     runs: u64,
     output: &OutputArguments,

@@ -117,8 +117,8 @@ fn compare_with_record(
     })
 }
 
-/// Searches the variations of a record whose run has passed. If one fails, the report and all
-/// output files are about that one.
+/// Tells a fix from luck when a recorded failure no longer fails: runs variations of it, such as
+/// with other delays. If one fails, it is saved, and the report and all output files are about it.
 fn report_variations(
     job: &Job<'_>,
     failure: &RecordedFailure,

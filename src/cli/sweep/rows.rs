@@ -34,6 +34,7 @@ pub struct RowFile {
 }
 
 impl RowFile {
+    /// Creates the temporary file and unlinks it at once, so that it vanishes with the process.
     pub fn create() -> Result<Self, Failure> {
         let path = std::env::temp_dir().join(format!("elara-rows-{}", std::process::id()));
         let file = File::create_new(&path).and_then(|file| fs::remove_file(&path).map(|()| file));
@@ -46,8 +47,9 @@ impl RowFile {
         Ok(Self { file, sweeps: Vec::new(), length: 0, early: SortedMap::new(), written: Ok(()) })
     }
 
-    /// Adds a run to the current sweep, if it is in its range. Rows are in the order of their
-    /// seeds.
+    /// Adds the row of a run, in the order of the seeds. Seeds that are remembered from earlier
+    /// failures run first, so their rows wait for their turn, or are dropped if they are outside
+    /// the sweep's range.
     pub fn add_run(&mut self, run: &RunReport, options: &SweepOptions) {
         if !options.remembered.contains(&run.seed) {
             self.push_early(run.seed);
@@ -57,7 +59,7 @@ impl RowFile {
         }
     }
 
-    /// Appends the waiting rows of remembered seeds, up to this seed.
+    /// Appends the rows that were held back because their seeds ran out of turn, up to `last_seed`.
     fn push_early(&mut self, last_seed: u64) {
         while let Some((_, row)) = self.early.pop_first_if(|seed| *seed <= last_seed) {
             self.push(&row);
@@ -73,11 +75,13 @@ impl RowFile {
         }
     }
 
+    /// Appends all rows that are still held back, and records which bytes belong to this sweep.
     pub fn end_sweep(&mut self) {
         self.push_early(u64::MAX);
         self.sweeps.push(self.sweeps.last().map_or(0, |earlier| earlier.end)..self.length);
     }
 
+    /// Reads back the rows of the sweep with this index. An earlier write error is reported here.
     fn lines(&self, sweep: usize) -> io::Result<impl Iterator<Item = io::Result<String>>> {
         if let Err(error) = &self.written {
             return Err(io::Error::other(format!(

@@ -17,6 +17,8 @@ pub struct Variable {
 }
 
 impl Variable {
+    /// Parses the value of `--vary`, such as `disk.sync=1ms,10ms`. Colons vary several paths
+    /// together: `A:B=1:x,2:y` has the two choices `A=1 B=x` and `A=2 B=y`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (paths, values) =
             text.split_once('=').ok_or("expected a path and values, such as disk.sync=1ms,10ms")?;
@@ -101,7 +103,8 @@ fn split(text: &str, separator: char) -> Result<Vec<&str>, String> {
     Ok(parts)
 }
 
-/// All combinations. The last variable changes fastest. Without any there is one, which is empty.
+/// All combinations of the values of the `--vary` options, each as a list of `PATH=VALUE`. The last
+/// option changes fastest. Without any option there is one combination, which is empty.
 pub fn settings(variables: &[Variable]) -> Result<Vec<Vec<String>>, Failure> {
     let mut settings = vec![Vec::new()];
     let mut seen: Vec<&str> = Vec::new();

@@ -29,16 +29,16 @@ pub fn add(command: &ShellCommand) -> Result<(), String> {
     append(&path, &line).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Follows the XDG Base Directory Specification. A relative path would lead into the working
-/// directory, so it is ignored.
+/// The file of accepted commands, by the XDG Base Directory Specification. A relative path in a
+/// variable is ignored, because it would lead into the working directory, which is not trusted.
 fn path() -> Option<PathBuf> {
     let folder = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
     Some(state.join("elara/accepted-commands.jsonl"))
 }
 
-/// The entry of a command. The time of creation tells a folder from an earlier one of the same
-/// name.
+/// The JSON line which says that a command is accepted in the working directory. It has the
+/// folder's time of creation, so that a new folder of the same name does not inherit the trust.
 fn line(command: &ShellCommand) -> io::Result<String> {
     let folder = env::current_dir()?;
     // Some file systems do not record it.
@@ -68,6 +68,7 @@ fn read(mut file: &File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Appends a line unless the file has it already. On Unix, only its owner can read a new file.
 fn append(path: &Path, line: &str) -> io::Result<()> {
     let mut folder = DirBuilder::new();
     let mut options = OpenOptions::new();
