@@ -113,6 +113,16 @@ impl Distribution {
         self.sample(WORD).min(self.sample(!WORD))
     }
 
+    /// The duration that half of all samples exceed.
+    #[must_use]
+    pub fn median(&self) -> Duration {
+        match *self {
+            // Its samples depend on the sum of a word's bytes, and not on the word's value.
+            Self::LogNormal { median, .. } => median,
+            _ => self.sample(u64::MAX / 2),
+        }
+    }
+
     /// A duration that samples never exceed (constant, uniform, Pareto) or rarely do (exponential,
     /// log-normal: about once in a thousand). Liveness bounds are computed from it.
     #[must_use]
@@ -263,6 +273,20 @@ mod tests {
         let (_, median, high) = quantiles(Distribution::LogNormal { median: MILLI, sigma: 500 });
         near(median, 1_000_000, 2);
         near(high, 4_690_000, 8);
+    }
+
+    #[test]
+    fn half_of_all_samples_exceed_the_median() {
+        for distribution in [
+            Distribution::Exponential(MILLI),
+            Distribution::LogNormal { median: MILLI, sigma: 1_000 },
+            Distribution::Pareto { minimum: MILLI, alpha: 1_500 },
+        ] {
+            let mut stream = Stream::new(1, Purpose::User, 0, 0);
+            let samples = (0..1_000).map(|_| distribution.sample(stream.word()));
+            let above = samples.filter(|sample| *sample > distribution.median()).count();
+            assert!((440..560).contains(&above), "{distribution:?}: {above}");
+        }
     }
 
     #[test]

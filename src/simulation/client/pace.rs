@@ -135,8 +135,8 @@ impl Client {
             if now < self.pace.calm_until {
                 return;
             }
-            // Further faults are ignored for one think time, sampled at the middle random word.
-            self.pace.calm_until = now + self.options.think.sample(u64::MAX / 2);
+            // Further faults are ignored for one typical think time.
+            self.pace.calm_until = now + self.options.think.median();
         }
         self.pace.occasion = Some(occasion);
         self.pace.awaits_recovery |= occasion == Occasion::Restart;
