@@ -17,6 +17,7 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::world::cluster::NodeName;
+use elara_simulation::world::nemesis::assign_stream_ids;
 use elara_simulation::world::network::fates::fates_from_trace;
 
 use crate::losses;
@@ -97,9 +98,7 @@ pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
 /// Gives each fault a fixed random stream, so that its draws stay the same when other faults are
 /// removed.
 pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
-    for (index, fault) in scenario.faults.iter_mut().enumerate() {
-        fault.stream_id.get_or_insert(index as u64);
-    }
+    assign_stream_ids(&mut scenario.faults);
 }
 
 /// The operations that clients invoke in the best scenario, with their times and nodes.
