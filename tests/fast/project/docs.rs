@@ -126,11 +126,10 @@ fn pages_use_the_words_of_the_field() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The index is the site's table of contents. The patterns have their own index.
+/// The index is the site's table of contents. Patterns and findings have their own indexes.
 #[test]
 fn the_index_names_every_page() {
-    let index = fs::read_to_string("docs/README.md").expect("there is an index")
-        + &fs::read_to_string("docs/patterns.md").expect("there is an index of patterns");
+    let index = ["docs/README.md", "docs/patterns.md", "docs/findings.md"].map(|page| fs::read_to_string(page).expect("there is an index")).concat();
     for (path, _) in pages() {
         let Ok(page) = path.strip_prefix("docs") else { continue };
         let is_named = index.contains(&format!("]({})", page.display()).replace('\\', "/"));

@@ -1,5 +1,5 @@
-//! The architecture, as a test: who may import whom, what is banned where, how long files and lines
-//! may be, and what every file must have. Each message names the cure.
+//! The architecture, as a test: who may import whom, what is banned where, how long lines may be,
+//! and what every file must have. Each message names the cure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
