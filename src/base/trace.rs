@@ -443,7 +443,7 @@ impl Trace {
         let group_bits = u64::from(group.0) << 32;
         let origin = node.map_or(u64::MAX, |node| group_bits | u64::from(node.0));
         match *fact {
-            // Notes exist only if a trace is kept, which must not change the digest.
+            // Notes are recorded only with some options, which must not change the digest.
             Fact::Note(_) => {}
             // Half of all facts are sent or delivered messages, so these are packed into four
             // words. The type of a message is left out, because its digest covers it.

@@ -302,7 +302,7 @@ pub fn command(name: &'static str, shipped: &Shipped<'_>) -> Command {
     adapt(command).mut_subcommands(adapt)
 }
 
-/// Keeps the examples that the program can run, with its name in them. `-h` shows only the first.
+/// Keeps the examples that the program can run, with its name in them. `-h` shows only a few.
 fn adapt_examples(command: Command, name: &str, shipped: &Shipped<'_>) -> Command {
     let Some(text) = command.get_before_help().map(ToString::to_string) else { return command };
     let is_unavailable = |word: &str| {

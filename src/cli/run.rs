@@ -369,8 +369,8 @@ fn build_explanation(
         return Some(explanation);
     }
 
-    // Only the files of `shrink` and `crash-test` list what a power failure loses. Their runs are
-    // short, so the full search for a missing fsync is affordable.
+    // A file that lists what a power failure loses usually comes from `shrink` or `crash-test`.
+    // Such runs are short, so the full search for a missing fsync is affordable.
     let is_reduced =
         job.scenario.faults.iter().any(
 |scheduled| matches!(&scheduled.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),

@@ -103,8 +103,8 @@ impl Failure {
     }
 }
 
-/// The violation that is likeliest to be the root cause: the first of an internal invariant, or
-/// else the first of all. Incidental rules, which many different bugs break, are the last choice.
+/// The violation that is likeliest to be the root cause: the first of an internal invariant,
+/// preferably not an incidental one (which many different bugs break), or else the first of all.
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).into_iter().min_by_key(|violation| {
         let is_incidental = violation.property.category == Category::Incidental;

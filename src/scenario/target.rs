@@ -63,7 +63,7 @@ pub const REGION: Codec<usize> = Codec::new(
 );
 
 /// Reads the nodes that a fault hits: a name such as `"n1"`, `"east"` or `"leader"`, a list of
-/// targets, or a choice among them such as `{ "any": ["n1", "n2"] }`.
+/// targets, or a role among them such as `{ "leader": ["n1", "n2"] }`.
 pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
         JsonContent::Text(name) => read_name(json, name, cluster),

@@ -36,7 +36,7 @@ pub fn flag(json: &Json) -> Decoded<bool> {
     }
 }
 
-/// Reads one of the `known` names. `kind` says in errors what they name, such as "signal".
+/// Reads one of the `known` names. `kind` says in errors what they name, such as "checker".
 pub fn one_of<'a, K: Into<KnownName<'static>>>(
     kind: &'static str,
     known: Vec<K>,

@@ -460,7 +460,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
                 options,
                 host,
                 other_hosts: other_hosts.leak(),
-                presentation: Presentation { message_names: &[PACKET_NAMES], ..Presentation::NONE },
+                presentation: Presentation { message_names: &[PACKET_NAMES], ..self.description.presentation },
                 ..self.description
             }))
         })

@@ -212,7 +212,7 @@ pub(crate) fn count_busy_turn() {
     count_readings(READINGS_PER_BUSY_TURN);
 }
 
-/// Whether this thread is running the code of a simulated node. Only then are its clocks set.
+/// Whether this thread is running the code of a simulated node or of an invariant.
 fn is_in_node() -> bool {
     CLOCKS.get().is_some()
 }

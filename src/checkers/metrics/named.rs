@@ -168,7 +168,8 @@ metrics! {
     FAILOVER "failover-ns" "failover" Cluster(|run| Some(run.failover?.into()));
     LEADERLESS "leaderless-ns" "time without a leader" Cluster(|run| run.leaderless_ns.map(time));
     ELECTIONS "elections" "elections" Cluster(|run| count(run.elections));
-    FOLLOWER_LAG "follower-lag" "follower lag in log entries" Cluster(|run| count(run.follower_lag));
+    FOLLOWER_LAG "follower-lag" "follower lag in log entries"
+        Cluster(|run| count(run.follower_lag));
     LOST_WRITES "lost-writes" "lost writes" Cluster(|run| count(run.lost_writes));
     FIRST_DETECTION "first-detection-ns" "first detection"
         Cluster(|run| Some(run.first_detection?.into()));

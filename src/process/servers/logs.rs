@@ -29,7 +29,7 @@ pub(super) struct Log {
     ready: Option<Regex>,
     /// The name of the group of its kind.
     group: String,
-    /// The last of its most_severe recent lines.
+    /// The last of its most severe recent lines.
     error: Option<(LogSeverity, LocalTime, String)>,
     pub is_ready: bool,
     pub has_led: bool,

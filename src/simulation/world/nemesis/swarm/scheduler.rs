@@ -251,8 +251,8 @@ impl RoundScheduler {
     }
 
     /// Queues the next round of faults when clients are served again after `since`, or when that
-    /// wait times out. Only a `Patient` pace waits between rounds. It returns no fault, except a
-    /// restart of the nodes that a disk error may have stopped.
+    /// wait times out. After the first round, only a `Patient` pace waits for them. It returns no
+    /// fault, except a restart of the nodes that a disk error may have stopped.
     fn await_recovery(&mut self, since: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         if std::mem::take(&mut self.needs_repair) {
             return vec![ScheduledFault::new(
