@@ -1,5 +1,8 @@
 //! Ties a [`Lesson`] to a run: each caption to its events, and each label to what it names.
 
+use std::cell::RefCell;
+
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_run::report::{Event, EventPattern, Fact, LabelRules, Lesson};
 use regex_lite::Regex;
@@ -9,26 +12,41 @@ use crate::animation::pace::{Moment, TimedCaption};
 use crate::trace::Record;
 
 /// Compiled [`LabelRules`].
-pub(super) struct Labels(Vec<(Regex, String)>);
+pub(super) struct Labels {
+    rules: Vec<(Regex, String)>,
+    /// The results so far. Most texts recur in frame after frame, and matching them is slow.
+    cache: RefCell<SortedMap<String, Option<String>>>,
+}
 
 impl Labels {
     pub fn new(rules: &LabelRules) -> Self {
         let compile = |pattern: &str| Regex::new(pattern).expect("the scenario has checked it");
-        Self(rules.iter().map(|(pattern, label)| (compile(pattern), label.clone())).collect())
+        let rules = rules.iter().map(|(pattern, label)| (compile(pattern), label.clone()));
+        Self { rules: rules.collect(), cache: RefCell::default() }
     }
 
     /// Whether a rule labels the text, or hides it.
     pub fn has_rule_for(&self, text: &str) -> bool {
-        self.0.iter().any(|(pattern, _)| pattern.is_match(text))
+        self.apply_first_rule(text).is_some()
     }
 
     /// The label of a text; `None` if it is not to be drawn.
     pub fn of(&self, text: &str) -> Option<String> {
-        let (groups, template) =
-            self.0.iter().find_map(|(pattern, label)| Some((pattern.captures(text)?, label)))?;
-        let mut label = String::new();
-        groups.expand(template, &mut label);
-        (!label.is_empty()).then_some(label)
+        self.apply_first_rule(text).filter(|label| !label.is_empty())
+    }
+
+    fn apply_first_rule(&self, text: &str) -> Option<String> {
+        if let Some(known) = self.cache.borrow().get(text) {
+            return known.clone();
+        }
+
+        let label = self.rules.iter().find_map(|(pattern, template)| {
+            let mut label = String::new();
+            pattern.captures(text)?.expand(template, &mut label);
+            Some(label)
+        });
+        self.cache.borrow_mut().insert(text.to_owned(), label.clone());
+        label
     }
 }
 
