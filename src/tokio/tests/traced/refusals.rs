@@ -1,9 +1,16 @@
 //! A traced test runs what it defines, or is refused.
 
+use elara::run::{RunOptions, run_on};
 use elara::system::Description;
 use elara_tokio::{DEFAULTS, claims};
 
 use super::*;
+
+/// Makes one run. A failing test would also shrink it, and each rerun would resolve a backtrace.
+fn expect_violation(cluster: &Cluster, text: &str) {
+    let run = run_on(cluster, &cluster.scenario(), &RunOptions::default()).unwrap();
+    assert!(run.fails() && run.violations[0].message.contains(text), "{run}");
+}
 
 #[test]
 fn a_panic_in_a_task_fails_the_test() {
@@ -11,13 +18,13 @@ fn a_panic_in_a_task_fails_the_test() {
         tokio::spawn(async { panic!("the books are wrong") });
         Ok(())
     };
-    assert!(failure_text(&cluster(check).nodes(1)).contains("the books are wrong"));
+    expect_violation(&cluster(check).nodes(1), "the books are wrong");
 }
 
 #[test]
 fn a_panic_in_a_thread_fails_the_test() {
     let check = async |_| thread::Builder::new().spawn(|| panic!("the books are wrong")).map(drop);
-    assert!(failure_text(&cluster(check).nodes(1)).contains("the books are wrong"));
+    expect_violation(&cluster(check).nodes(1), "the books are wrong");
 }
 
 #[test]
