@@ -260,22 +260,25 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
     for form in forms.map_or(slice::from_ref(value), Vec::as_slice) {
         // If there are several forms, each has its own description. A single form was described
         // with its key.
-        let about = if forms.is_some() { description(form) } else { String::new() };
+        let form_help = if forms.is_some() { description(form) } else { String::new() };
         let words = form["enum"].as_array().into_iter().flatten().map(Value::to_string);
         let mut words = words.collect::<Vec<_>>().join(", ");
-        if form["type"] == "array" && !about.is_empty() {
+        if form["type"] == "array" && !form_help.is_empty() {
             words = "[...]".into();
         }
+
+        // The description stands next to the last line of the allowed words.
         let lines = if words.is_empty() { Vec::new() } else { wrapped(&words, width - indent) };
         for (number, line) in (1..).zip(&lines) {
-            let about = if number == lines.len() { about.as_str() } else { "" };
-            text += &format_row(&format!("{:indent$}{line}", ""), about, width);
+            let line_help = if number == lines.len() { form_help.as_str() } else { "" };
+            text += &format_row(&format!("{:indent$}{line}", ""), line_help, width);
         }
 
         let keys = form["properties"].as_object().into_iter().flatten();
         for (name, inner) in keys.filter(|(name, _)| *name != "$comment") {
-            let about = if about.is_empty() { description(inner) } else { about.clone() };
-            text += &format_row(&format!("{:indent$}{name}", ""), &about, width);
+            let key_help =
+                if form_help.is_empty() { description(inner) } else { form_help.clone() };
+            text += &format_row(&format!("{:indent$}{name}", ""), &key_help, width);
             text += &describe_value(inner, indent + 2, width);
         }
     }

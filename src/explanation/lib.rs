@@ -87,12 +87,13 @@ impl Explanation {
     fn explain(
         scenario: &Scenario,
         run: &RunReport,
-        found: &ViolationReport,
+        reported: &ViolationReport,
         is_reduced: bool,
     ) -> Self {
-        let violation = worst_violation(run, found);
+        let violation = worst_violation(run, reported);
         let found = &violation.found;
         let at = Instant::from_nanos(violation.at_ns);
+        // Describes events, and replaces references in messages with the names of this run.
         let words = &run.words();
 
         let mut selection = Selection::until(run, words, at);
@@ -114,15 +115,18 @@ impl Explanation {
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
         let renderer = Renderer { run, words, end: at, transactions, files: &selection.files };
         let summary = found.summary.as_deref().unwrap_or(&found.message);
+
+        // If the wrong answer has missed an acknowledged update, these two contradict each other.
         let update_and_answer =
             proof.missed.map(|update| (update.begin.number, proof.operations[0].begin.number));
+        let disabled_patterns = describe_ablations(scenario, run);
         let mut explanation = Self {
             violation: proof.headline.clone().unwrap_or_else(|| words.resolve(summary)),
             checker: violation.checker.clone(),
             is_seen: violation.severity() <= Severity::WrongAnswer,
             excused: violation.is_excused(),
             at,
-            off: describe_ablations(scenario, run),
+            off: disabled_patterns,
             steps: step::of_selection(&selection, &renderer),
             missed: proof.missed.map(|update| update.invoked.request),
             contradicting: update_and_answer.or(found.contradiction),
@@ -132,11 +136,13 @@ impl Explanation {
             experiments: Vec::new(),
         };
 
-        let played = &run.overview.played;
-        if let Some(steps) = played.short_list() {
+        // A stepped run follows a list of steps, such as deliveries and timers. A short list is
+        // shown in full, so no fault is left out. The steps of a long one are only counted.
+        let schedule = &run.overview.played;
+        if let Some(steps) = schedule.short_list() {
             explanation.steps = listing::of(steps, explanation.steps, &selection, &renderer);
             explanation.other_faults = 0;
-        } else if let Some(steps) = &played.steps {
+        } else if let Some(steps) = &schedule.steps {
             explanation.other_steps =
                 steps.partition_point(|step| step.first_event <= selection.last);
         }

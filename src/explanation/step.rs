@@ -68,7 +68,8 @@ impl ExplanationStep {
         }
     }
 
-    /// A step of a run that follows an explicit list. Its sentence reads
+    /// A step in the explanation of a run that follows the scenario's `steps`: a list of actions,
+    /// such as delivering a message or firing a timer. Its sentence reads
     /// `action => effect; effect`.
     pub(crate) fn listed(
         at: Instant,

@@ -460,7 +460,10 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
                 options,
                 host,
                 other_hosts: other_hosts.leak(),
-                presentation: Presentation { message_names: &[PACKET_NAMES], ..self.description.presentation },
+                presentation: Presentation {
+                    message_names: &[PACKET_NAMES],
+                    ..self.description.presentation
+                },
                 ..self.description
             }))
         })

@@ -95,7 +95,10 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
 
 /// Repeats all passes until none finds a simpler scenario. The last rounds try several seeds.
 fn run_rounds(shrinker: &mut Shrinker<'_>) {
+    // The passes run each candidate with this many seeds, to see whether it still fails.
     shrinker.seeds = 1;
+    let mut has_stalled_before = false;
+
     for _ in 0..ROUNDS_MAX {
         let passes = [
             simplify::environment,
@@ -118,12 +121,14 @@ fn run_rounds(shrinker: &mut Shrinker<'_>) {
         }
 
         // No pass has made progress, so more seeds are tried before the search gives up.
-        if shrinker.seeds == SEEDS_PER_CANDIDATE {
+        if has_stalled_before {
+            // The last resort: even more seeds, for two passes only. `|` runs both.
             shrinker.seeds = SEEDS_FOR_LISTS;
             if !(lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker)) {
                 break;
             }
         }
+        has_stalled_before = true;
         shrinker.seeds = SEEDS_PER_CANDIDATE;
     }
     shrinker.seeds = 1;

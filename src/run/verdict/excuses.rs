@@ -95,17 +95,22 @@ impl Circumstances<'_> {
             .or_else(|| self.long_aftermath())
     }
 
-    /// A clause about another server that has exited for an accepted reason (a damaged disk or a
-    /// known failure), and is not back at the time of this violation.
-    fn absent_server(&self, late: &Violation) -> Option<String> {
+    /// Excuses a missed deadline with a clause about another server that has exited for an accepted
+    /// reason (a damaged disk or a known failure), and may not be back yet.
+    fn absent_server(&self, missed_deadline: &Violation) -> Option<String> {
+        // The excuse is the wait for a supervisor to restart the process that has exited.
         if !self.scenario.host().is_supervised {
             return None;
         }
 
-        let mut others =
-            self.overview.cluster.nodes().filter(|node| late.failed_node() != Some(*node));
+        let mut others = self
+            .overview
+            .cluster
+            .nodes()
+            .filter(|node| missed_deadline.failed_node() != Some(*node));
         others.find_map(|node| {
-            let exit = self.recent_exit(node, late.at)?;
+            // Skips a node that has not exited, or has had the time to start again.
+            let exit = self.recent_exit(node, missed_deadline.at)?;
             if let Some(Damage { cause, .. }) = self.damage(node, exit.from) {
                 return Some(format!(
                     "{node} has given up after {cause}, as it may with a bad disk"

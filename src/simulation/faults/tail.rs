@@ -70,20 +70,32 @@ impl Simulation {
     /// Delivers the messages that faults have delayed for long, as a stalled link does when it is
     /// released. Work that has begun cannot be hurried, so the outcome only notes it.
     pub(crate) fn end_backlog(&mut self) {
+        self.deliver_delayed_messages();
+        self.note_slowed_work();
+    }
+
+    /// Makes the messages due now that a fault may have delayed, if they are more than [`STEADY`]
+    /// away: after that time, pending work may be taken for stuck.
+    fn deliver_delayed_messages(&mut self) {
         let effects = self.faults.injected.iter().filter_map(|fault| fault.effect.as_ref());
-        let slowing = effects.filter(|effect| {
+        let link_delays = effects.filter(|effect| {
             matches!(effect.impairment, Impairment::Slowed(_) | Impairment::Changed(_))
         });
+
         self.queue.make_due(|at, event| {
             let QueuedEvent::Arrive(key) = event else { return false };
             let packet = &self.packets[key];
+            // Fates are losses and delays that the scenario prescribes for single messages.
             let may_be_delayed = !self.options.network.fates.is_empty()
-                || slowing.clone().any(|effect| effect.links.contains(packet.from, packet.to));
+                || link_delays.clone().any(|effect| effect.links.contains(packet.from, packet.to));
             may_be_delayed && self.now + STEADY < at
         });
+    }
 
-        let slowing = self.faults.spans.iter().filter(|span| span.fault.traits().leaves_backlog);
-        for &node in slowing.flat_map(|span| &span.nodes) {
+    /// Notes in the outcome how long each node that a fault has slowed, or its disk, stays busy.
+    fn note_slowed_work(&mut self) {
+        let slowdowns = self.faults.spans.iter().filter(|span| span.fault.traits().leaves_backlog);
+        for &node in slowdowns.flat_map(|span| &span.nodes) {
             let machine = &self.machines[node.index()];
             if machine.is_up {
                 let lasts = machine.busy_until.max(machine.disk.free_at()).since(self.now);

@@ -49,6 +49,8 @@ macro_rules! plain_addresses {
     ($($address:ty),*) => {$(
         impl ToSocketAddrs for $address {
             fn resolve_among(&self, _: &[String]) -> io::Result<Vec<SocketAddr>> {
+                // These types already hold IP addresses, so `std` only converts them. It never asks
+                // the real resolver.
                 Ok(std::net::ToSocketAddrs::to_socket_addrs(self)?.collect())
             }
         }

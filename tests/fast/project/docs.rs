@@ -129,7 +129,9 @@ fn pages_use_the_words_of_the_field() {
 /// The index is the site's table of contents. Patterns and findings have their own indexes.
 #[test]
 fn the_index_names_every_page() {
-    let index = ["docs/README.md", "docs/patterns.md", "docs/findings.md"].map(|page| fs::read_to_string(page).expect("there is an index")).concat();
+    let index = ["docs/README.md", "docs/patterns.md", "docs/findings.md"]
+        .map(|page| fs::read_to_string(page).expect("there is an index"))
+        .concat();
     for (path, _) in pages() {
         let Ok(page) = path.strip_prefix("docs") else { continue };
         let is_named = index.contains(&format!("]({})", page.display()).replace('\\', "/"));

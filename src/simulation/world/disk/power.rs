@@ -272,6 +272,8 @@ impl SimulatedDisk {
     /// Undoes the lost changes of names and attributes. Returns whether a lying sync had reported
     /// one of `lost_changes` as durable.
     fn lose_names_and_attributes(&mut self, lost_changes: &[&PendingChange]) -> bool {
+        // A lying sync can leave its mark in three places. The first is the journal, where the mark
+        // covers all changes up to a certain call.
         let mut was_reported =
             lost_changes.iter().any(|change| self.journal.has_reported(change.call));
 
@@ -280,6 +282,7 @@ impl SimulatedDisk {
         let lost: BTreeSet<_> =
             lost_changes.iter().map(|change| (change.call, change.kind, change.inode)).collect();
 
+        // Second, each change of a name has its own mark.
         let mut survives = Vec::with_capacity(self.tree.pending().len());
         for change in self.tree.pending() {
             let inode = self.tree.follow(change.subject());
@@ -290,6 +293,7 @@ impl SimulatedDisk {
         let mut survives = survives.into_iter();
         self.tree.lose_cache(|_| survives.next().expect("a fate for each change"));
 
+        // Third, the mark for changes of attributes is kept with their inode.
         let is_lost = |change: &AttributeChange| {
             let kind = ChangeKind::Attribute(change.kind);
             lost.contains(&(change.stamp.call, kind, change.inode.number()))

@@ -167,17 +167,25 @@ impl Coins<'_> {
         lost.into_iter().map(LostPart::Bytes).collect()
     }
 
-    /// Loses `rest`, the last bytes of a torn sector, and lets a coin decide for the other pieces.
+    /// Returns the parts that a file loses if the power fails in the middle of writing a sector.
+    /// `unwritten`, the end of that sector, is always lost. A coin decides for each other piece.
     /// The file ends with the last piece that has new data.
-    fn torn(&mut self, unsynced: &Unsynced, file: &PendingFile, rest: Range<u64>) -> Vec<LostPart> {
-        let start = rest.start / SECTOR * SECTOR;
-        let pieces = self.pieces(file, boundaries(unsynced, file), &[start, rest.end]);
-        let others = pieces.into_iter().filter(|piece| piece.start != start);
+    fn torn(
+        &mut self,
+        unsynced: &Unsynced,
+        file: &PendingFile,
+        unwritten: Range<u64>,
+    ) -> Vec<LostPart> {
+        // The torn sector is cut out as a piece of its own, for which no coin is tossed.
+        let sector_start = unwritten.start / SECTOR * SECTOR;
+        let pieces = self.pieces(file, boundaries(unsynced, file), &[sector_start, unwritten.end]);
+        let others = pieces.into_iter().filter(|piece| piece.start != sector_start);
         let mut lost = joined(others.filter(|_| !self.keeps()));
 
+        // A loss that reaches the end of the unsynced data cuts the file short there.
         let tail =
             lost.pop_if(|last| last.end == span(file).end).map(|last| LostPart::Tail(last.start));
-        [rest].into_iter().chain(lost).map(LostPart::Bytes).chain(tail).collect()
+        [unwritten].into_iter().chain(lost).map(LostPart::Bytes).chain(tail).collect()
     }
 
     /// Splits the unsynced data into byte ranges that survive or are lost independently. It splits

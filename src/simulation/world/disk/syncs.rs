@@ -202,29 +202,33 @@ impl SimulatedDisk {
             return (ticket, now);
         };
 
+        // In the record of a call, the empty range stands for no particular part of the file.
         let is_whole_file = scope.bytes == SyncScope::ALL.bytes;
         self.note_effect(file, None, if is_whole_file { 0..0 } else { scope.bytes.clone() });
         self.complete_syncs_until(now);
         self.write_back_if_old(now, file);
 
-        let commits = self.sync_commits(now, file, scope);
+        // The content of the sync is fixed at its start: the journal up to a certain disk call, and
+        // a copy of the sectors that are dirty now.
+        let commits_up_to = self.sync_commits(now, file, scope);
         let range = offsets(&scope.bytes);
-        let capture =
+        let snapshot =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
 
-        let call = self.occupy_device(now, capture.sectors.len());
+        let call = self.occupy_device(now, snapshot.sectors.len());
         self.background_syncs.push_back(BackgroundSync {
             ticket,
             file,
             called_at: now,
-            commits,
+            commits: commits_up_to,
             began: call.began,
             ended: call.ended,
             outcome: self.faults.sync_outcome(call.fault_draws()),
-            capture,
+            capture: snapshot,
         });
 
         self.statistics.syncs += 1;
+        // If a crash turns out to interrupt the node's handler before this call, it is undone.
         self.undo_log.push(now, now, Undo::StartSync);
         (ticket, call.ended)
     }
