@@ -197,11 +197,6 @@ pub mod run {
     pub use elara_run::{RunError, RunErrorKind, run_on};
 }
 
-/// The maps and sets in reports. They work as `BTreeMap` and `BTreeSet`, and compile faster.
-pub mod sorted {
-    pub use elara_base::primitives::sorted::{Iter, Keys, SortedMap, SortedSet};
-}
-
 /// Many runs: a sweep finds a failing seed, and shrinking reduces it to a counterexample.
 pub mod explore {
     pub use elara_checkers::metrics::named::MetricDistribution;

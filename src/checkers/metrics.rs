@@ -12,10 +12,10 @@ pub mod named;
 mod outages;
 mod service;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara_base::claim::Claim;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::{Event, Fact, Health, Interest, Milestone, Stage};
 use serde::{Deserialize, Serialize, Serializer};
@@ -32,9 +32,9 @@ pub struct Metrics {
     #[serde(flatten)]
     pub service: ServiceMetrics,
     /// The service for each group of clients, by its name. Empty unless there are several.
-    pub groups: SortedMap<String, ServiceMetrics>,
+    pub groups: BTreeMap<String, ServiceMetrics>,
     /// The service for each kind of operation, by its name. Empty unless there are several.
-    pub functions: SortedMap<String, FunctionMetrics>,
+    pub functions: BTreeMap<String, FunctionMetrics>,
     /// The elections that a leader won after the first of its group, until the end of the load.
     pub elections: Option<u64>,
     /// The most log entries by which a replica was behind another in applying them, until then.

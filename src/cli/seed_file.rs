@@ -1,8 +1,8 @@
 //! The failing seeds of a scenario file are saved beside it: those of `x.json` in `x.seeds.jsonl`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::inputs::Fingerprint;
 use elara_explore::remembered::{self, Remembered};
 use elara_explore::summary::SweepReport;
@@ -23,7 +23,7 @@ impl SeedFile {
     }
 
     /// The seeds that have failed before, which a sweep runs first.
-    pub fn seeds(&self) -> Result<SortedSet<u64>, Failure> {
+    pub fn seeds(&self) -> Result<BTreeSet<u64>, Failure> {
         Ok(self.read()?.iter().map(|line| line.seed).collect())
     }
 

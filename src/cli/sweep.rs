@@ -5,6 +5,7 @@
 mod rows;
 mod settings;
 
+use std::collections::BTreeSet;
 use std::ops::Add;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
@@ -194,7 +195,7 @@ fn new_job<'a>(
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
         without: arguments.without.clone(),
         failures_max: arguments.max_failures,
-        remembered: seed_file.as_ref().map_or(Ok(SortedSet::new()), SeedFile::seeds)?,
+        remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.without, &set),
         repeats_first: false,
         reduces: true,

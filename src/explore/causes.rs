@@ -24,8 +24,9 @@
 //! groups. So one bug has several groups if faults of several classes trigger it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::join_list;
 use elara_checkers::Severity;
 use elara_run::report::ViolationReport;
@@ -180,7 +181,7 @@ impl<T> Samples<T> {
 
 /// Whether a failure that needs these faults may be the bug of one that needs only `fewer`. A bug
 /// that needs no fault at all must not hide one that needs a crash.
-fn may_be_the_same(needs: &SortedSet<FaultClass>, fewer: &SortedSet<FaultClass>) -> bool {
+fn may_be_the_same(needs: &BTreeSet<FaultClass>, fewer: &BTreeSet<FaultClass>) -> bool {
     if fewer.is_empty() {
         return needs.iter().all(|class| class.only_delays());
     }
@@ -317,7 +318,7 @@ mod tests {
     /// The example's seed and the size of each group, if the seeds from 1 on need these faults.
     fn groups(needs: &[&str]) -> Vec<(u64, u64)> {
         let failure = |(needs, seed): (&&str, u64)| {
-            let faults: SortedSet<FaultClass> = needs.split_whitespace().map(class).collect();
+            let faults: BTreeSet<FaultClass> = needs.split_whitespace().map(class).collect();
             Failure { seed, needs: Some(faults.clone()), faults, ..Failure::default() }
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();

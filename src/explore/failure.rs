@@ -1,8 +1,8 @@
 //! Defines which runs are failures, and records failures for replay.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use elara_base::primitives::sorted::SortedSet;
 use elara_checkers::Category;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
@@ -33,11 +33,11 @@ pub struct Failure {
     /// The cause, which this failure shares with others of the same bug.
     pub cause: String,
     /// The classes of the faults before its violation, such as `network` or `clock`.
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    pub faults: SortedSet<FaultClass>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults: BTreeSet<FaultClass>,
     /// The classes of faults that remain after reduction; `None` if the failure was not reduced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub needs: Option<SortedSet<FaultClass>>,
+    pub needs: Option<BTreeSet<FaultClass>>,
     /// Whether the run has no violation, though its scenario expects one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]

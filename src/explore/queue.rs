@@ -2,7 +2,7 @@
 //!
 //! A range may have a billion seeds, so seeds are not stored but computed from their position.
 
-use elara_base::primitives::sorted::SortedSet;
+use std::collections::BTreeSet;
 
 use crate::seeds::{Seeds, Shard};
 
@@ -25,7 +25,7 @@ pub(super) struct QueuedRun {
 
 impl SeedQueue {
     /// The queue of a shard. The first shard also runs the remembered seeds outside the range.
-    pub fn new(seeds: Seeds, shard: Shard, remembered: &SortedSet<u64>) -> Self {
+    pub fn new(seeds: Seeds, shard: Shard, remembered: &BTreeSet<u64>) -> Self {
         let is_in_shard = |seed: &&u64| {
             if seeds.contains(**seed) { shard.has(**seed - seeds.from) } else { shard.index == 1 }
         };

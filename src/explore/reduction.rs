@@ -11,8 +11,9 @@
 //!
 //! A short list of steps is cheap to rerun, so a failure that has that form is shrunk instead.
 
+use std::collections::BTreeSet;
+
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::words::count_of;
 use elara_explanation::Explanation;
@@ -50,7 +51,7 @@ pub struct ReducedRun {
     /// The run, without a trace.
     pub run: RunReport,
     /// The classes of the faults with which the original run still fails.
-    pub needs: SortedSet<FaultClass>,
+    pub needs: BTreeSet<FaultClass>,
     /// Whether a time limit or Ctrl-C has ended the reruns.
     pub was_stopped: bool,
     /// The number of faults before the violation in the original run.
@@ -84,7 +85,7 @@ fn switched_off(run: &RunReport) -> impl Iterator<Item = &NodeId> {
 }
 
 /// The classes of the faults before the worst violation of a run.
-pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<FaultClass> {
+pub(crate) fn fault_classes(run: &RunReport) -> BTreeSet<FaultClass> {
     // Steps delay and lose messages.
     let of_steps = (step_count(run) > 0).then_some(FaultClass::Network);
     effective_faults(run).map(|span| span.fault.traits().class).chain(of_steps).collect()
@@ -138,7 +139,7 @@ impl ReducedRun {
             was_stopped: false,
             faults_before,
             steps_before: 0,
-            needs: SortedSet::new(),
+            needs: BTreeSet::new(),
             reruns: 0,
             reruns_max,
         };

@@ -3,6 +3,8 @@
 //! Merging the documents of all shards gives the same document as a sweep without shards, so
 //! nothing in it depends on the order of the runs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
 use elara_base::words::count_of;
@@ -56,11 +58,11 @@ pub struct SweepReport {
     /// Runs with an unknown verdict.
     pub unknown: u64,
     /// The number of runs with each of the scenario's known failures.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub known: SortedMap<String, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub known: BTreeMap<String, u64>,
     /// The number of runs that are ok with each [caveat](RunReport::caveats).
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub caveats: SortedMap<String, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub caveats: BTreeMap<String, u64>,
     /// Runs of remembered seeds outside the range.
     #[doc(hidden)]
     pub remembered: RememberedRuns,
@@ -83,8 +85,8 @@ pub struct SweepReport {
     /// The seeds whose repeated run was different.
     pub not_deterministic: Vec<u64>,
     /// The first event that differs, for each of these seeds.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub differences: SortedMap<u64, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub differences: BTreeMap<u64, String>,
     /// The number of events in all runs.
     pub events: u64,
     /// The virtual time of all runs, in nanoseconds.
@@ -92,24 +94,24 @@ pub struct SweepReport {
     /// The real duration, in nanoseconds. The only field that differs between identical sweeps.
     pub wall_ns: u64,
     /// The number of runs with each kind of fault.
-    pub faults: SortedMap<String, u64>,
+    pub faults: BTreeMap<String, u64>,
     /// The number of runs in which the nemesis held back each kind of fault, to keep the system's
     /// assumptions.
-    pub held_back: SortedMap<String, u64>,
+    pub held_back: BTreeMap<String, u64>,
     /// Counts of the faults, leader changes and other stress in all runs.
     #[doc(hidden)]
     pub exposure: Exposure,
     /// The number of runs with each kind of notice.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]
-    pub notices: SortedMap<String, u64>,
+    pub notices: BTreeMap<String, u64>,
     /// The number of runs that reached each coverage point.
-    pub coverage: SortedMap<String, u64>,
+    pub coverage: BTreeMap<String, u64>,
     /// Coverage points of the system and of the scenario that no run reached.
-    pub never_reached: SortedSet<String>,
+    pub never_reached: BTreeSet<String>,
     /// The distribution of each metric over the runs of the range, by a key such as
     /// `longest-outage-ns`, or `west.p99-ns` for a group of clients.
-    pub metrics: SortedMap<String, MetricDistribution>,
+    pub metrics: BTreeMap<String, MetricDistribution>,
     /// The operations that the latencies in `metrics` cover.
     pub latency_of: LatencyScope,
     /// The installed programs and libraries that the runs have used.
@@ -367,10 +369,7 @@ impl SweepReport {
 }
 
 /// Adds one to the count of each name.
-fn count_each<'a>(
-    counts: &mut SortedMap<String, u64>,
-    names: impl IntoIterator<Item = &'a String>,
-) {
+fn count_each<'a>(counts: &mut BTreeMap<String, u64>, names: impl IntoIterator<Item = &'a String>) {
     for name in names {
         *counts.entry(name.clone()).or_default() += 1;
     }

@@ -9,6 +9,7 @@
 //! on the seed only, so every shard and every repetition chooses the same seeds. At the end, the
 //! example of each cause is run again for its explanation.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,7 +17,7 @@ use std::sync::Mutex;
 
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::SortedMap;
 use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
@@ -56,7 +57,7 @@ pub struct SweepOptions {
     /// The sweep ends after this many new failing seeds; `None`: no limit.
     pub failures_max: Option<NonZeroU64>,
     /// Seeds to run first, in the range or not.
-    pub remembered: SortedSet<u64>,
+    pub remembered: BTreeSet<u64>,
     /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is
     /// none.
     pub command: String,
@@ -190,7 +191,7 @@ pub fn sweep_with_observer(
                 });
                 failure.needs = match &reduced {
                     Some(reduced) if !reduced.was_stopped => Some(reduced.needs.clone()),
-                    _ if failure.faults.is_empty() => Some(SortedSet::new()),
+                    _ if failure.faults.is_empty() => Some(BTreeSet::new()),
                     _ => None,
                 };
                 (run, reduced)

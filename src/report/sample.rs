@@ -1,6 +1,7 @@
 //! Hand-written reports for the tests of all formats: a split brain, a sweep that lost writes, and
 //! two paired runs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
@@ -52,7 +53,7 @@ pub fn split_brain() -> RunReport {
         }],
         unknown_because: Vec::new(),
         held: vec!["durability".into()],
-        nothing_to_check: SortedMap::from([(
+        nothing_to_check: BTreeMap::from([(
             "at-most-once".into(),
             "no request was repeated".into(),
         )]),
@@ -75,10 +76,10 @@ pub fn split_brain() -> RunReport {
             lost_sectors: 4,
             torn_sectors: 1,
         },
-        faults: SortedMap::from([("partition".into(), 1), ("power-failure".into(), 1)]),
+        faults: BTreeMap::from([("partition".into(), 1), ("power-failure".into(), 1)]),
         operations: OperationCounts { ok: 8_500, fail: 120, info: 6 },
         metrics: metrics(),
-        coverage: SortedMap::from([("raft.elected".into(), 3), ("wal.torn-tail-cut".into(), 1)]),
+        coverage: BTreeMap::from([("raft.elected".into(), 3), ("wal.torn-tail-cut".into(), 1)]),
         replay: "elara run west-coast-partition --seed 7 --without majority-quorum".into(),
         overview: overview(),
         ..RunReport::default()
@@ -139,13 +140,13 @@ pub fn sweep() -> SweepReport {
         )]),
         run_twice: 4,
         not_deterministic: vec![12],
-        differences: SortedMap::from([(12, "the first event that differs is\n  a\n  b".into())]),
+        differences: BTreeMap::from([(12, "the first event that differs is\n  a\n  b".into())]),
         events: 1_234_567,
         virtual_ns: 7_200_000_000_000,
         wall_ns: 4_000_000_000,
-        faults: SortedMap::from([("partition".into(), 80), ("power-failure".into(), 3)]),
+        faults: BTreeMap::from([("partition".into(), 80), ("power-failure".into(), 3)]),
         exposure: Exposure {
-            faults: SortedMap::from([
+            faults: BTreeMap::from([
                 ("crash".into(), 0),
                 ("partition".into(), 1_200),
                 ("power-failure".into(), 3),
@@ -156,7 +157,7 @@ pub fn sweep() -> SweepReport {
             steps: 0,
             lossy_power_failures: 2,
         },
-        coverage: SortedMap::from([("raft.elected".into(), 79), ("wal.torn-tail-cut".into(), 2)]),
+        coverage: BTreeMap::from([("raft.elected".into(), 79), ("wal.torn-tail-cut".into(), 2)]),
         never_reached: ["raft.joint-left".to_owned()].into(),
         ..SweepReport::default()
     }
@@ -180,7 +181,7 @@ fn metrics() -> Metrics {
             ..ServiceMetrics::default()
         }
     };
-    let groups = SortedMap::from([
+    let groups = BTreeMap::from([
         ("east".into(), service(80_000_000, 1_000)),
         ("west".into(), service(60_000_000_000, 798)),
     ]);

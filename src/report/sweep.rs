@@ -5,9 +5,9 @@
 mod brief;
 pub(crate) mod distributions;
 
+use std::collections::BTreeMap;
 use std::slice;
 
-use elara_base::primitives::sorted::SortedMap;
 use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
@@ -163,7 +163,7 @@ fn runs(sweep: &SweepReport, page: &mut Page) {
 }
 
 /// The number of runs for each entry.
-fn table(name: &str, counts: &SortedMap<String, u64>, page: &mut Page) {
+fn table(name: &str, counts: &BTreeMap<String, u64>, page: &mut Page) {
     let width = counts.keys().map(String::len).max().unwrap_or(0);
     page.field(name, if counts.is_empty() { "none" } else { "number of runs" });
     for (entry, runs) in counts {

@@ -1,5 +1,7 @@
 //! The faults that a system was exposed to in some runs. An *ok* is worth only as much as they are.
 
+use std::collections::BTreeMap;
+
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::FaultKind;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
@@ -12,7 +14,7 @@ use crate::report::Overview;
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Exposure {
     /// The number of faults of each kind; 0 for a kind that the nemesis could have drawn.
-    pub faults: SortedMap<String, u64>,
+    pub faults: BTreeMap<String, u64>,
     /// The number of steps in stepped runs.
     pub steps: u64,
     /// How often another node became the leader of a group; `None` if no node ever led, or if the
@@ -32,7 +34,7 @@ impl Exposure {
     /// random. They are listed even if none occurred, so that a report can show what was not
     /// tested.
     pub(crate) fn of(overview: &Overview, possible: &[FaultKind], outcome: &Outcome) -> Self {
-        let mut faults = SortedMap::new();
+        let mut faults = BTreeMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
         let begun = begun.map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {

@@ -2,11 +2,11 @@
 
 mod partitions;
 
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::ops::Range;
 
 use elara_base::book::lesson::Lesson;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
@@ -135,8 +135,8 @@ fn symptoms(outcome: &Outcome, overview: &Overview) -> Vec<NodeSymptoms> {
     named.collect()
 }
 
-fn count_by_name(kinds: impl Iterator<Item = FaultKind>) -> SortedMap<String, u64> {
-    let mut counts = SortedMap::new();
+fn count_by_name(kinds: impl Iterator<Item = FaultKind>) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
     for kind in kinds {
         *counts.entry(kind.to_string()).or_default() += 1;
     }
@@ -231,38 +231,45 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
     Some(lesson)
 }
 
-/// Builds the overview. Large data is moved out of the outcome instead of being copied.
-fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
-    let scenario = context.scenario;
-    let unreached =
-        scenario.coverage.iter().filter(|point| !outcome.coverage.contains_key(point.as_str()));
-    let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
-    let off =
-        PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
-
-    let undecided =
-        outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));
-    let undeclared = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
-    let undeclared = undeclared.map(|(property, _)| property.name).filter(|name| {
-        registry::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
-    });
-
-    let mut levels = scenario.levels();
-    levels.retain(|level| !scenario.checks.removes(&level.property));
-
+/// The period of each action at which the run branches: from its time to that of the next one.
+fn branch_periods(scenario: &Scenario, outcome: &Outcome) -> Vec<Range<Instant>> {
     // The last action is shown until the healing, unless it has come after that.
     let healing = scenario.fault_window().to;
     let has_later_action = scenario.branches.iter().any(|at| *at >= healing);
     let end = if has_later_action { outcome.end } else { outcome.end.min(healing) };
     let actions = || scenario.branches.iter().copied().filter(|at| *at < end);
 
+    actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect()
+}
+
+/// Builds the overview. Large data is moved out of the outcome instead of being copied.
+fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
+    let scenario = context.scenario;
+    let unreached =
+        scenario.coverage.iter().filter(|point| !outcome.coverage.contains_key(point.as_str()));
+    let partition_sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
+    let disabled_patterns =
+        PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
+
+    let undecided =
+        outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));
+
+    // Registered properties that were checked, though neither required nor declared by the system.
+    let optional = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
+    let undeclared = optional.map(|(property, _)| property.name).filter(|name| {
+        registry::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
+    });
+
+    let mut levels = scenario.levels();
+    levels.retain(|level| !scenario.checks.removes(&level.property));
+
     Overview {
         lesson: lesson(context),
-        branches: actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect(),
+        branches: branch_periods(scenario, outcome),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,
-        views: off.flat_map(|pattern| pattern.views).copied().collect(),
+        views: disabled_patterns.flat_map(|pattern| pattern.views).copied().collect(),
         stops_at_wrong_answer: context.stops_at_wrong_answer,
         stop_at: outcome.stop_at.clone(),
         expect: scenario.expect.clone(),
@@ -274,7 +281,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         roles: take(&mut outcome.roles),
         phases: take(&mut outcome.phases),
         failed: take(&mut outcome.failed),
-        sides: outcome.faults.iter().filter_map(sides).collect(),
+        sides: outcome.faults.iter().filter_map(partition_sides).collect(),
         drawn: context.drawn.clone(),
         played: take(&mut outcome.played),
         groups: scenario.workload.group_names(&scenario.cluster),

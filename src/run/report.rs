@@ -6,6 +6,7 @@
 //!
 //! Types of other modules are re-exported because reports import run data from here only.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -116,7 +117,7 @@ pub struct RunReport {
     /// The checkers that had something to check and found nothing wrong.
     pub held: Vec<String>,
     /// The checkers that had nothing to check, with the reason.
-    pub nothing_to_check: SortedMap<String, String>,
+    pub nothing_to_check: BTreeMap<String, String>,
     /// The digest of every event, as 16 hexadecimal digits.
     pub digest: String,
     /// The length of the run in virtual time, in nanoseconds.
@@ -125,8 +126,8 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup_ns: Option<u64>,
     /// The nodes of each of the scenario's `roles`.
-    #[serde(skip_serializing_if = "SortedMap::is_empty")]
-    pub roles: SortedMap<String, Vec<String>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub roles: BTreeMap<String, Vec<String>>,
     /// The real duration, in nanoseconds. The only field that differs between identical runs.
     pub wall_ns: u64,
     /// The real cost of its programs, if the command line has measured it.
@@ -141,9 +142,9 @@ pub struct RunReport {
     #[doc(hidden)]
     pub disk: DiskStatistics,
     /// Faults that took effect, by kind.
-    pub faults: SortedMap<String, u64>,
+    pub faults: BTreeMap<String, u64>,
     /// Faults that the nemesis held back to keep the system's assumptions, by kind.
-    pub held_back: SortedMap<String, u64>,
+    pub held_back: BTreeMap<String, u64>,
     /// The faults that the system was exposed to, and how much they mattered.
     #[doc(hidden)]
     pub exposure: Exposure,
@@ -165,7 +166,7 @@ pub struct RunReport {
     #[doc(hidden)]
     pub notices: Vec<NoticeReport>,
     /// How often each coverage point was reached.
-    pub coverage: SortedMap<String, u64>,
+    pub coverage: BTreeMap<String, u64>,
     /// The coverage points that the system or its programs declare, and that were not reached.
     pub never_reached: Vec<String>,
     /// The command that repeats the run. The command line fills it in.

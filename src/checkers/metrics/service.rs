@@ -5,11 +5,11 @@
 //! first update has waited for half of the window so far, its answer opens the window anew. It
 //! closes with the load, when the recovery phase begins.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara_base::history::{EndedBy, Fails, FunctionName, HistoryEvent, Phase, functions};
 use elara_base::primitives::ids::ClientId;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::Health;
 
@@ -337,7 +337,7 @@ impl ServiceMeter {
         });
         let service = self.metrics(&all, &self.outages, end);
 
-        let mut functions = SortedMap::new();
+        let mut functions = BTreeMap::new();
         if self.functions.len() > 1 {
             for FunctionMeter { name, outages, latencies } in &self.functions {
                 let own = outages.longest(service.measured.end());

@@ -1,7 +1,8 @@
 //! The part of a verbose report that counts operations, messages and coverage, and has the
 //! checkers' own evidence.
 
-use elara_base::primitives::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use elara_base::primitives::time::nanos;
 use elara_run::report::{ProcessorUsage, RunReport, ViolationReport};
 
@@ -91,7 +92,7 @@ fn evidence(violation: &ViolationReport, name: &str, page: &mut Page) {
     }
 }
 
-fn names_with_counts(counts: &SortedMap<String, u64>) -> String {
+fn names_with_counts(counts: &BTreeMap<String, u64>) -> String {
     let entry = |(name, count): (_, &u64)| format!("{name} {}", with_thousands_separators(*count));
     comma_list(counts.iter().map(entry))
 }

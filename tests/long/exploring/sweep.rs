@@ -1,6 +1,7 @@
 //! Sweeps from Rust, over a system of your own: what they find depends on the seeds alone, not on
 //! threads, shards, or when somebody stops them.
 
+use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -9,7 +10,6 @@ use elara_base::node::disk::{FileId, OpenMode};
 use elara_base::node::host::Host;
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{Description, RECOVERY_INTERRUPTED, SystemConfig};
 use elara_checkers::{Checker, Rule};
 use elara_explore::failure::failure_scenario;
@@ -269,7 +269,7 @@ fn remembered_seeds_run_first_and_those_outside_the_range_are_counted_apart() {
     let failing: Vec<u64> = all.failures.iter().map(|failure| failure.seed).collect();
     let (inside, outside) = (failing[0], failing[failing.len() - 1]);
     let range = format!("1..{outside}");
-    let remembered = SortedSet::from([inside, outside]);
+    let remembered = BTreeSet::from([inside, outside]);
     let plain = swept(&over(&range));
     let mut order = Vec::new();
     let mut watch =
@@ -310,7 +310,7 @@ fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
     let mut scenario = scenario();
     scenario.coverage.clear();
     let leaky = OwnSystem::described(&COUNTERS, |_, _| Leaky);
-    let mut different = SortedSet::new();
+    let mut different = BTreeSet::new();
     let mut watch = SweepObserver {
         stop: &|| None,
         ended: &mut |ended| different.extend(ended.run.difference.as_ref().map(|_| ended.run.seed)),
@@ -336,7 +336,7 @@ fn coverage_points_that_no_run_reached_are_named_and_doubts_are_grouped() {
     scenario.coverage.push("counter.doubled".into());
     let report = sweep(&counters(), &scenario, &over("30")).expect("it can be run");
     let missing = ["counter.doubled", RECOVERY_INTERRUPTED].map(str::to_owned);
-    assert_eq!(report.never_reached, SortedSet::from(missing));
+    assert_eq!(report.never_reached, BTreeSet::from(missing));
     assert_eq!(report.unknown + report.violations, 30);
     let (reason, doubt) = report.unknown_because.first_key_value().expect("there are doubts");
     assert!(reason.starts_with("the run never reached counter.doubled"), "{reason}");
