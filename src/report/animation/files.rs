@@ -11,11 +11,11 @@ use elara_run::report::{DiskAction, DiskError, DiskFile, Event, Fact};
 use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::Canvas;
 
-const LEFT: i32 = 130;
+const LEFT: i32 = 150;
 const ROW: i32 = 17;
 const ROWS_MAX: usize = 7;
 /// The number of characters of a name that have room.
-const NAME_MAX: usize = 17;
+const NAME_MAX: usize = 21;
 
 /// A file that a node has written.
 #[derive(Clone, Debug, Default)]
@@ -156,17 +156,12 @@ impl Painter for Files {
         let total: u64 = self.written.values().map(|file| file.bytes).sum();
         let deleted =
             format!("{}, {} deleted", count_of(self.written.len() as u64, "file"), self.deleted);
-        canvas.clipped(
-            (8, TITLE_HEIGHT + 10),
-            "small",
-            &format!("{}: {deleted}", self.name),
-            LEFT + 20,
-        );
+        canvas.clipped((8, TITLE_HEIGHT + 10), "small", &format!("{}: {deleted}", self.name), LEFT);
         if let Some(capacity) = self.capacity {
-            canvas.rect([LEFT + 20, TITLE_HEIGHT, 180, 12], "box", "");
+            canvas.rect([LEFT, TITLE_HEIGHT, 180, 12], "box", "");
             let used = scaled(total, capacity, 180).max(1);
             canvas.rect(
-                [LEFT + 20, TITLE_HEIGHT, used, 12],
+                [LEFT, TITLE_HEIGHT, used, 12],
                 if self.is_full { "lost solid" } else { "g0" },
                 "",
             );
@@ -175,7 +170,7 @@ impl Painter for Files {
             } else {
                 ("small dim", format!("of {}", size(capacity)))
             };
-            canvas.label((LEFT + 206, TITLE_HEIGHT + 10), class, &text);
+            canvas.label((LEFT + 186, TITLE_HEIGHT + 10), class, &text);
         }
         // Damaged files come first, and then the last by name, which are mostly the newest.
         let mut shown: Vec<_> = self.written.iter().rev().collect();
