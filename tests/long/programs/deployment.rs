@@ -211,7 +211,8 @@ fn a_deployment_that_cannot_work_is_refused() {
 
 #[test]
 fn a_server_that_runs_again_is_not_reported_as_ended() {
-    let run = format!("if test -e second; then {IDLE}; fi; touch second; sleep 1; exit 1");
+    let run =
+        format!("if test -e second; then {IDLE}; fi; touch second; sleep 1; echo Error; exit 1");
     let keys = json!({
         "servers": { "app": { "run": run } },
         "faults": [{ "at": "0.1s", "pause": "app", "for": "100ms" }],
