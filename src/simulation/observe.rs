@@ -326,7 +326,7 @@ impl Observer {
     pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> (Outcome, Meter) {
         self.end_phase(end);
 
-        // A run that was told to stop at a violation does not wait for other verdicts.
+        // If the checker `stop_at` has ended the run, the final checks are skipped.
         let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
         let has_stopped_early = self.outcome.ended_by.is_some_and(is_at_stop);
         self.outcome.found_under_way = self.outcome.violations.len();

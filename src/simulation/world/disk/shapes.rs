@@ -179,8 +179,13 @@ impl Coins<'_> {
         // The torn sector is cut out as a piece of its own, for which no coin is tossed.
         let sector_start = unwritten.start / SECTOR * SECTOR;
         let pieces = self.pieces(file, boundaries(unsynced, file), &[sector_start, unwritten.end]);
-        let others = pieces.into_iter().filter(|piece| piece.start != sector_start);
-        let mut lost = joined(others.filter(|_| !self.keeps()));
+        let mut lost_pieces = Vec::new();
+        for piece in pieces {
+            if piece.start != sector_start && !self.keeps() {
+                lost_pieces.push(piece);
+            }
+        }
+        let mut lost = joined(lost_pieces.into_iter());
 
         // A loss that reaches the end of the unsynced data cuts the file short there.
         let tail =
