@@ -122,7 +122,7 @@ impl<'a> Program<'a> {
         set: &[String],
     ) -> Result<Scenario, Failure> {
         let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
-        scenario.fix(set);
+        scenario.mark_as_fixed(set);
         Ok(scenario)
     }
 

@@ -152,7 +152,8 @@ pub struct Case {
 }
 
 impl Case {
-    /// Changes the scenario, as `--set` does on the command line: `cluster.nodes=5`.
+    /// Changes the scenario, as `--set` does on the command line: `cluster.nodes=5`. A swarm keeps
+    /// such a value, although it varies those in the file.
     pub fn set(mut self, change: impl Into<String>) -> Self {
         self.set.push(change.into());
         self
@@ -183,6 +184,7 @@ impl Case {
     pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
         let SharedByCases { file, text, .. } = &*self.shared;
         let mut scenario = Scenario::parse_with(&[system.description()], file, text, &self.set)?;
+        scenario.mark_as_fixed(&self.set);
         scenario.seed = self.seed;
         scenario.without = scenario.patterns_off_with(&self.without);
         let run = hold(system, &scenario, self.budget).map_err(TestCaseError::fail)?;

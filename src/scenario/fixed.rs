@@ -25,7 +25,7 @@ pub fn path_covers(outer: &str, inner: &str) -> bool {
 impl Scenario {
     /// Marks the paths of these assignments, each `PATH=VALUE`, as fixed. Swarm testing varies
     /// settings such as the cluster's size from seed to seed, but leaves the fixed ones alone.
-    pub fn fix(&mut self, assignments: &[String]) {
+    pub fn mark_as_fixed(&mut self, assignments: &[String]) {
         if matches!(self.nemesis, Nemesis::Swarm(_)) {
             let parts = assignments.iter().filter_map(|assignment| assignment.split_once('='));
             self.fixed.extend(parts.map(|(path, _)| path.trim().to_owned()));

@@ -298,7 +298,8 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// The scenario with one field changed, as by `--set` on the command line: `network.loss=0.05`.
+    /// The scenario with one field changed, in the syntax of `--set`: `network.loss=0.05`. This is
+    /// like editing the file, so a swarm may still vary the value unless `fixed` lists it.
     ///
     /// # Errors
     /// If the path or the value is invalid.

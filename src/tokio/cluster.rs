@@ -353,7 +353,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self.set(format!("cluster.nodes={count}"))
     }
 
-    /// Changes the [scenario](Self::scenario), as `--set` does on the command line: `duration=20s`.
+    /// Changes the [scenario](Self::scenario), in the syntax of `--set`: `duration=20s`. As in a
+    /// scenario file, a swarm may still vary the value unless `fixed` lists it.
     pub fn set(mut self, change: impl Into<String>) -> Self {
         self.changes.push(change.into());
         self

@@ -63,6 +63,15 @@ fn a_case_is_the_run_that_a_sweep_makes_of_its_seed() {
 }
 
 #[test]
+fn a_swarm_keeps_what_a_case_sets() {
+    let system = viewstamped();
+    proptest!(config(20, 1), |(case in cases(SCENARIO))| {
+        let run = case.set("cluster.nodes=5").check(&system)?;
+        prop_assert_eq!(run.overview.cluster.size(), 5);
+    });
+}
+
+#[test]
 fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     let place = TempDir::new().expect("there is room");
     let regressions: &str = place.child("regressions.txt").display().to_string().leak();
