@@ -131,39 +131,39 @@ overrides! {
 
     fn open64(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, flags) }
+        unsafe { refuse(libc::AT_FDCWD, path, flags) }
     }
 
     fn open(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, flags) }
+        unsafe { refuse(libc::AT_FDCWD, path, flags) }
     }
 
     fn openat(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, flags) }
+        unsafe { refuse(directory, path, flags) }
     }
 
     fn openat64(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, flags) }
+        unsafe { refuse(directory, path, flags) }
     }
 
     fn statx(
         directory: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut c_void
     ) -> c_int {
         // SAFETY: the caller provides a path, or null to ask whether the function exists.
-        unsafe { refuse(path, libc::O_RDONLY) }
+        unsafe { refuse(directory, path, libc::O_RDONLY) }
     }
 
     fn access(path: *const c_char, mode: c_int) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, libc::O_RDONLY) }
+        unsafe { refuse(libc::AT_FDCWD, path, libc::O_RDONLY) }
     }
 
     fn opendir(path: *const c_char) -> *mut c_void {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(path, libc::O_RDONLY) }.map(|_| ptr::null_mut())
+        unsafe { refuse(libc::AT_FDCWD, path, libc::O_RDONLY) }.map(|_| ptr::null_mut())
     }
 
     fn sched_getaffinity(process: c_int, bytes: usize, mask: *mut u8) -> c_int {
@@ -268,11 +268,12 @@ unsafe fn futex(operation: c_int, timeout: *const timespec) -> Option<c_long> {
     Some(fail(libc::ETIMEDOUT).into())
 }
 
-/// Fails a node's call that may not open this file; `None` if it may, or outside a node.
+/// Fails a node's call that may not open this file; `None` if it may, or outside a node. A relative
+/// `path` starts at the open `directory`.
 ///
 /// # Safety
 /// `path` must be null, or end with a zero.
-unsafe fn refuse(path: *const c_char, flags: c_int) -> Option<c_int> {
+unsafe fn refuse(directory: c_int, path: *const c_char, flags: c_int) -> Option<c_int> {
     if !is_in_node() || path.is_null() {
         return None;
     }
@@ -282,7 +283,7 @@ unsafe fn refuse(path: *const c_char, flags: c_int) -> Option<c_int> {
 
     // SAFETY: it is not null, so it ends with a zero.
     let path = OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes());
-    (!may_read(path.as_ref())).then(|| fail(libc::ENOENT))
+    (!may_read(directory, path.as_ref())).then(|| fail(libc::ENOENT))
 }
 
 /// Refuses a simulated node's change to a real file with `EACCES`, and fails the test. Outside a

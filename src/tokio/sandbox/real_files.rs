@@ -3,9 +3,10 @@
 //! A node that looks for its log on the real disk finds none, and so never tests its recovery.
 
 use std::cell::RefCell;
+use std::ffi::c_int;
 use std::path::{self, Component, Path, PathBuf};
 use std::sync::LazyLock;
-use std::{env, thread};
+use std::{env, fs, thread};
 
 use elara_base::primitives::names::interned;
 
@@ -28,20 +29,24 @@ thread_local! {
 
 /// Lets the nodes of this thread's run read these files and folders too.
 pub(super) fn allow(fixtures: &[PathBuf]) {
-    let fixtures = fixtures.iter().map(|path| normalized(path));
-    READABLE.set(fixtures.chain(PROGRAM_FOLDER.clone()).collect());
+    let as_named = fixtures.iter().map(|path| normalized(path));
+    // The path of an open directory has its symbolic links resolved.
+    let resolved = fixtures.iter().filter_map(|path| path.canonicalize().ok());
+    READABLE.set(as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).collect());
 }
 
 /// Whether the running node may read this real path: system files and the test's fixtures are
 /// allowed. Files that reveal the number of processors are only hidden. Any other path also fails
-/// the test.
-pub(super) fn may_read(path: &Path) -> bool {
+/// the test. A relative path starts at the open `directory`, as in openat(2).
+pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
     // An empty path stands for a file that is open.
     if path.as_os_str().is_empty() || thread::panicking() {
         return true;
     }
 
-    let whole = normalized(path);
+    // `AT_FDCWD` has no such link, so the path then stays relative to the working directory.
+    let base = fs::read_link(format!("/proc/self/fd/{directory}")).unwrap_or_default();
+    let whole = normalized(&base.join(path));
     if HIDDEN_FILES.iter().any(|hidden| whole == Path::new(hidden)) {
         return false;
     }

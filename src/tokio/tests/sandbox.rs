@@ -234,6 +234,10 @@ fn a_look_at_the_real_disk_fails_unless_it_is_at_a_fixture_or_the_system() {
     let reader = || {
         scripted(async |_| {
             assert!(std::fs::read_to_string("tests/main.rs")?.contains("mod sandbox"));
+            for entry in std::fs::read_dir("tests")? {
+                // This names the file relative to the open directory.
+                entry?.metadata()?;
+            }
             assert!(Path::new("/etc/passwd").exists());
             assert!(std::backtrace::Backtrace::force_capture().to_string().contains("sandbox"));
             Ok(())
