@@ -496,7 +496,9 @@ impl<'a> Shrinker<'a> {
         };
 
         let mut kept = None;
-        if let Some((index, failing)) = self.runner.first_failing(count * seeds.len(), &with_seed) {
+        if let Some((index, failing)) =
+            self.runner.first_failing(&self.best, count * seeds.len(), &with_seed)
+        {
             self.origins.follow(&self.best.scenario.faults, &failing.scenario.faults);
             self.best = failing;
             kept = Some(index / seeds.len());

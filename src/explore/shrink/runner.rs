@@ -131,8 +131,6 @@ pub(super) struct CandidateRunner<'a> {
     /// Otherwise they may fail for another reason, such as a checker that does not fit the shrunk
     /// scenario.
     needs_ablations: bool,
-    /// How well the best run so far shows its harm. No candidate may show it less well.
-    visibility: Visibility,
     /// Whether the original run [fails among its steps](is_among_steps).
     fails_among_steps: bool,
     /// Whether the original run also ends before its recovery phase. The time alone cannot tell,
@@ -159,7 +157,6 @@ impl<'a> CandidateRunner<'a> {
             options,
             run_options: up_to_violation(checker),
             needs_ablations: false,
-            visibility: original.visibility(checker),
             fails_among_steps: fails_among_steps(&original.report, checker),
             ends_among_steps: original.ends_among_steps(),
             original_length: (original.report.virtual_ns, original.report.events),
@@ -198,21 +195,28 @@ impl<'a> CandidateRunner<'a> {
         self.error.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// The first failing candidate of `count`, with its index.
+    /// The first failing candidate of `count`, with its index. It must show its harm at least as
+    /// well as the `best` run so far.
     pub fn first_failing(
         &mut self,
+        best: &FailingRun,
         count: usize,
         make: MakeCandidate<'_>,
     ) -> Option<(usize, FailingRun)> {
         if self.must_stop() {
             return None;
         }
+
+        let visibility = best.visibility(self.checker);
         let (index, failing) =
             self.trials.first(count, make, &self.run_options, |scenario, report, cancel| {
                 let failing = FailingRun { scenario, report };
+                if failing.visibility(self.checker) < visibility {
+                    return Ok(None);
+                }
                 Ok(self.is_fair(&failing, cancel)?.then_some(failing))
             })?;
-        self.visibility = failing.visibility(self.checker);
+
         if self.fails_among_steps {
             // A candidate that passes would spend most of its time in the recovery phase.
             self.run_options.events_max = Some(failing.report.events * 5 / 4 + SPARE_EVENTS);
@@ -245,11 +249,10 @@ impl<'a> CandidateRunner<'a> {
         result.map_err(|error| self.error.get_or_init(|| error)).ok()
     }
 
-    /// Whether a candidate that has the failure shows the bug as well as the best run does.
+    /// Whether a candidate that has the failure shows the same bug as the original run.
     fn is_fair(&self, failing: &FailingRun, cancel: StopRequest<'_>) -> Result<bool, Ended> {
         // A new failure must not shrink to a known one.
         Ok(violation_by(&failing.report, self.checker).is_some()
-            && failing.visibility(self.checker) >= self.visibility
             && (!self.fails_among_steps || fails_among_steps(&failing.report, self.checker))
             && (!self.ends_among_steps || failing.ends_among_steps())
             && !self.is_longer(failing)
