@@ -206,8 +206,8 @@ pub struct SimulatedDisk {
     background_syncs: VecDeque<BackgroundSync>,
     /// Results of background syncs that the node has not received yet.
     sync_results: Vec<(DiskTicket, Result<(), DiskError>)>,
-    /// The tickets of all background syncs that failed since the process started.
-    failed_tickets: Vec<u64>,
+    /// The ticket numbers and errors of all background syncs that failed since the process started.
+    failed_tickets: Vec<(u64, DiskError)>,
     next_ticket: u64,
     /// When the device finishes the last sync.
     device_free_at: Instant,

@@ -155,8 +155,8 @@ impl DiskDriver for SimulatedDisk {
             };
         }
 
-        let has_failed = self.failed_tickets.contains(&ticket.number);
-        let result = if has_failed { Err(DiskError::Sync) } else { Ok(()) };
+        let failure = self.failed_tickets.iter().find(|(number, _)| *number == ticket.number);
+        let result = failure.map_or(Ok(()), |(_, error)| Err(*error));
         TimedResult { result, took: Duration::ZERO }
     }
 

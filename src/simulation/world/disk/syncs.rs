@@ -198,6 +198,7 @@ impl SimulatedDisk {
         let ticket = DiskTicket::new(self.next_ticket);
         self.next_ticket += 1;
         let Some(&file) = self.open.get(&file) else {
+            self.failed_tickets.push((ticket.number, DiskError::NotFound));
             self.sync_results.push((ticket, Err(DiskError::NotFound)));
             return (ticket, now);
         };
@@ -266,7 +267,7 @@ impl SimulatedDisk {
         }
 
         if outcome == SyncOutcome::Failed {
-            self.failed_tickets.push(ticket.number);
+            self.failed_tickets.push((ticket.number, DiskError::Sync));
         }
         self.sync_results.push((ticket, outcome.result()));
 

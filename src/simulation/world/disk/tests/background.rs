@@ -35,6 +35,18 @@ fn a_background_sync_covers_only_earlier_writes() {
 }
 
 #[test]
+fn the_sync_of_a_closed_file_fails_also_for_a_node_that_waits_for_it() {
+    let mut bench = DiskBench::new(lossy());
+    let file = bench.durable("log", b"");
+    bench.append(file, b"unsynced").unwrap();
+    bench.disk.close(file);
+
+    let (ticket, _) = bench.start_sync(file);
+    assert_eq!(bench.disk.finish_sync(bench.now, ticket).result, Err(DiskError::NotFound));
+    assert_eq!(bench.disk.take_sync_result(ticket), Err(DiskError::NotFound));
+}
+
+#[test]
 fn an_overwrite_during_a_sync_is_not_durable() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("data", &[1; 1_500]);
