@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elara_base::primitives::names::interned;
 use elara_base::primitives::random::Probability;
-use elara_base::primitives::time::{Instant, nanos};
+use elara_base::primitives::time::Instant;
 use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
@@ -75,13 +75,6 @@ pub const DURATION: Codec<Duration> = Codec::new(
 
 pub const POSITIVE_DURATION: Codec<Duration> =
     Codec { read: |json, _| positive_duration(json), ..DURATION };
-
-/// A duration in nanoseconds.
-pub const NANOS: Codec<u64> = Codec::new(
-    || reference("duration"),
-    |json, _| duration(json).map(nanos),
-    |nanos, _| json!(duration_text(Duration::from_nanos(*nanos))),
-);
 
 /// A duration that may be negative, in nanoseconds.
 pub const SIGNED_DURATION: Codec<i64> = Codec::new(

@@ -22,9 +22,6 @@ const TAIL_MAX: Duration = Duration::from_secs(3_600);
 /// sigma) times the median, which is 2.4 million times at this limit.
 const SIGMA_MAX: u32 = 3_000;
 
-/// The maximal `alpha` of a Pareto distribution, in thousandths.
-const ALPHA_MAX: u32 = 100_000;
-
 const OBJECT_NAME: &str = "the distribution";
 
 const UNIFORM: Variant = Variant::new(
@@ -52,8 +49,8 @@ const LOG_NORMAL: Variant = Variant::new(
 
 const PARETO: Variant = Variant::new(
     "pareto",
-    || schema::of_keys(|keys| pareto_keys(&mut Duration::default(), &mut 0, keys)),
-    "minimum and weight of the tail",
+    || reference("duration"),
+    "the minimum, at most 1h",
     "Few values are very great: a heavy tail, cut at 1000 times the minimum.",
 );
 
@@ -63,14 +60,6 @@ fn log_normal_keys(median: &mut Duration, sigma: &mut u32, keys: &mut Keys<'_>) 
     keys.key("median", "half of the values are smaller; at most 1h").required(median, TAIL_SCALE);
     keys.key("sigma", "the standard deviation of the natural logarithm")
         .required(sigma, decimal::<0, SIGMA_MAX>());
-}
-
-/// Lists the keys of a Pareto distribution. `alpha` is in thousandths: 1.5 in a file is 1,500.
-fn pareto_keys(minimum: &mut Duration, alpha: &mut u32, keys: &mut Keys<'_>) {
-    keys.object("the Pareto distribution", "Minimum and weight of the tail.");
-    keys.key("minimum", "no value is smaller; at most 1h").required(minimum, TAIL_SCALE);
-    keys.key("alpha", "the exponent: the smaller, the heavier the tail")
-        .required(alpha, decimal::<1, ALPHA_MAX>());
 }
 
 /// The mean, median or minimum of a distribution with a tail.
@@ -121,12 +110,7 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
             Keys::read(value, context, |keys| log_normal_keys(&mut median, &mut sigma, keys))?;
             Distribution::LogNormal { median, sigma }
         }
-        "pareto" => {
-            let mut minimum = Duration::ZERO;
-            let mut alpha = 0;
-            Keys::read(value, context, |keys| pareto_keys(&mut minimum, &mut alpha, keys))?;
-            Distribution::Pareto { minimum, alpha }
-        }
+        "pareto" => Distribution::Pareto((TAIL_SCALE.read)(value, context)?),
         other => unreachable!("{other} is not a distribution"),
     })
 }
@@ -142,10 +126,7 @@ fn write(distribution: &Distribution, cluster: &Cluster) -> Value {
             let keys = |keys: &mut Keys<'_>| log_normal_keys(&mut median, &mut sigma, keys);
             json!({ "log-normal": Keys::write(cluster, keys) })
         }
-        Distribution::Pareto { mut minimum, mut alpha } => {
-            let keys = |keys: &mut Keys<'_>| pareto_keys(&mut minimum, &mut alpha, keys);
-            json!({ "pareto": Keys::write(cluster, keys) })
-        }
+        Distribution::Pareto(minimum) => json!({ "pareto": duration_text(minimum) }),
     }
 }
 
@@ -176,7 +157,7 @@ mod tests {
         let extremes = [
             Distribution::Constant(DURATION_MAX),
             Distribution::Exponential(TAIL_MAX),
-            Distribution::Pareto { minimum: TAIL_MAX, alpha: 1 },
+            Distribution::Pareto(TAIL_MAX),
             Distribution::LogNormal { median: TAIL_MAX, sigma: SIGMA_MAX },
         ];
         for distribution in extremes {

@@ -4,7 +4,7 @@ use elara_base::primitives::file_system::FileSystem;
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 use serde_json::json;
 
-use crate::codec::{Codec, DURATION, FLAG, NANOS, Named, ORDINAL, PROBABILITY, SIZE, word};
+use crate::codec::{Codec, DURATION, FLAG, Named, ORDINAL, PROBABILITY, SIZE, word};
 use crate::distribution::{DISTRIBUTION, value_or_range};
 use crate::keys::{Keys, Object};
 use crate::schema::{self, reference};
@@ -46,8 +46,6 @@ impl Object for DiskOptions {
             .defaulted(&mut self.access, DISTRIBUTION);
         keys.key("sync", "how long an fsync takes; default 0s")
             .defaulted(&mut self.sync, DISTRIBUTION);
-        keys.key("per-kib", "additional time for each KiB")
-            .defaulted(&mut self.nanos_per_kib, NANOS);
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
 

@@ -26,14 +26,9 @@ pub enum Distribution {
         /// The standard deviation of the natural logarithm, in thousandths.
         sigma: u32,
     },
-    /// Pareto: at least `minimum`, with a heavy tail of exponent `alpha`, in thousandths (1500
-    /// means 1.5). The tail is cut at 1,000 times the minimum.
-    Pareto {
-        /// The shortest possible sample.
-        minimum: Duration,
-        /// The exponent, in thousandths; a smaller value gives a heavier tail.
-        alpha: u32,
-    },
+    /// Pareto with this minimum, and a heavy tail of exponent 1.5. The tail is cut at 1,000 times
+    /// the minimum.
+    Pareto(Duration),
 }
 
 impl Default for Distribution {
@@ -75,7 +70,7 @@ impl Distribution {
                 low + scaled(word, (high - low).saturating_add(1))
             }
             // Logarithms and powers cost ten times as much, so they are not inlined.
-            Self::Exponential(_) | Self::LogNormal { .. } | Self::Pareto { .. } => {
+            Self::Exponential(_) | Self::LogNormal { .. } | Self::Pareto(_) => {
                 self.sample_curve(word)
             }
         }
@@ -88,10 +83,10 @@ impl Distribution {
             Self::Constant(_) | Self::Uniform(..) => unreachable!("`sample_nanos` handles these"),
             Self::Exponential(mean) => scale(nanos(mean), minus_ln(word)),
             Self::LogNormal { median, sigma } => log_normal(nanos(median), sigma, word),
-            Self::Pareto { minimum, alpha } => {
-                // The factor is u^(-1/alpha) for a uniform u, with `alpha` in thousandths. The
-                // exponent stops at 10, because 2^10 already exceeds the greatest factor.
-                let exponent = minus_log2(word) * 1_000 / u64::from(alpha.max(1));
+            Self::Pareto(minimum) => {
+                // The factor is u^(-1/1.5) for a uniform u. The exponent stops at 10, because 2^10
+                // already exceeds the greatest factor.
+                let exponent = minus_log2(word) * 2 / 3;
                 let factor = exp2(exponent.min(10 * ONE)).min(PARETO_FACTOR_MAX * ONE);
                 scale(nanos(minimum), factor)
             }
@@ -137,7 +132,7 @@ impl Distribution {
                 let exponent = fixed_mul(u64::from(sigma) * ONE / 1_000 * 31 / 10, LOG2_E);
                 Duration::from_nanos(scale(nanos(median), exp2(exponent)))
             }
-            Self::Pareto { minimum, .. } => minimum * PARETO_FACTOR_MAX as u32,
+            Self::Pareto(minimum) => minimum * PARETO_FACTOR_MAX as u32,
         }
     }
 }
@@ -280,7 +275,7 @@ mod tests {
         for distribution in [
             Distribution::Exponential(MILLI),
             Distribution::LogNormal { median: MILLI, sigma: 1_000 },
-            Distribution::Pareto { minimum: MILLI, alpha: 1_500 },
+            Distribution::Pareto(MILLI),
         ] {
             let mut stream = Stream::new(1, Purpose::User, 0, 0);
             let samples = (0..1_000).map(|_| distribution.sample(stream.word()));
@@ -292,8 +287,7 @@ mod tests {
     #[test]
     fn pareto_has_its_minimum_and_a_heavy_tail() {
         // median = min * 2^(1/alpha) = 2^(2/3) = 1.587; 99.9 % = 1000^(2/3) = 100
-        let (least, median, high) =
-            quantiles(Distribution::Pareto { minimum: MILLI, alpha: 1_500 });
+        let (least, median, high) = quantiles(Distribution::Pareto(MILLI));
         assert!(least >= 1_000_000);
         near(median, 1_587_401, 2);
         near(high, 100_000_000, 15);
@@ -306,7 +300,7 @@ mod tests {
         assert_eq!(Distribution::Exponential(MILLI).sample_nanos(word), 5_416_100);
         let log_normal = Distribution::LogNormal { median: MILLI, sigma: 500 };
         assert_eq!(log_normal.sample_nanos(word), 866_297);
-        let pareto = Distribution::Pareto { minimum: MILLI, alpha: 1_500 };
+        let pareto = Distribution::Pareto(MILLI);
         assert_eq!(pareto.sample_nanos(word), 36_993_180);
         // 1 ms + (0x01234567... / 2^64) * 1,000,001 ns = 1 ms + 4,444.4 ns.
         assert_eq!(Distribution::Uniform(MILLI, 2 * MILLI).sample_nanos(word), 1_004_444);
@@ -319,7 +313,7 @@ mod tests {
             Distribution::Uniform(MILLI, MILLI),
             Distribution::Exponential(MILLI),
             Distribution::LogNormal { median: MILLI, sigma: 1_000 },
-            Distribution::Pareto { minimum: MILLI, alpha: 1 },
+            Distribution::Pareto(MILLI),
         ] {
             for word in [0, 1, u64::MAX - 1, u64::MAX] {
                 assert!(distribution.sample(word) < Duration::from_secs(3_600), "{distribution:?}");

@@ -386,7 +386,7 @@ pub(super) fn constant(distribution: Distribution) -> Distribution {
         Distribution::Uniform(low, high) => (low + high) / 2,
         Distribution::Exponential(mean) => mean,
         Distribution::LogNormal { median, .. } => median,
-        Distribution::Pareto { minimum, .. } => minimum,
+        Distribution::Pareto(minimum) => minimum,
     };
 
     let digit = 10_u64.pow(nanos(middle).max(1).ilog10());

@@ -141,7 +141,7 @@ pub(super) fn mean(distribution: Distribution) -> Duration {
         Distribution::Constant(duration)
         | Distribution::Exponential(duration)
         | Distribution::LogNormal { median: duration, .. }
-        | Distribution::Pareto { minimum: duration, .. } => duration,
+        | Distribution::Pareto(duration) => duration,
     }
 }
 
@@ -198,7 +198,7 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
         Distribution::Constant(duration) => Distribution::Constant(duration * factor),
         Distribution::Uniform(low, high) => Distribution::Uniform(low * factor, high * factor),
         Distribution::Exponential(mean) => Distribution::Exponential(mean * factor),
-        Distribution::LogNormal { .. } | Distribution::Pareto { .. } => return None,
+        Distribution::LogNormal { .. } | Distribution::Pareto(_) => return None,
     };
     Some(format!("clients that think {factor} times as long"))
 }

@@ -99,12 +99,10 @@ pub struct RegionLink {
 /// The disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskOptions {
-    /// The base time of a read or write.
+    /// The time of a read or write.
     pub access: Distribution,
-    /// The base time of a sync of a file or a directory.
+    /// The time of a sync of a file or a directory.
     pub sync: Distribution,
-    /// Additional nanoseconds for each KiB moved.
-    pub nanos_per_kib: u64,
     /// The capacity in bytes; `None`: no limit.
     pub capacity: Option<u64>,
     /// The rules by which a power failure loses unsynced changes.
@@ -135,7 +133,6 @@ impl Default for DiskOptions {
         Self {
             access: Distribution::default(),
             sync: Distribution::default(),
-            nanos_per_kib: 0,
             capacity: None,
             file_system: FileSystem::Posix,
             survival: Probability::per_million(500_000),

@@ -201,7 +201,6 @@ pub fn w5(appends: u64) -> u64 {
     options.disk = DiskOptions {
         access: Distribution::Uniform(micros(10), micros(50)),
         sync: Distribution::Uniform(micros(500), micros(3_000)),
-        nanos_per_kib: 500,
         ..DiskOptions::default()
     };
     options.duration = Duration::from_millis(4 * appends + 10);

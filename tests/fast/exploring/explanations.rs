@@ -24,7 +24,7 @@ const SNAPSHOT_AFTER_EACH_ENTRY: &str = r#"{
   "system": { "kind": "raft-kv", "options": { "snapshot-every": 1, "segment-bytes": 1 } },
   "cluster": { "nodes": 3 },
   "network": { "delay": "1ms" },
-  "disk": { "access": "0s", "sync": "0s", "per-kib": "0s", "survival": 0, "tearing": 0 },
+  "disk": { "access": "0s", "sync": "0s", "survival": 0, "tearing": 0 },
   "clock": { "offset": { "uniform": ["0s", "0s"] }, "drift-ppm": { "uniform": [0, 0] } },
   "cpu": { "handler": "0s" },
   "workload": {

@@ -65,7 +65,7 @@ fn distribution() -> impl Strategy<Value = Distribution> {
         span().prop_map(Distribution::Exponential),
         (span(), 0_u32..3_000)
             .prop_map(|(median, sigma)| Distribution::LogNormal { median, sigma }),
-        (span(), 1_u32..9_000).prop_map(|(minimum, alpha)| Distribution::Pareto { minimum, alpha }),
+        span().prop_map(Distribution::Pareto),
     ]
 }
 
@@ -360,18 +360,18 @@ fn network() -> BoxedStrategy<NetworkOptions> {
 }
 
 fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
-    let disk = (
-        distribution(),
-        distribution(),
-        0_u64..1 << 40,
-        of(1_u64..1 << 50),
-        probability(),
-        probability(),
-        prop::sample::select(&FileSystem::ALL[..]),
-    )
-        .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing, file_system)| {
-            DiskOptions { access, sync, nanos_per_kib, capacity, survival, tearing, file_system }
-        });
+    let disk =
+        (
+            distribution(),
+            distribution(),
+            of(1_u64..1 << 50),
+            probability(),
+            probability(),
+            prop::sample::select(&FileSystem::ALL[..]),
+        )
+            .prop_map(|(access, sync, capacity, survival, tearing, file_system)| {
+                DiskOptions { access, sync, capacity, survival, tearing, file_system }
+            });
     let clock =
         (any::<i32>(), any::<i32>(), -500_000_i64..=0, 0_i64..=500_000, of(span()), any::<bool>())
             .prop_map(|(a, b, slow, fast, bound, reset_on_boot)| ClockOptions {

@@ -35,7 +35,6 @@ network.corruption 0.001 0.02
 network.bandwidth 200000 10000000
 disk.sync 0s 10ms {"exponential":"5ms"}
 disk.access 50us 1ms
-disk.per-kib 10us 200us
 disk.file-system ext4
 disk.survival 0 1
 disk.tearing 0 1

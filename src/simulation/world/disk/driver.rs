@@ -55,8 +55,7 @@ const fn fail_at_once<T>(error: DiskError) -> TimedResult<T> {
 impl DiskDriver for SimulatedDisk {
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
         self.count_call(now);
-        // The 0 is the number of bytes to transfer: an open costs only the access time.
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
         let result = self.try_open(&call, path, mode);
         call.timed(now, result)
     }
@@ -101,7 +100,7 @@ impl DiskDriver for SimulatedDisk {
         let start = len.min(usize::try_from(offset).unwrap_or(len));
         let end = len.min(start.saturating_add(buffer.len()));
 
-        let call = self.begin_cache_call(now, end - start);
+        let call = self.begin_cache_call(now);
         let content = self.tree.file(inode);
         if self.faults.fails_read(call.fault_draws()) || !content.is_readable(start, end) {
             return call.timed(now, Err(DiskError::Read));
@@ -114,7 +113,7 @@ impl DiskDriver for SimulatedDisk {
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
         self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.begin_cache_call(now, bytes.len());
+        let call = self.begin_cache_call(now);
         let result = self.try_write(&call, inode, offset, bytes);
         call.timed(now, result)
     }
@@ -122,7 +121,7 @@ impl DiskDriver for SimulatedDisk {
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
         self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.begin_cache_call(now, bytes.len());
+        let call = self.begin_cache_call(now);
         let end = self.file_len(inode);
         let result = self.try_write(&call, inode, end, bytes);
         call.timed(now, result.map(|()| end))
@@ -131,7 +130,7 @@ impl DiskDriver for SimulatedDisk {
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
         self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
         let result = self.try_set_len(&call, inode, len);
         call.timed(now, result)
     }
@@ -162,14 +161,14 @@ impl DiskDriver for SimulatedDisk {
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         self.count_call(now);
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
         let result = self.try_create_directory(&call, path);
         call.timed(now, result)
     }
 
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
         self.count_call(now);
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
         let result = self.tree.find_directory(path).and_then(|directory| {
             if self.faults.fails_read(call.fault_draws()) {
                 return Err(DiskError::Read);
@@ -216,7 +215,7 @@ impl DiskDriver for SimulatedDisk {
 impl InodeDriver for SimulatedDisk {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
         self.count_call(now);
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
         let result = self.find(DiskTarget::Open(file)).and_then(|file| {
             let location = self.tree.locate_unused(path)?;
             self.check_can_create(&call)?;
@@ -378,7 +377,7 @@ impl SimulatedDisk {
         plan: impl FnOnce(&FileTree) -> Result<Option<DirectoryChange>, DiskError>,
     ) -> TimedResult<()> {
         self.count_call(now);
-        let call = self.begin_cache_call(now, 0);
+        let call = self.begin_cache_call(now);
 
         let result = plan(&self.tree).and_then(|change| {
             self.check_can_write(&call)?;
@@ -391,19 +390,19 @@ impl SimulatedDisk {
         call.timed(now, result)
     }
 
-    /// Starts a cache operation that moves this many bytes. It does not wait for the device.
-    fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
+    /// Starts a cache operation. It does not wait for the device.
+    fn begin_cache_call(&mut self, now: Instant) -> DiskCall {
         self.complete_syncs_until(now);
         let draws = self.next_draws();
-        let took = self.options.access.sample(draws[0]) + self.transfer_time(bytes);
+        let took = self.options.access.sample(draws[0]);
         DiskCall { began: now, ended: self.faults.end_time(now, took), draws }
     }
 
-    /// Queues a sync of this many sectors. It begins when the device has finished all earlier ones.
-    pub(super) fn occupy_device(&mut self, now: Instant, sectors: usize) -> DiskCall {
+    /// Queues a sync. It begins when the device has finished all earlier ones.
+    pub(super) fn occupy_device(&mut self, now: Instant) -> DiskCall {
         let draws = self.next_draws();
         let began = now.max(self.device_free_at);
-        let took = self.options.sync.sample(draws[0]) + self.transfer_time(sectors * SECTOR_BYTES);
+        let took = self.options.sync.sample(draws[0]);
         self.device_free_at = self.faults.end_time(began, took);
         DiskCall { began, ended: self.device_free_at, draws }
     }
@@ -413,10 +412,6 @@ impl SimulatedDisk {
     fn next_draws(&mut self) -> Draws {
         self.operations += 1;
         self.fault_stream.draws(self.operations)
-    }
-
-    const fn transfer_time(&self, bytes: usize) -> Duration {
-        Duration::from_nanos((bytes as u64).saturating_mul(self.options.nanos_per_kib) / 1024)
     }
 
     fn try_open(

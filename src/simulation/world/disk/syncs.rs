@@ -174,16 +174,13 @@ impl SimulatedDisk {
     }
 
     /// Starts a sync when the device is free: all earlier syncs have ended by then. `file` is
-    /// `None` for the sync of a directory, which transfers no sectors.
+    /// `None` for the sync of a directory.
     fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
         self.complete_syncs_until(now.max(self.device_free_at));
-
-        let mut sectors = 0;
         if let Some(file) = file {
             self.write_back_if_old(now, file);
-            sectors = self.tree.file(file).unsynced().sectors.len();
         }
-        self.occupy_device(now, sectors)
+        self.occupy_device(now)
     }
 
     /// Starts the sync of a file, or of a part of it. Returns the ticket with which the node gets
@@ -216,7 +213,7 @@ impl SimulatedDisk {
         let snapshot =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
 
-        let call = self.occupy_device(now, snapshot.sectors.len());
+        let call = self.occupy_device(now);
         self.background_syncs.push_back(BackgroundSync {
             ticket,
             file,

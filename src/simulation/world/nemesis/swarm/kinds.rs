@@ -322,8 +322,7 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
         3 => change.bandwidth = Some(sampler.doubled(1_000, 9)),
         _ => {
             let minimum = millis(sampler.doubled(1, 4));
-            // `alpha` is in thousandths, so the tail's exponent is 1.5.
-            change.delay = Some(Distribution::Pareto { minimum, alpha: 1_500 });
+            change.delay = Some(Distribution::Pareto(minimum));
         }
     }
 
