@@ -97,19 +97,3 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         &[],
     ),
 ];
-
-/// The page `reference/glossary.md`.
-pub fn page() -> String {
-    let mut terms = GLOSSARY.to_vec();
-    terms.sort_unstable();
-
-    let mut text = String::from(
-        "# Glossary\n\n`elara explain WORD` prints these, and also knows each pattern, checker and \
-         fault. This page is\n[generated](../CONTRIBUTING.md#generated-files).\n\n\
-         | word | meaning |\n|---|---|\n",
-    );
-    for (word, meaning, _) in terms {
-        text += &format!("| {} | {meaning} |\n", word.replace('-', " "));
-    }
-    text
-}

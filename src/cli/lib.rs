@@ -22,7 +22,7 @@ mod debugging;
 mod explain;
 mod export;
 mod files;
-mod glossary;
+pub mod glossary;
 mod interrupt;
 pub mod maelstrom;
 mod merge;

@@ -1,4 +1,4 @@
-//! The page of each pattern, for `docs/patterns/` and `elara explain`, and the index of the pages.
+//! The page of each pattern, for `docs/patterns/` and `elara explain`.
 //!
 //! A page is generated, so that it is always up to date: from the header of the pattern's file, the
 //! descriptions of the systems, the paired runs of the shipped scenarios, and a small run that
@@ -6,18 +6,14 @@
 
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::command_line;
-use elara_base::primitives::sorted::SortedMap;
 use elara_explore::shrink::explained::explain;
 use elara_report::diagram;
 use elara_report::markdown::plain;
 use elara_report::scene::Scene;
 use elara_report::shrink::explanation_text;
-use elara_run::systems::{self, System};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_scenario::book::PATTERNS;
-use elara_scenario::systems::default_value;
 
-use crate::glossary;
 use crate::program::{Program, descriptions, with_program_name};
 
 /// The folder in `scenarios/` with small scenarios that fail without a pattern.
@@ -26,117 +22,8 @@ pub const WITHOUT: &str = "without";
 /// The folder in `scenarios/` with a scenario for each pattern.
 const PATTERN_SCENARIOS: &str = "patterns/";
 
-const INTRODUCTION: &str = "\
-# Patterns
-
-elara is an unofficial, runnable companion to Unmesh Joshi's *Patterns of Distributed Systems*
-(2023). Each pattern has a page that explains its rule and shows a run that fails without it. You
-can also explore a pattern in the terminal:
-
-```sh
-elara explain majority-quorum                             # print the pattern's page
-elara replay without/majority-quorum                      # replay a small failing run
-elara run west-coast-partition --without majority-quorum  # turn the pattern off in a scenario
-elara ablate majority-quorum                              # run its scenarios with it on and off
-```
-
-These pages are [generated](CONTRIBUTING.md#generated-files) from the source code and from runs.
-
-## Patterns from the book
-
-| chapter | pattern | what it does |
-|---|---|---|
-";
-
-const SYSTEMS_INTRODUCTION: &str = "\
-# Systems
-
-These systems come with elara, and are built from the [patterns](../patterns.md). A scenario names
-one in `system.kind`, and sets its options in `system.options`. This page is
-[generated](../CONTRIBUTING.md#generated-files) from their descriptions.
-";
-
-/// The line in a pattern's file above each function that its page quotes.
-const CODE_MARK: &str = "// The pattern:";
-
 /// The number of columns of a run's explanation on a page.
 const EXPLANATION_WIDTH: usize = 78;
-
-const OTHER_PUBLICATIONS: &str = "
-## Patterns from other publications
-
-| pattern | what it does |
-|---|---|
-";
-
-/// The index and each pattern's page and picture, by their paths in `docs/`. `scenarios` are the
-/// shipped ones, with their names.
-#[must_use]
-pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, String> {
-    let systems = systems::all();
-    let mut files = SortedMap::new();
-    let mut book = INTRODUCTION.to_owned();
-    let mut others = OTHER_PUBLICATIONS.to_owned();
-
-    for pattern in PATTERNS {
-        let path = format!("patterns/{}.md", pattern.name);
-        let row = format!("| [{}]({path}) | {} |\n", title(pattern), pattern.about);
-        match pattern.origin {
-            PatternOrigin::Chapter(chapter) => book += &format!("| {chapter} {row}"),
-            PatternOrigin::Publication(_) => others += &row,
-        }
-
-        let (text, picture) = page(pattern, &systems, scenarios);
-        files.insert(path, text + &code(pattern) + "\n[All patterns](../patterns.md)\n");
-        files.extend(picture.map(|picture| (format!("pictures/{}.svg", pattern.name), picture)));
-    }
-
-    files.insert("patterns.md".to_owned(), book + &others);
-    files.insert("reference/glossary.md".to_owned(), glossary::page());
-    files.insert("reference/systems.md".to_owned(), systems_page(&systems));
-    files
-}
-
-/// The section "In Rust" of a pattern's page. It quotes each function of the pattern's source file
-/// that follows a `CODE_MARK` line, without attributes. It is empty if there is none.
-fn code(pattern: &Pattern) -> String {
-    let mut functions = Vec::new();
-    let mut lines = pattern.source.lines();
-    while let Some(indent) = lines.find_map(|line| line.strip_suffix(CODE_MARK)) {
-        let unindented = lines.by_ref().map(|line| line.strip_prefix(indent).unwrap_or(line));
-        let body =
-            unindented.take_while(|line| *line != "}").filter(|line| !line.starts_with("#["));
-        functions.push(body.chain(["}"]).collect::<Vec<_>>().join("\n"));
-    }
-
-    if functions.is_empty() {
-        return String::new();
-    }
-    format!("\n## In Rust\n\n```rust\n{}\n```\n", functions.join("\n\n"))
-}
-
-/// The page `reference/systems.md`.
-fn systems_page(systems: &[&dyn System]) -> String {
-    let mut text = String::from(SYSTEMS_INTRODUCTION);
-    for system in descriptions(systems).into_iter().filter(|system| !system.host.has_processes) {
-        text += &format!(
-            "\n## {}\n\n{}\n\n{}\n\n",
-            system.name, system.about, system.presentation.text
-        );
-
-        text += "| option | default | meaning |\n|---|---|---|\n";
-        for option in system.options {
-            let default = default_value(option.kind).map(|value| format!("`{value}`"));
-            let default = default.unwrap_or_default();
-            text += &format!("| `{}` | {default} | {} |\n", option.name, option.about);
-        }
-
-        let names = system.ablations.iter().map(|ablation| ablation.name);
-        let links: Vec<_> = names.map(|name| format!("[{name}](../patterns/{name}.md)")).collect();
-        text += &format!("\n`--without` switches off: {}.\n", links.join(", "));
-    }
-    text
-}
 
 /// The page of a pattern, for a terminal.
 pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String {
@@ -145,7 +32,8 @@ pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String 
 }
 
 /// The page of a pattern as Markdown, and its picture.
-fn page(
+#[must_use]
+pub fn page(
     pattern: &Pattern,
     systems: &[&dyn System],
     scenarios: &[(String, Scenario)],
@@ -174,7 +62,8 @@ fn page(
 /// The title of a pattern: the text before the first colon in the header of its file. Without one,
 /// a pattern of the book gets its name in title case, as in Singular Update Queue, and any other
 /// keeps its name.
-pub(super) fn title(pattern: &Pattern) -> String {
+#[must_use]
+pub fn title(pattern: &Pattern) -> String {
     match (header(pattern).split_once(": "), pattern.origin) {
         (Some((title, _)), _) => title.to_owned(),
         (None, PatternOrigin::Chapter(_)) => title_case(pattern.name),
@@ -297,6 +186,8 @@ fn ablation_paragraphs(
 
 #[cfg(test)]
 mod tests {
+    use elara_scenario::book::PATTERNS;
+
     use super::*;
 
     #[test]
@@ -310,7 +201,6 @@ mod tests {
             let listed = PATTERNS.iter().find(|pattern| pattern.name == stem);
             let header = listed.map(header).unwrap_or_default();
             assert!(header.contains("Source"), "list {stem} in src/patterns/lib.rs");
-            assert!(listed.map(code).is_some_and(|code| code.contains("fn ")), "mark {stem}");
         }
     }
 }

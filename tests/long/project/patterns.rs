@@ -10,7 +10,7 @@ use std::process::Command;
 
 use elara::book::SCENARIOS;
 use elara_checkers::Severity;
-use elara_cli::patterns::{WITHOUT, documentation};
+use elara_cli::patterns::WITHOUT;
 use elara_explanation::Explanation;
 use elara_explore::failure::Failure;
 use elara_explore::seeds::Seeds;
@@ -27,6 +27,7 @@ use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
 
+use super::pages::documentation;
 use crate::common;
 
 const CURE: &str = "run the tests `patterns::` with ELARA_WRITE_PATTERNS=1";
