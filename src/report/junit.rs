@@ -24,212 +24,189 @@ use crate::xml::escaped;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 
+struct Suite {
+    name: String,
+    wall_ns: Option<u64>,
+    cases: Vec<Case>,
+}
+
+/// A test case, which has passed unless it has a problem.
+struct Case {
+    class: String,
+    name: String,
+    wall_ns: Option<u64>,
+    problem: Option<Problem>,
+}
+
+impl Case {
+    fn new(system: &str, name: String, problem: Option<Problem>) -> Self {
+        Self { class: format!("elara.{system}"), name, wall_ns: None, problem }
+    }
+}
+
+struct Problem {
+    outcome: Outcome,
+    kind: String,
+    message: String,
+    text: String,
+}
+
+impl Problem {
+    fn new(outcome: Outcome, kind: &str, message: &str, text: &str) -> Self {
+        Self { outcome, kind: kind.into(), message: message.into(), text: text.into() }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Failure,
+    Error,
+}
+
 /// The test suite of these runs, each with the explanation of its violation if there is one.
 #[must_use]
 pub fn render(runs: &[(RunReport, Option<Explanation>)]) -> String {
-    let reports: Vec<&RunReport> = runs.iter().map(|(run, _)| run).collect();
-    let count =
-        |verdict| reports.iter().filter(|run| outcome(run).is_some_and(|it| it == verdict)).count();
-    let (failures, errors) = (count(Outcome::Failure), count(Outcome::Error));
-    let wall_ns: u64 = reports.iter().map(|run| run.wall_ns).sum();
-    let mut xml = HEAD.to_owned();
-    let totals = format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", reports.len());
-    xml += &format!("<testsuites {totals} time=\"{}\">\n", in_seconds(wall_ns));
-    xml += &format!("  <testsuite name=\"elara\" {totals} time=\"{}\">\n", in_seconds(wall_ns));
-    for (run, explanation) in runs {
-        case(run, explanation.as_ref(), &mut xml);
-    }
-    xml + "  </testsuite>\n</testsuites>\n"
+    let cases = runs.iter().map(|(run, explanation)| {
+        let name = format!("{} seed {}", title(&run.scenario, &run.without), run.seed);
+        let problem = run_problem(run, explanation.as_ref());
+        Case { wall_ns: Some(run.wall_ns), ..Case::new(&run.system, name, problem) }
+    });
+    let wall_ns: u64 = runs.iter().map(|(run, _)| run.wall_ns).sum();
+    document(&[Suite { name: "elara".into(), wall_ns: Some(wall_ns), cases: cases.collect() }])
 }
 
 /// The test suites of these sweeps.
 #[must_use]
 pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
-    let totals = |sweeps: &[SweepReport]| {
-        let count = |tag| {
-            sweeps.iter().filter_map(sweep_problem).filter(|problem| problem.0 == tag).count()
-        };
-        let causes: usize = sweeps.iter().map(|sweep| sweep.causes.len()).sum();
-        let unknown: usize = sweeps.iter().map(errors).sum();
-        let time = in_seconds(sweeps.iter().map(|sweep| sweep.wall_ns).sum());
-        let tests = sweeps.len() + causes + unknown;
-        let (failures, errors) = (causes + count("failure"), unknown + count("error"));
-        format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{time}\"")
-    };
-    let mut xml = format!("{HEAD}<testsuites {}>\n", totals(sweeps));
-    for sweep in sweeps {
-        let name = escaped(&title(&sweep.title(), &sweep.without));
-        let totals = totals(std::slice::from_ref(sweep));
-        xml += &format!("  <testsuite name=\"{name}\" {totals}>\n");
-        sweep_cases(sweep, &mut xml);
-        xml += "  </testsuite>\n";
-    }
-    xml + "</testsuites>\n"
+    document(&sweeps.iter().map(sweep_suite).collect::<Vec<_>>())
 }
 
 /// The test suite of paired runs.
 #[must_use]
 pub fn render_ablation(report: &AblationReport) -> String {
-    let failures = report.rows.iter().filter(|row| !row.as_expected).count();
-    let errors = usize::from(report.interrupted);
-    let (tests, time) = (report.rows.len() + errors, in_seconds(report.wall_ns));
-    let totals =
-        format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{time}\"");
-    let mut xml = format!("{HEAD}<testsuites {totals}>\n  <testsuite name=\"elara\" {totals}>\n");
+    let mut cases = Vec::new();
     for row in &report.rows {
-        let name = escaped(&title(&row.scenario, &row.off));
-        xml += &format!("    <testcase classname=\"{}\" name=\"{name}\"", class(&row.system));
-        if row.as_expected {
-            xml += "/>\n";
-            continue;
-        }
-        let message = match &row.off_result {
-            None => format!("no violation of {}", row.violates.join(" or ")),
-            Some(RunWithoutPattern { difference: Some(difference), .. }) => difference.clone(),
-            Some(_) => format!("with every pattern on, {}", row.on.problem),
-        };
-        xml += ">\n";
-        problem(("failure", "ablation"), &message, &message, &mut xml);
+        let problem = (!row.as_expected).then(|| {
+            let message = match &row.off_result {
+                None => format!("no violation of {}", row.violates.join(" or ")),
+                Some(RunWithoutPattern { difference: Some(difference), .. }) => difference.clone(),
+                Some(_) => format!("with every pattern on, {}", row.on.problem),
+            };
+            Problem::new(Outcome::Failure, "ablation", &message, &message)
+        });
+        cases.push(Case::new(&row.system, title(&row.scenario, &row.off), problem));
     }
+
     if report.interrupted {
-        xml += "    <testcase classname=\"elara\" name=\"all ablations\">\n";
-        problem(("error", "unknown"), "it was interrupted", "", &mut xml);
+        cases.push(Case {
+            class: "elara".into(),
+            name: "all ablations".into(),
+            wall_ns: None,
+            problem: Some(Problem::new(Outcome::Error, "unknown", "it was interrupted", "")),
+        });
     }
-    xml + "  </testsuite>\n</testsuites>\n"
+    document(&[Suite { name: "elara".into(), wall_ns: Some(report.wall_ns), cases }])
 }
 
 /// The test suite of a crash test: one case for all states together, and one for each mistake.
 #[must_use]
 pub fn render_crash_test(report: &CrashReport) -> String {
     let title = format!("{} {}", subject(report), conditions(report));
-    let head = |name: &str| {
-        let name = escaped(&format!("{title}: {name}"));
-        format!("    <testcase classname=\"{}\" name=\"{name}\"", class("crash-test"))
-    };
-    let (mistakes, verdict) = (report.groups.len(), report.verdict());
-    let failures = mistakes + usize::from(verdict == RunVerdict::Violation);
-    let (tests, errors) = (mistakes + 1, usize::from(verdict == RunVerdict::Unknown));
-    let totals = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"");
-    let mut xml = format!("{HEAD}<testsuites {totals}>\n");
-    xml += &format!("  <testsuite name=\"{}\" {totals}>\n{}", escaped(&title), head("all states"));
-    if verdict == RunVerdict::Ok {
-        xml += "/>\n";
-    } else {
-        xml += ">\n";
-        let failed = (mistakes > 0).then(|| "each mistake is a case below".to_owned());
-        let reasons = failed.into_iter().chain(report.doubts.iter().map(|doubt| safe(doubt)));
-        let message = format!("{}: {}", report.coverage(), reasons.collect::<Vec<_>>().join("; "));
-        let tag = if mistakes > 0 { "failure" } else { "error" };
-        problem((tag, "crash-test"), &message, &message, &mut xml);
-    }
+    let case = |name: &str, problem| Case::new("crash-test", format!("{title}: {name}"), problem);
+
+    let mut cases = vec![case("all states", crash_test_problem(report))];
     for group in &report.groups {
-        xml += &format!("{}>\n", head(&safe(&group.finding.signature)));
         let (before, after) = sentences(group);
         let lines = [vec![group.summary()], before, check_output(group).collect(), after].concat();
         let text = format!("{}\nreplay: {}", lines.join("\n"), group.replay);
-        problem(("failure", "crash-test"), &safe(&group.finding.conclusion), &text, &mut xml);
+        let message = safe(&group.finding.conclusion);
+        let problem = Problem::new(Outcome::Failure, "crash-test", &message, &text);
+        cases.push(case(&safe(&group.finding.signature), Some(problem)));
     }
-    xml + "  </testsuite>\n</testsuites>\n"
+    document(&[Suite { name: title, wall_ns: None, cases }])
 }
 
-fn class(system: &str) -> String {
-    format!("elara.{}", escaped(system))
-}
-
-/// Writes the problem of a case, and closes the case.
-fn problem((tag, kind): (&str, &str), message: &str, text: &str, xml: &mut String) {
-    let (kind, message, text) = (escaped(kind), escaped(message), escaped(text));
-    *xml += &format!("      <{tag} type=\"{kind}\" message=\"{message}\">{text}</{tag}>\n");
-    *xml += "    </testcase>\n";
-}
-
-fn errors(sweep: &SweepReport) -> usize {
-    sweep.doubts().count() + sweep.not_deterministic.len()
+/// The problem of a crash test as a whole, if there is one.
+fn crash_test_problem(report: &CrashReport) -> Option<Problem> {
+    let (outcome, mut reasons) = match report.verdict() {
+        RunVerdict::Ok => return None,
+        RunVerdict::Violation => {
+            (Outcome::Failure, vec!["each mistake is a case below".to_owned()])
+        }
+        RunVerdict::Unknown => (Outcome::Error, Vec::new()),
+    };
+    reasons.extend(report.doubts.iter().map(|doubt| safe(doubt)));
+    let message = format!("{}: {}", report.coverage(), reasons.join("; "));
+    Some(Problem::new(outcome, "crash-test", &message, &message))
 }
 
 /// The problem of a sweep as a whole, if there is one.
-fn sweep_problem(sweep: &SweepReport) -> Option<(&'static str, String)> {
-    let (failed, runs) = (sweep.failures.len(), sweep.runs + sweep.remembered.runs);
+fn sweep_problem(sweep: &SweepReport) -> Option<Problem> {
+    let failed = sweep.failures.len();
     if failed > 0 {
-        return Some((
-            "failure",
-            format!(
-                "{failed} of {runs} runs {}; each cause is a case below",
-                Failure::predicate(&sweep.failures)
-            ),
-        ));
+        let runs = sweep.runs + sweep.remembered.runs;
+        let predicate = Failure::predicate(&sweep.failures);
+        let message = format!("{failed} of {runs} runs {predicate}; each cause is a case below");
+        return Some(Problem::new(Outcome::Failure, "sweep", &message, &message));
     }
+    if sweep.as_expected() {
+        return None;
+    }
+
     let doubts = || "some runs have no verdict, for the reasons below".into();
-    (!sweep.as_expected()).then(|| ("error", sweep.unfinished().unwrap_or_else(doubts)))
+    let message = sweep.unfinished().unwrap_or_else(doubts);
+    Some(Problem::new(Outcome::Error, "sweep", &message, &message))
 }
 
-fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
-    let head = |name: &str| {
-        let name = escaped(&format!("{} {name}", title(&sweep.title(), &sweep.without)));
-        format!("    <testcase classname=\"{}\" name=\"{name}\"", class(&sweep.system))
-    };
-    let (all, time) = (format!("seeds {}", sweep.seeds), in_seconds(sweep.wall_ns));
-    *xml += &format!("{} time=\"{time}\"", head(&all));
-    match sweep_problem(sweep) {
-        None => *xml += "/>\n",
-        Some((tag, message)) => {
-            *xml += ">\n";
-            problem((tag, "sweep"), &message, &message, xml);
-        }
-    }
-    for group @ CauseReport { runs, example, message, first_broken, explanation, .. } in
-        &sweep.causes
-    {
+fn sweep_suite(sweep: &SweepReport) -> Suite {
+    let title = title(&sweep.title(), &sweep.without);
+    let case = |name: &str, problem| Case::new(&sweep.system, format!("{title} {name}"), problem);
+    let wall_ns = Some(sweep.wall_ns);
+    let all_seeds = case(&format!("seeds {}", sweep.seeds), sweep_problem(sweep));
+    let mut cases = vec![Case { wall_ns, ..all_seeds }];
+
+    for group in &sweep.causes {
         let is_split = sweep.causes.iter().filter(|other| other.cause == group.cause).count() > 1;
-        let cause = &if is_split { group.name() } else { group.cause.clone() };
-        *xml += &format!("{}>\n", head(cause));
-        let rule = first_broken.as_ref().map(|rule| format!("\nbroken rule: {rule}"));
-        let (explanation, rule) = (explanation.join("\n"), rule.unwrap_or_default());
-        let commands = group.replay_lines().join("\n");
-        let text = format!("{explanation}{rule}\nruns: {runs}\n{commands}");
-        problem(("failure", &example.checker), message, &text, xml);
+        let name = if is_split { group.name() } else { group.cause.clone() };
+        cases.push(case(&name, Some(cause_problem(group))));
     }
+
     for (reason, occurrences) in sweep.doubts() {
-        *xml += &format!("{}>\n", head(&format!("unknown: {reason}")));
         let text =
             format!("{reason}\nruns: {}, first seed: {}", occurrences.runs, occurrences.first_seed);
-        problem(("error", "unknown"), reason, &text, xml);
+        let problem = Problem::new(Outcome::Error, "unknown", reason, &text);
+        cases.push(case(&format!("unknown: {reason}"), Some(problem)));
     }
+
     for seed in &sweep.not_deterministic {
-        *xml += &format!("{}>\n", head(&format!("seed {seed} twice")));
         let difference = sweep.differences.get(seed).map_or("", String::as_str);
         let text = format!("two runs differ; {difference}");
-        problem(("error", "not-deterministic"), "two runs differ", &text, xml);
+        let problem = Problem::new(Outcome::Error, "not-deterministic", "two runs differ", &text);
+        cases.push(case(&format!("seed {seed} twice"), Some(problem)));
     }
+    Suite { name: title, wall_ns, cases }
 }
 
-#[derive(PartialEq, Eq)]
-enum Outcome {
-    Failure,
-    Error,
-}
-
-/// Unexpected and missing violations are failures. Unknown verdicts and runs that do not repeat
-/// are errors.
-fn outcome(run: &RunReport) -> Option<Outcome> {
-    if run.fails() {
-        return Some(Outcome::Failure);
+fn cause_problem(cause: &CauseReport) -> Problem {
+    let mut text = cause.explanation.join("\n");
+    if let Some(rule) = &cause.first_broken {
+        text += &format!("\nbroken rule: {rule}");
     }
-    (!run.as_expected || run.difference.is_some()).then_some(Outcome::Error)
+    text += &format!("\nruns: {}\n{}", cause.runs, cause.replay_lines().join("\n"));
+    Problem::new(Outcome::Failure, &cause.example.checker, &cause.message, &text)
 }
 
-fn case(run: &RunReport, explanation: Option<&Explanation>, xml: &mut String) {
-    let name = escaped(&format!("{} seed {}", title(&run.scenario, &run.without), run.seed));
-    let head = format!(
-        "    <testcase classname=\"{}\" name=\"{name}\" time=\"{}\"",
-        class(&run.system),
-        in_seconds(run.wall_ns)
-    );
-    let Some(outcome) = outcome(run) else {
-        *xml += &format!("{head}/>\n");
-        return;
+/// The problem of a run, if there is one. Unexpected and missing violations are failures. Unknown
+/// verdicts and runs that do not repeat are errors.
+fn run_problem(run: &RunReport, explanation: Option<&Explanation>) -> Option<Problem> {
+    let outcome = if run.fails() {
+        Outcome::Failure
+    } else if !run.as_expected || run.difference.is_some() {
+        Outcome::Error
+    } else {
+        return None;
     };
-    let tag = if outcome == Outcome::Error { "error" } else { "failure" };
+
     let (kind, message, mut lines) = if run.as_expected {
         ("not-deterministic".to_owned(), "two runs differ".to_owned(), Vec::new())
     } else if run.verdict == RunVerdict::Unknown {
@@ -243,9 +220,50 @@ fn case(run: &RunReport, explanation: Option<&Explanation>, xml: &mut String) {
     };
     lines.extend(run.difference_notice());
     lines.extend(run.variations.iter().flat_map(VariationReport::lines));
-    *xml += &format!("{head}>\n");
+
     let text = format!("{}\nreplay: {}", lines.join("\n"), run.replay);
-    problem((tag, &kind), &message, &text, xml);
+    Some(Problem { outcome, kind, message, text })
+}
+
+/// The XML document of these suites.
+fn document(suites: &[Suite]) -> String {
+    let mut xml = format!("{HEAD}<testsuites {}>\n", totals(suites));
+    for suite in suites {
+        let totals = totals(std::slice::from_ref(suite));
+        xml += &format!("  <testsuite name=\"{}\" {totals}>\n", escaped(&suite.name));
+        xml.extend(suite.cases.iter().map(case_element));
+        xml += "  </testsuite>\n";
+    }
+    xml + "</testsuites>\n"
+}
+
+/// The attributes that count the cases of these suites and add up their times.
+fn totals(suites: &[Suite]) -> String {
+    let cases = || suites.iter().flat_map(|suite| &suite.cases);
+    let problems = || cases().filter_map(|case| case.problem.as_ref());
+
+    let tests = cases().count();
+    let failures = problems().filter(|problem| problem.outcome == Outcome::Failure).count();
+    let errors = problems().count() - failures;
+    let time = time_attribute(suites.iter().map(|suite| suite.wall_ns).sum());
+    format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"{time}")
+}
+
+fn case_element(case: &Case) -> String {
+    let class = escaped(&case.class);
+    let name = escaped(&case.name);
+    let time = time_attribute(case.wall_ns);
+    let head = format!("    <testcase classname=\"{class}\" name=\"{name}\"{time}");
+    let Some(Problem { outcome, kind, message, text }) = &case.problem else {
+        return head + "/>\n";
+    };
+
+    let tag = match outcome {
+        Outcome::Failure => "failure",
+        Outcome::Error => "error",
+    };
+    let attributes = format!("type=\"{}\" message=\"{}\"", escaped(kind), escaped(message));
+    format!("{head}>\n      <{tag} {attributes}>{}</{tag}>\n    </testcase>\n", escaped(text))
 }
 
 /// The name of a scenario, with the patterns that were off. Otherwise CI would merge the results
@@ -257,8 +275,10 @@ fn title(scenario: &str, without: &[String]) -> String {
     }
 }
 
-fn in_seconds(nanos: u64) -> String {
-    format!("{}.{:06}", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000)
+/// The attribute `time`, in seconds, after a space; empty if no time was measured.
+fn time_attribute(wall_ns: Option<u64>) -> String {
+    let Some(nanos) = wall_ns else { return String::new() };
+    format!(" time=\"{}.{:06}\"", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000)
 }
 
 #[cfg(test)]
