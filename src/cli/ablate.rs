@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
 use std::cell::RefCell;
-use std::num::{NonZeroU64, NonZeroUsize};
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::Instant as WallClock;
 
@@ -49,7 +49,7 @@ pub struct AblateArguments {
     pub seeds: NonZeroU64,
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
-    pub jobs: Option<NonZeroUsize>,
+    pub jobs: Option<Pool>,
     /// The output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     #[arg(help_heading = OUTPUT)]
@@ -103,7 +103,7 @@ fn run_jobs(
     for job in jobs {
         let options = AblateOptions {
             seeds,
-            pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
+            pool: arguments.jobs.unwrap_or_default(),
             command: program.run_command(&job.name, &[], &arguments.set),
             stop: &interrupt::is_interrupted,
             // Violations are expected here, so the bar counts no run as failed.

@@ -155,11 +155,11 @@ impl Command {
     pub fn pattern_names(&mut self) -> &mut [String] {
         match self {
             Self::CrashTest(args) => &mut args.of_scenario.without,
-            Self::Run(args) => &mut args.without,
+            Self::Run(args) => &mut args.changes.without,
             Self::Replay(args) => &mut args.without,
-            Self::Sweep(args) => &mut args.without,
-            Self::Shrink(args) => &mut args.without,
-            Self::Compare(args) => &mut args.without,
+            Self::Sweep(args) => &mut args.changes.without,
+            Self::Shrink(args) => &mut args.changes.without,
+            Self::Compare(args) => &mut args.changes.without,
             Self::Ablate(args) => &mut args.names,
             _ => &mut [],
         }
@@ -202,6 +202,16 @@ pub enum Format {
     Junit,
 }
 
+#[derive(Args, Debug, Default)]
+pub struct ScenarioChanges {
+    /// Switch a pattern off (repeatable)
+    #[arg(long, value_name = "PATTERN")]
+    pub without: Vec<String>,
+    /// Override a field of the scenario (repeatable), such as network.loss=0.05
+    #[arg(long, value_name = "PATH=VALUE")]
+    pub set: Vec<String>,
+}
+
 #[derive(Args, Debug)]
 #[command(before_help = RUN_EXAMPLES)]
 pub struct RunArguments {
@@ -212,12 +222,8 @@ pub struct RunArguments {
     /// The seed: a number, or a git commit hash
     #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,
-    /// Switch a pattern off (repeatable)
-    #[arg(long, value_name = "PATTERN")]
-    pub without: Vec<String>,
-    /// Override a field of the scenario (repeatable), such as network.loss=0.05
-    #[arg(long, value_name = "PATH=VALUE")]
-    pub set: Vec<String>,
+    #[command(flatten)]
+    pub changes: ScenarioChanges,
     #[command(flatten)]
     pub output: OutputArguments,
     /// Write the scenario to this file, with all faults and settings that this seed drew

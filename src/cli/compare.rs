@@ -15,7 +15,7 @@ use elara_run::run_until;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
-use crate::arguments::{OUTPUT, TextOrJson, parse_seed};
+use crate::arguments::{OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
 use crate::program::Program;
 use crate::run::{SceneOf, write_page};
@@ -51,12 +51,8 @@ pub struct CompareArguments {
         allow_negative_numbers = true
     )]
     pub seeds: Vec<u64>,
-    /// Switch a pattern off (repeatable)
-    #[arg(long, value_name = "PATTERN")]
-    pub without: Vec<String>,
-    /// Override a field of the scenario (repeatable), such as network.loss=0.05
-    #[arg(long, value_name = "PATH=VALUE")]
-    pub set: Vec<String>,
+    #[command(flatten)]
+    pub changes: ScenarioChanges,
     /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     #[arg(help_heading = OUTPUT)]
@@ -121,7 +117,7 @@ pub fn page_data(
 ) -> Result<String, Failure> {
     let arguments = CompareArguments {
         first: name.to_owned(),
-        set: set.to_vec(),
+        changes: ScenarioChanges { without: Vec::new(), set: set.to_vec() },
         ..CompareArguments::default()
     };
     let pair = Pair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
@@ -189,7 +185,8 @@ fn select_variants(
     text: Vec<u8>,
     program: &Program<'_>,
 ) -> Result<[Variant; 2], Failure> {
-    let CompareArguments { first, second, seeds, without, set, .. } = arguments;
+    let CompareArguments { first, second, seeds, changes, .. } = arguments;
+    let ScenarioChanges { without, set } = changes;
     let scenario = program.parse_and_warn(first, &text, set)?;
     let mut one = Variant {
         label: String::new(),

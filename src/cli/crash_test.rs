@@ -13,7 +13,6 @@ use elara_crash_test::{Commands, CrashFaults};
 use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
-use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 use elara_scenario::duration_text;
 
@@ -53,7 +52,7 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         runs_until_stopped: arguments.time.is_some(),
         known: &arguments.known,
         shard: arguments.shard.map(ShardChoice::shard).transpose()?,
-        pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
+        pool: arguments.jobs.unwrap_or_default(),
         stop: &stop,
         watch: &|progress| bar.show(progress),
         ..CrashOptions::default()

@@ -26,7 +26,9 @@ use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::Fault;
 
 use crate::arguments::program::LogArguments;
-use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile, TraceFormat};
+use crate::arguments::{
+    Format, OutputArguments, RunArguments, ScenarioChanges, TraceFile, TraceFormat,
+};
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
 use crate::run::outputs::{check_writable, print_document, write_files};
@@ -142,7 +144,7 @@ fn write_drawn(
 
     // The recorded failure is only valid for the unchanged scenario.
     let is_unchanged =
-        seed == original.seed && without == original.without && arguments.set.is_empty();
+        seed == original.seed && without == original.without && arguments.changes.set.is_empty();
     let failure = if is_unchanged { original.failure.clone() } else { None };
     let scenario = Scenario { seed, without, failure, ..expand(original, run) };
     program.write_scenario(path, &scenario)
@@ -153,7 +155,8 @@ fn program_jobs<'a>(
     arguments: &RunArguments,
     program: &Program<'a>,
 ) -> Result<Vec<Job<'a>>, Failure> {
-    let RunArguments { program: options, scenarios: rest, without, set, .. } = arguments;
+    let RunArguments { program: options, scenarios: rest, changes, .. } = arguments;
+    let ScenarioChanges { without, set } = changes;
     let test = options.test(rest).map_err(Failure::Other)?;
     let text = test.scenario(&program.workloads()).map_err(Failure::Other)?.to_string();
     let (scenario, system) = program.parse_own_scenario(&test.workload, text.as_bytes(), set)?;
@@ -179,7 +182,8 @@ fn scenario_job<'a>(
     arguments: &'a RunArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let RunArguments { without, set, seed, .. } = arguments;
+    let RunArguments { changes, seed, .. } = arguments;
+    let ScenarioChanges { without, set } = changes;
     let (scenario, system) = program.load_scenario(name, set)?;
     let command = program.run_command(name, without, set);
     let origin = ScenarioSource::Scenario { name, without, set };
@@ -197,7 +201,7 @@ fn new_job<'a>(
     arguments: &RunArguments,
 ) -> Job<'a> {
     let command = format!("{command} --seed {}", seed.unwrap_or(scenario.seed));
-    let without = arguments.without.clone();
+    let without = arguments.changes.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
     Job {
         name: name.to_owned(),

@@ -5,7 +5,6 @@
     reason = "the duration is measured and limited with the wall clock"
 )]
 
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant as WallClock};
@@ -26,7 +25,7 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 use crate::arguments::sweep::{parse_jobs, parse_time};
-use crate::arguments::{LIMITS, OUTPUT, TextOrJson, parse_seed};
+use crate::arguments::{LIMITS, OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
 use crate::program::Program;
 use crate::progress::ShrinkBar;
@@ -51,12 +50,8 @@ pub struct ShrinkArguments {
     /// The seed: a number, or a git commit hash
     #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,
-    /// Switch a pattern off (repeatable)
-    #[arg(long, value_name = "PATTERN")]
-    pub without: Vec<String>,
-    /// Override a field of the scenario (repeatable), such as network.loss=0.05
-    #[arg(long, value_name = "PATH=VALUE")]
-    pub set: Vec<String>,
+    #[command(flatten)]
+    pub changes: ScenarioChanges,
     /// The checker that must find the violation; default: the recorded one, or the one whose
     /// violation harms clients most
     #[arg(long, value_name = "CHECKER")]
@@ -87,7 +82,7 @@ pub struct ShrinkArguments {
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     #[arg(help_heading = LIMITS)]
-    pub jobs: Option<NonZeroUsize>,
+    pub jobs: Option<Pool>,
     /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     #[arg(help_heading = OUTPUT)]
@@ -100,9 +95,9 @@ pub struct ShrinkArguments {
 /// Shrinks a failure, writes it to a file, and prints its explanation.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = &arguments.file;
-    let (mut scenario, system) = program.load_scenario(name, &arguments.set)?;
+    let (mut scenario, system) = program.load_scenario(name, &arguments.changes.set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
-    scenario.without = scenario.patterns_off_with(&arguments.without);
+    scenario.without = scenario.patterns_off_with(&arguments.changes.without);
     for file in [&arguments.out, &arguments.report].into_iter().flatten() {
         files::check_writable(file)?;
     }
@@ -133,8 +128,7 @@ fn write_failure_page(
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
-    let scene =
-        &Scene { diagnosis: explanation.experiments.clone(), ..Scene::of(run, Some(explanation)) };
+    let scene = &Scene::of(run, Some(explanation));
     let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }
@@ -157,7 +151,7 @@ fn timed_shrink(
     let options = ShrinkOptions {
         checker: arguments.checker.clone(),
         runs_max: arguments.runs,
-        pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
+        pool: arguments.jobs.unwrap_or_default(),
         command: original_command(arguments, scenario, program),
         stop: &|| interrupt::is_interrupted() || is_out_of_time(),
         watch: &|step| {
@@ -220,7 +214,8 @@ fn original_command(
     scenario: &Scenario,
     program: &Program<'_>,
 ) -> String {
-    let ShrinkArguments { file, without, set, .. } = arguments;
+    let ShrinkArguments { file, changes, .. } = arguments;
+    let ScenarioChanges { without, set } = changes;
     match &scenario.failure {
         Some(failure) => failure.command.clone(),
         None => format!("{} --seed {}", program.run_command(file, without, set), scenario.seed),

@@ -23,7 +23,6 @@ use elara_report::page::{RunPage, SweepPage};
 use elara_report::scene::Scene;
 use elara_report::{Exit, plot};
 use elara_run::options::RunOptions;
-use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunRecording, RunReport};
 use elara_run::run_on;
@@ -174,13 +173,13 @@ fn new_job<'a>(
     arguments: &SweepArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let set = [&arguments.set, setting].concat();
+    let set = [&arguments.changes.set, setting].concat();
     let (scenario, system) = program
         .parse_scenario(name, text, &set, printed_warnings)
         .map_err(|failure| in_setting(failure, setting))?;
 
     // With other options, other seeds may fail.
-    let is_unchanged = arguments.without.is_empty() && set.is_empty();
+    let is_unchanged = arguments.changes.without.is_empty() && set.is_empty();
     let seed_file =
         if is_unchanged && !arguments.no_remember { SeedFile::beside(name) } else { None };
 
@@ -192,11 +191,11 @@ fn new_job<'a>(
     let options = SweepOptions {
         seeds,
         shard: arguments.shard.map(ShardChoice::shard).transpose()?,
-        pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
-        without: arguments.without.clone(),
+        pool: arguments.jobs.unwrap_or_default(),
+        without: arguments.changes.without.clone(),
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
-        command: program.command_for("replay", &quoted(name), &arguments.without, &set),
+        command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
         repeats_first: false,
         reduces: true,
         stops_runs_early: arguments.keep.is_none(),

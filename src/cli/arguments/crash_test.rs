@@ -1,6 +1,5 @@
 //! The arguments of `crash-test`.
 
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use elara_base::node::unsynced::{FileSystem, Loss};
 use elara_crash_test::CrashFaults;
 use elara_crash_test::report::{ChosenCrash, CrashCase, InjectedError, SecondStart};
 use elara_crash_test::search::KnownMistake;
+use elara_run::pool::Pool;
 
 use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};
 use crate::arguments::{LIMITS, OUTPUT, parse_seed};
@@ -109,7 +109,7 @@ pub struct CrashTestArguments {
     /// How many checks in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     #[arg(help_heading = LIMITS)]
-    pub jobs: Option<NonZeroUsize>,
+    pub jobs: Option<Pool>,
     /// Test one of N shards of the crash points; auto as in `sweep`
     #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse, requires = "judge")]
     #[arg(help_heading = LIMITS)]

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 use elara_explore::seeds::Seeds;
+use elara_run::pool::Pool;
 use elara_scenario::parse_duration;
 
-use crate::arguments::{Format, LIMITS, OUTPUT, Verbosity, parse_svg_path};
+use crate::arguments::{Format, LIMITS, OUTPUT, ScenarioChanges, Verbosity, parse_svg_path};
 use crate::browser::BrowserArguments;
 use crate::shard::ShardChoice;
 use crate::sweep::Variable;
@@ -50,7 +51,7 @@ pub struct SweepArguments {
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     #[arg(help_heading = LIMITS)]
-    pub jobs: Option<NonZeroUsize>,
+    pub jobs: Option<Pool>,
     /// Run one of N shards of the seeds; auto reads the number that Slurm, GitLab CI or AWS Batch
     /// sets; auto/N works with Kubernetes
     #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse)]
@@ -66,12 +67,8 @@ pub struct SweepArguments {
     /// ones
     #[arg(long)]
     pub no_remember: bool,
-    /// Switch a pattern off (repeatable)
-    #[arg(long, value_name = "PATTERN")]
-    pub without: Vec<String>,
-    /// Override a field of the scenario (repeatable), such as network.loss=0.05
-    #[arg(long, value_name = "PATH=VALUE")]
-    pub set: Vec<String>,
+    #[command(flatten)]
+    pub changes: ScenarioChanges,
     /// Run the same seeds with each value, and compare their metrics. Repeat it for all
     /// combinations; A:B=1:x,2:y varies two fields together
     #[arg(
@@ -137,7 +134,7 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "expected a time span with a unit, such as 90s or 10m".into())
 }
 
-pub fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
+pub fn parse_jobs(text: &str) -> Result<Pool, String> {
     let jobs = text.parse().ok().filter(|jobs: &NonZeroUsize| jobs.get() <= JOBS_MAX);
-    jobs.ok_or_else(|| format!("expected a number from 1 to {JOBS_MAX}"))
+    jobs.map(Pool::new).ok_or_else(|| format!("expected a number from 1 to {JOBS_MAX}"))
 }
