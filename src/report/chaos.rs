@@ -5,7 +5,7 @@ use elara_base::primitives::fault_kind::FaultKind;
 use elara_base::words::join_list;
 use elara_run::report::{Exposure, RunReport};
 
-use crate::text::{count_of, with_thousands_separators, wrapped};
+use crate::text::{count_of, hanging, with_thousands_separators, wrapped};
 
 /// One fault of a kind, and several.
 fn nouns(kind: &str) -> [String; 2] {
@@ -75,7 +75,7 @@ pub fn drawn(run: &RunReport, width: usize) -> String {
     }
     let mut text = String::from("Drawn by the seed (--drawn FILE saves it as a scenario)\n");
     for line in &run.overview.drawn {
-        text += &format!("  {}\n", wrapped(line, width - 4).join("\n    "));
+        text += &hanging(line, "  ", width);
     }
     text.push('\n');
     text

@@ -4,7 +4,9 @@
 use elara_history_check::{AnomalyReport, CheckReport};
 use elara_run::report::RunVerdict;
 
-use crate::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};
+use crate::text::{
+    Style, TextColor, count_of, hanging, span, verdict_name, with_thousands_separators,
+};
 
 /// The maximal number of listed operations.
 const OPERATIONS_MAX: usize = 12;
@@ -14,22 +16,18 @@ const OPERATIONS_MAX: usize = 12;
 pub fn render(check: &CheckReport, style: Style) -> String {
     let Style { colors, width, .. } = style;
     let CheckReport { history, model, consistency, .. } = check;
-    let verdict = match check.verdict {
-        RunVerdict::Ok => colors.paint(TextColor::Green, "ok"),
-        RunVerdict::Violation => colors.paint(TextColor::Red, "violation"),
-        RunVerdict::Unknown => colors.paint(TextColor::Yellow, "unknown"),
-    };
+    let verdict = colors.paint(TextColor::of_verdict(check.verdict), verdict_name(check.verdict));
     let operations = count_of(check.operations, "operation");
     let wall = span(check.wall_ns);
     // The first line is not wrapped, so that it has the whole answer for tools that take one line.
     let mut text = format!("{history}: {verdict}: {}\n", check.summary);
-    push_wrapped(&mut text, &format!("{model}, {consistency}, {operations}, {wall}"), "  ", width);
+    text += &hanging(&format!("{model}, {consistency}, {operations}, {wall}"), "  ", width);
     for reason in check.unknown_because.iter().filter(|reason| **reason != check.summary) {
-        push_wrapped(&mut text, reason, "  ", width);
+        text += &hanging(reason, "  ", width);
     }
     if check.verdict == RunVerdict::Ok {
         for open in &check.not_checked {
-            push_wrapped(&mut text, &format!("not checked: {open}"), "  ", width);
+            text += &hanging(&format!("not checked: {open}"), "  ", width);
         }
     }
     for (index, anomaly) in check.anomalies.iter().enumerate() {
@@ -42,10 +40,10 @@ fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, with_message: bool, 
     let AnomalyReport { name, message, operations, evidence } = anomaly;
     *text += &format!("\n{}\n", style.colors.paint(TextColor::Bold, name));
     if with_message {
-        push_wrapped(text, message, "  ", style.width);
+        *text += &hanging(message, "  ", style.width);
     }
     for fact in evidence {
-        push_wrapped(text, fact, "    ", style.width);
+        *text += &hanging(fact, "    ", style.width);
     }
     let indices: Vec<String> = operations.iter().take(OPERATIONS_MAX).map(u64::to_string).collect();
     if !indices.is_empty() {
@@ -53,19 +51,8 @@ fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, with_message: bool, 
             0 => String::new(),
             more => format!(" and {} more", with_thousands_separators(more as u64)),
         };
-        push_wrapped(
-            text,
-            &format!("the operations involved, by index: {}{more}", indices.join(", ")),
-            "    ",
-            style.width,
-        );
-    }
-}
-
-fn push_wrapped(text: &mut String, line: &str, indent: &str, width: usize) {
-    for (index, line) in wrapped(line, width - indent.len() - 2).iter().enumerate() {
-        let hanging_indent = if index == 0 { "" } else { "  " };
-        *text += &format!("{indent}{hanging_indent}{line}\n");
+        let involved = format!("the operations involved, by index: {}{more}", indices.join(", "));
+        *text += &hanging(&involved, "    ", style.width);
     }
 }
 

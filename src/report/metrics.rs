@@ -26,7 +26,7 @@ pub fn time_text(nanos: u64) -> String {
 }
 
 /// A number whose last digits are decimals, without zeros at the end.
-fn decimal(digits: u64, decimals: usize) -> String {
+pub(crate) fn decimal(digits: u64, decimals: usize) -> String {
     let scale = 10_u64.pow(decimals as u32);
     let text = format!("{}.{:0decimals$}", digits / scale, digits % scale);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()

@@ -4,7 +4,7 @@
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
 
-use crate::text::{ColorMode, Detail, Style, TextColor, span, state_text, wrapped};
+use crate::text::{ColorMode, Detail, Style, TextColor, hanging, span, state_text};
 
 /// Where the command line saved the shrunk failure, and how long shrinking took.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,19 +29,13 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         let paragraphs =
             [&[explanation.summary(), explanation.step_lines()].concat(), &explanation.experiments];
         for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
-            for line in explanation_text(paragraph, style.width - 2).lines() {
-                text += &format!("  {line}\n");
-            }
-            text.push('\n');
+            text += &indented_paragraph(paragraph, style.width);
         }
         text += &state_text(&shrunk.report, "  ");
     }
     if !shrunk.harsher.is_empty() {
         text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));
-        for line in explanation_text(&shrunk.harsher, style.width - 2).lines() {
-            text += &format!("  {line}\n");
-        }
-        text.push('\n');
+        text += &indented_paragraph(&shrunk.harsher, style.width);
     }
     if let Some(stop) = &shrunk.report.stopped {
         text += &explanation_text(&[stop.to_string()], style.width);
@@ -69,17 +63,22 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     text
 }
 
+/// Wraps sentences into a paragraph below a heading, followed by an empty line.
+fn indented_paragraph(sentences: &[String], width: usize) -> String {
+    let mut text = String::new();
+    for line in explanation_text(sentences, width - 2).lines() {
+        text += &format!("  {line}\n");
+    }
+    text + "\n"
+}
+
 /// Wraps an explanation into lines of at most `width` columns. Each sentence begins a new line.
 #[must_use]
 pub fn explanation_text(explanation: &[String], width: usize) -> String {
     let mut text = String::new();
     for sentence in explanation {
         let indent = &sentence[..sentence.len() - sentence.trim_start().len()];
-        for (index, line) in
-            wrapped(sentence, width.saturating_sub(2 + indent.len())).iter().enumerate()
-        {
-            text += &format!("{indent}{}{line}\n", if index == 0 { "" } else { "  " });
-        }
+        text += &hanging(sentence, indent, width);
     }
     text
 }

@@ -77,6 +77,16 @@ pub enum TextColor {
     Yellow,
 }
 
+impl TextColor {
+    pub(crate) fn of_verdict(verdict: RunVerdict) -> Self {
+        match verdict {
+            RunVerdict::Ok => Self::Green,
+            RunVerdict::Violation => Self::Red,
+            RunVerdict::Unknown => Self::Yellow,
+        }
+    }
+}
+
 impl ColorMode {
     /// Colours a text.
     #[must_use]
@@ -92,6 +102,14 @@ impl ColorMode {
             Self::Plain => text.to_owned(),
             Self::Ansi => format!("\x1b[{code}m{text}\x1b[0m"),
         }
+    }
+}
+
+pub(crate) fn verdict_name(verdict: RunVerdict) -> &'static str {
+    match verdict {
+        RunVerdict::Ok => "ok",
+        RunVerdict::Violation => "violation",
+        RunVerdict::Unknown => "unknown",
     }
 }
 
@@ -397,13 +415,8 @@ pub fn span(nanos: u64) -> String {
         10..100 => 1,
         _ => 0,
     };
-    let scale = 10_u64.pow(decimals);
-    let scaled = u128::from(nanos) * u128::from(scale) / u128::from(size);
-    let (whole, rest) = (scaled / u128::from(scale), scaled % u128::from(scale));
-    let fraction = format!("{rest:0width$}", width = decimals as usize);
-    let fraction = fraction.trim_end_matches('0');
-    let point = if fraction.is_empty() { "" } else { "." };
-    format!("{whole}{point}{fraction}{unit}")
+    let digits = nanos * 10_u64.pow(decimals) / size;
+    metrics::decimal(digits, decimals as usize) + unit
 }
 
 /// A time in seconds, to the millisecond.
@@ -425,6 +438,17 @@ pub fn wrapped(text: &str, width: usize) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Wraps a text to `width` columns with a hanging indent: each line begins with `indent`, and all
+/// but the first with two more spaces. Each line ends with a newline.
+pub(crate) fn hanging(text: &str, indent: &str, width: usize) -> String {
+    let mut paragraph = String::new();
+    for line in wrapped(text, width.saturating_sub(indent.len() + 2)) {
+        let extra = if paragraph.is_empty() { "" } else { "  " };
+        paragraph += &format!("{indent}{extra}{line}\n");
+    }
+    paragraph
 }
 
 #[cfg(test)]

@@ -3,12 +3,15 @@
 use std::mem::take;
 
 use elara_base::primitives::time::Instant;
+use elara_run::report::RunReport;
 use elara_run::report::metrics::named;
-use elara_run::report::{RunReport, RunVerdict};
 
 use crate::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
 use crate::metrics::{detection, latency, list, outages};
-use crate::text::{Detail, Style, TextColor, precise, span, with_thousands_separators, wrapped};
+use crate::operations::outcome_counts;
+use crate::text::{
+    Detail, Style, TextColor, hanging, precise, span, with_thousands_separators, wrapped,
+};
 
 /// The width of the first column, which has names and times, and the space after it.
 const NAMES: usize = 11;
@@ -48,12 +51,7 @@ pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
 fn numbers(runs: &[RunSummary<'_>; 2]) -> Vec<(&'static str, [String; 2])> {
     type Number = fn(&RunReport) -> String;
     let all: [(&str, Number); 9] = [
-        ("Operations", |run| {
-            let counts = run.operations;
-            let [ok, fail, info] =
-                [counts.ok, counts.fail, counts.info].map(with_thousands_separators);
-            format!("{ok} ok, {fail} failed, {info} unknown")
-        }),
+        ("Operations", |run| outcome_counts(run.operations)),
         ("Outage", |run| outages("longest", &run.metrics)),
         ("Service", |run| list(&[named::AVAILABILITY, named::THROUGHPUT], &run.metrics)),
         ("Leader", |run| list(&[named::FAILOVER, named::LEADERLESS], &run.metrics)),
@@ -101,11 +99,7 @@ impl Table {
     }
 
     fn results(&self, runs: &[RunSummary<'_>; 2]) -> String {
-        let colours = runs.each_ref().map(|run| match run.report.verdict {
-            RunVerdict::Ok => TextColor::Green,
-            RunVerdict::Violation => TextColor::Red,
-            RunVerdict::Unknown => TextColor::Yellow,
-        });
+        let colours = runs.each_ref().map(|run| TextColor::of_verdict(run.report.verdict));
         self.row("Result", &runs.each_ref().map(|run| run.result.clone()), colours.map(Some))
     }
 
@@ -141,8 +135,7 @@ impl Table {
         };
         let mut text = wrapped(&text, self.style.width).join("\n") + "\n";
         for (run, then) in runs.iter().zip(then) {
-            let lines = wrapped(&format!("{}: {then}", run.label), self.style.width - 4);
-            text += &format!("  {}\n", lines.join("\n    "));
+            text += &hanging(&format!("{}: {then}", run.label), "  ", self.style.width);
         }
         text + "\n"
     }

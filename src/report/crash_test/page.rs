@@ -2,21 +2,16 @@
 
 use elara_crash_test::finding::ShownStep;
 use elara_crash_test::report::{Covered, CrashReport, FailureGroup};
-use elara_run::report::RunVerdict;
 
 use crate::crash_test::{check_output, conditions, finding, known, safe, sentences, subject};
 use crate::page::STYLE;
-use crate::text::with_thousands_separators;
+use crate::text::{verdict_name, with_thousands_separators};
 use crate::xml::escaped;
 
 /// The page.
 #[must_use]
 pub fn render(report: &CrashReport) -> String {
-    let verdict = match report.verdict() {
-        RunVerdict::Ok => "ok",
-        RunVerdict::Violation => "violation",
-        RunVerdict::Unknown => "unknown",
-    };
+    let verdict = verdict_name(report.verdict());
     let title = capitalized(&finding(report));
     let (subject, conditions) = (escaped(&subject(report)), conditions(report));
     let mut body = format!(

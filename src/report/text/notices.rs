@@ -4,7 +4,7 @@ use elara_base::words::join_list;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{NoticeReport, RunReport, RunVerdict};
 
-use crate::text::{Page, comma_list, count_of, span, wrapped};
+use crate::text::{Page, comma_list, count_of, hanging, span};
 
 const FIELD: &str = "Noticed";
 
@@ -29,8 +29,7 @@ pub(super) fn of_run(run: &RunReport, is_verbose: bool, page: &mut Page) {
     }
     let mut lines = Vec::new();
     for text in texts {
-        let parts = wrapped(&text, page.value_width() - 2).into_iter().enumerate();
-        lines.extend(parts.map(|(index, it)| if index == 0 { it } else { format!("  {it}") }));
+        lines.extend(hanging(&text, "", page.value_width()).lines().map(str::to_owned));
     }
     page.field_lines(FIELD, &lines);
 }
