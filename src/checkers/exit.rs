@@ -14,10 +14,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Milestone, Stop};
 
 use crate::incidents::DamagedDisks;
-use crate::{
-    Awaited, Category, Checker, Property, RecoveryPhase, Severity, Verdict, Violation,
-    ViolationKind, When,
-};
+use crate::{Awaited, Checker, Property, RecoveryPhase, Verdict, Violation, ViolationKind, When};
 
 /// A server that ends within this time has not got beyond its start.
 pub const START_MAX: Duration = Duration::from_secs(5);
@@ -134,15 +131,10 @@ impl ExitChecker {
 impl Checker for ExitChecker {
     fn property(&self) -> Property {
         Property {
-            name: "exit",
             about: "No program crashes. A node never ends; a server may, but not again and again \
                 after the faults.",
-            when: When::Always,
-            severity: Severity::InternalRule,
             relies_on_disks: false,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("exit", When::Always)
         }
     }
 

@@ -5,8 +5,8 @@ use elara_base::trace::Interest;
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::{
-    Category, CheckerOptions, Property, Severity, When, delivery, histories, log, membership,
-    ownership, transactions, versions,
+    Category, CheckerOptions, Property, When, delivery, histories, log, membership, ownership,
+    transactions, versions,
 };
 
 /// The property that a panic in a node violates. The simulation detects that, in every run.
@@ -78,14 +78,10 @@ impl RegistryEntry {
 
 const PANICS: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "panic",
         about: "No node's code panics.",
-        when: When::Always,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("panic", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::NONE,

@@ -9,7 +9,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{Category, Checker, Property, Severity, Verdict, Violation, When};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use serde_json::Value as Json;
 
 use crate::lines::LineBuffer;
@@ -120,14 +120,9 @@ pub struct AssertionsHold {
 impl Checker for AssertionsHold {
     fn property(&self) -> Property {
         Property {
-            name: "assertions",
             about: "No assertion of the Antithesis SDK fails in a program.",
-            when: When::Always,
-            severity: Severity::InternalRule,
-            relies_on_disks: true,
-            needs_final_reads: false,
             is_required: false,
-            category: Category::Correctness,
+            ..Property::new("assertions", When::Always)
         }
     }
 

@@ -16,18 +16,13 @@ use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "at-most-once",
         about: "A request changes the state at most once.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("at-most-once", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::APPLIED,

@@ -24,21 +24,14 @@ use crate::recent::CAPACITY;
 use crate::recovery_phase::stale_before;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{
-    Awaited, Category, Evidence, Property, Severity, Verdict, Violation, ViolationKind, When,
-};
+use crate::{Awaited, Evidence, Property, Verdict, Violation, ViolationKind, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "watch-completeness",
         about: "A watcher is notified of every change of its objects, in order, once, without a \
             gap.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("watch-completeness", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

@@ -20,14 +20,11 @@ use crate::{Category, Checker, Property, RecoveryPhase, Severity, Verdict, Viola
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "availability",
         about: "A stated share of all operations succeeds, also during faults.",
-        when: When::Eventually,
         severity: Severity::NoAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
         category: Category::Performance,
+        ..Property::new("availability", When::Eventually)
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Availability),
     interest: Interest::HISTORY.and(Interest::FAULTS),
@@ -150,14 +147,8 @@ impl EachFunctionSucceeds {
 impl Checker for EachFunctionSucceeds {
     fn property(&self) -> Property {
         Property {
-            name: "each-function-succeeds",
             about: "Each function that clients call succeeds at least once.",
-            when: When::Always,
-            severity: Severity::InternalRule,
-            relies_on_disks: true,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("each-function-succeeds", When::Always)
         }
     }
 

@@ -26,19 +26,15 @@ use crate::histories::ordering::{Call, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Category, Property, Severity, When};
+use crate::{Property, Severity, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: NAME,
         about: "A bounded read returns a value that was current within the bound before its \
             invocation.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new(NAME, When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

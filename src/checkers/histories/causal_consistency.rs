@@ -29,18 +29,14 @@ use crate::histories::ordering::{Call, Failures, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Category, Evidence, Property, Severity, Violation, When};
+use crate::{Evidence, Property, Severity, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: NAME,
         about: "A process that sees an effect also sees its causes.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new(NAME, When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

@@ -35,19 +35,15 @@ use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, h
 use crate::recorded::{HistoryVerdict, replay};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Category, Patience, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Patience, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: NAME,
         about: "Each event that was sent has one offset in its log, and no poll skips, repeats or \
             loses one.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new(NAME, When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::HISTORY.and(Interest::FAULTS),

@@ -43,19 +43,16 @@ use elara_base::trace::Interest;
 
 use crate::models::KeyValue;
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Category, Property, Severity, When};
+use crate::{Property, Severity, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "linearizability",
         about: "Each operation seems to take effect at once, at a moment between its start and its \
             end.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("linearizability", When::Always)
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY,

@@ -19,18 +19,14 @@ use elara_base::words::{count_of, format_duration};
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "progress",
         about: "After the faults, every operation is answered, and each kind of update succeeds.",
-        when: When::Eventually,
         severity: Severity::NoAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("progress", When::Eventually)
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY.and(Interest::FAULTS),

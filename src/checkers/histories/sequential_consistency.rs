@@ -25,19 +25,16 @@ use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Rec
 use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Category, Property, Severity, Violation, When};
+use crate::{Property, Severity, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: NAME,
         about: "All operations seem to take effect in one order that keeps the order of each \
             process.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new(NAME, When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

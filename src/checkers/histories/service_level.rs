@@ -30,14 +30,12 @@ use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "service-level",
         about: "Operations are answered as fast, and as often, as the scenario promises.",
-        when: When::Eventually,
         severity: Severity::NoAnswer,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
         category: Category::Performance,
+        ..Property::new("service-level", When::Eventually)
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::ServiceLevel),
     interest: Interest::HISTORY.and(Interest::FAULTS),

@@ -25,18 +25,14 @@ use crate::histories::is_read;
 use crate::models::Effect;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "session-guarantees",
         about: "A client's session never sees an older state than before.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("session-guarantees", When::Always)
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY,

@@ -23,20 +23,13 @@ use crate::recent::Recent;
 use crate::recovery_phase::stale_before;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{
-    Awaited, Category, Evidence, Property, Severity, Verdict, Violation, ViolationKind, When,
-};
+use crate::{Awaited, Evidence, Property, Verdict, Violation, ViolationKind, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "consensus",
         about: "In each instance one value is chosen, it was proposed, and its proposers learn it.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("consensus", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS,

@@ -29,20 +29,15 @@ use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFat
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{
-    Awaited, Category, Evidence, Observation, Property, Severity, Verdict, Violation, When,
-};
+use crate::{Awaited, Evidence, Observation, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "durability",
         about: "Each acknowledged write is in the final log.",
-        when: When::Always,
         severity: Severity::DataLoss,
-        relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("durability", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::APPLIED.and(Interest::HISTORY),

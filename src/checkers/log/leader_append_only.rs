@@ -11,18 +11,14 @@ use elara_base::trace::{Event, Interest};
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Property, Severity, Verdict, Violation, When};
+use crate::{Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "leader-append-only",
         about: "While a node leads, it never removes or rewrites an entry of its log.",
-        when: When::Always,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("leader-append-only", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::ENTRIES,

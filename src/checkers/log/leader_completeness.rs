@@ -19,19 +19,14 @@ use crate::log::logs::{LogEntry, NodeLog, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "leader-completeness",
         about: "What a leader committed was durable on a majority, and is in the log of each later \
             leader.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("leader-completeness", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::ELECTIONS.and(Interest::COMMITS),

@@ -17,19 +17,14 @@ use crate::log::logs::{LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "log-matching",
         about: "If two logs have an entry of the same generation at the same index, they are equal \
             up to it.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("log-matching", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::ENTRIES,

@@ -21,18 +21,14 @@ use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "no-dirty-read",
         about: "An entry that a reader saw as committed stays in the committed prefix.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("no-dirty-read", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS,

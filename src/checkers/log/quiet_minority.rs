@@ -36,21 +36,16 @@ use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{
-    Category, Evidence, PartitionedMinority, Property, Severity, Verdict, Violation, When,
-};
+use crate::{Category, Evidence, PartitionedMinority, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "quiet-minority",
         about: "Nodes that are cut off keep their generation and log, send little, and reject \
             writes explicitly.",
-        when: When::Always,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
         category: Category::Performance,
+        ..Property::new("quiet-minority", When::Always)
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
     interest: Interest::ELECTIONS

@@ -29,18 +29,13 @@ use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "recovery-equivalence",
         about: "A restarted node finds what was durable, and the state that follows from it.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("recovery-equivalence", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::ENTRIES,

@@ -14,18 +14,15 @@ use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "stability",
         about: "The leader before a partition is the leader after it, in the same generation.",
-        when: When::Eventually,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
         category: Category::Performance,
+        ..Property::new("stability", When::Eventually)
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
     interest: Interest::ELECTIONS.and(Interest::FAULTS),

@@ -14,18 +14,13 @@ use elara_base::trace::{Event, Interest};
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "state-machine-safety",
         about: "No index is applied with two different entries, on any node, in any incarnation.",
-        when: When::Always,
-        severity: Severity::InternalRule,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("state-machine-safety", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::APPLIED.and(Interest::ENTRIES),

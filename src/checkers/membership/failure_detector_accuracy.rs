@@ -14,18 +14,14 @@ use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Category, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "failure-detector-accuracy",
         about: "After the faults, no live node stays suspected.",
-        when: When::Eventually,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("failure-detector-accuracy", When::Eventually)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

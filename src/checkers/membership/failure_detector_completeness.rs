@@ -17,18 +17,14 @@ use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "failure-detector-completeness",
         about: "After the faults, every live node suspects each stopped node that it watches.",
-        when: When::Eventually,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("failure-detector-completeness", When::Eventually)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

@@ -18,18 +18,15 @@ use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Category, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "false-suspicions",
         about: "Until the first fault, no node suspects another twice within a minute.",
-        when: When::Always,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
         category: Category::Performance,
+        ..Property::new("false-suspicions", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

@@ -21,19 +21,15 @@ use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::transactions::multiversion::{KeyValuePair, MultiversionHistory, StampedTransaction};
-use crate::{Category, Property, Severity, Verdict, Violation, When};
+use crate::{Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "external-consistency",
         about: "A transaction that begins after a write was seen has a later timestamp, and reads \
             the state at its timestamp.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("external-consistency", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::HISTORY,

@@ -18,19 +18,15 @@ use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::transactions::multiversion::{MultiversionHistory, StampedTransaction};
-use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "snapshot-read",
         about: "A read-only transaction sees exactly the writes that were committed at or before \
             its timestamp.",
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("snapshot-read", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::HISTORY,

@@ -13,21 +13,17 @@ use crate::transactions::{
     Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent,
     TransactionsVerdict, check,
 };
-use crate::{Category, Checker, Property, Severity, Verdict, Violation, When};
+use crate::{Checker, Property, Severity, Verdict, Violation, When};
 
 const INITIAL_ZERO: &str =
     "no transaction wrote 0, so it counts as the initial value and is shown as nil";
 
 const fn property(level: &Consistency) -> Property {
     Property {
-        name: level.name,
         about: level.about,
-        when: When::Always,
         severity: Severity::WrongAnswer,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new(level.name, When::Always)
     }
 }
 

@@ -24,18 +24,14 @@ use crate::recovery_phase::RecoveryPhase;
 use crate::recovery_phase::stale_before;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "convergence",
         about: "After the faults, all live replicas of an unchanged object become equal.",
-        when: When::Eventually,
-        severity: Severity::InternalRule,
         relies_on_disks: false,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("convergence", When::Eventually)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

@@ -24,19 +24,15 @@ use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::versions::causality::{Ancestry, Causality, Version};
-use crate::{Awaited, Category, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        name: "no-lost-update",
         about: "A read returns each acknowledged write, or a version whose writer knew it, and \
             never both.",
-        when: When::Always,
         severity: Severity::DataLoss,
-        relies_on_disks: true,
-        needs_final_reads: false,
         is_required: false,
-        category: Category::Correctness,
+        ..Property::new("no-lost-update", When::Always)
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS),

@@ -10,8 +10,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
 use elara_checkers::{
-    Awaited, Category, Checker, Evidence, Property, RecoveryPhase, Severity, Verdict, Violation,
-    When,
+    Awaited, Checker, Evidence, Property, RecoveryPhase, Verdict, Violation, When,
 };
 
 /// The coverage points from which the checker learns what happens outside of the network.
@@ -66,15 +65,10 @@ impl WellFormed {
 impl Checker for WellFormed {
     fn property(&self) -> Property {
         Property {
-            name: "protocol",
             about: "Programs answer the requests of the set-up, and each reply has the fields of \
                 its function.",
-            when: When::Always,
-            severity: Severity::InternalRule,
             relies_on_disks: false,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("protocol", When::Always)
         }
     }
 

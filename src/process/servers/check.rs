@@ -12,9 +12,7 @@ use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
 use elara_base::trace::{Event, Fact, Interest, Stage};
 use elara_base::words::format_duration;
-use elara_checkers::{
-    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
-};
+use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When};
 use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
@@ -134,14 +132,8 @@ pub(super) struct CheckSucceeds {
 impl Checker for CheckSucceeds {
     fn property(&self) -> Property {
         Property {
-            name: CHECK,
             about: "After the faults, the command in the key `check` succeeds within `recovery`.",
-            when: When::Always,
-            severity: Severity::InternalRule,
-            relies_on_disks: true,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new(CHECK, When::Always)
         }
     }
 

@@ -9,9 +9,7 @@ use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{
-    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
-};
+use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When};
 
 use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
@@ -53,14 +51,8 @@ impl CommandsSucceed {
 impl Checker for CommandsSucceed {
     fn property(&self) -> Property {
         Property {
-            name: "commands",
             about: "Each client that is a plain command ends with the exit code 0.",
-            when: When::Always,
-            severity: Severity::InternalRule,
-            relies_on_disks: true,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("commands", When::Always)
         }
     }
 
@@ -121,15 +113,10 @@ pub struct CleanLogs {
 impl Checker for CleanLogs {
     fn property(&self) -> Property {
         Property {
-            name: "logs",
             about: "No line in the log of a server shows a bug, such as a panic or a failed \
                 assertion.",
-            when: When::Always,
-            severity: Severity::InternalRule,
             relies_on_disks: false,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("logs", When::Always)
         }
     }
 

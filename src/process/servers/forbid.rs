@@ -14,9 +14,7 @@ use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_base::words::{format_duration, operations};
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{
-    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
-};
+use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When};
 
 /// Checks that nothing happens after the set-up that the scenario forbids.
 #[derive(Debug, Default)]
@@ -98,14 +96,9 @@ impl Forbidden {
 impl Checker for Forbidden {
     fn property(&self) -> Property {
         Property {
-            name: "forbid",
             about: "Nothing happens that the key `forbid` lists, such as a client that hangs.",
-            when: When::Always,
-            severity: Severity::InternalRule,
             relies_on_disks: false,
-            needs_final_reads: false,
-            is_required: true,
-            category: Category::Correctness,
+            ..Property::new("forbid", When::Always)
         }
     }
 
