@@ -108,6 +108,18 @@ impl Distribution {
         self.sample(WORD).min(self.sample(!WORD))
     }
 
+    /// The mean, or for a distribution with a long tail its scale: the median or the minimum.
+    #[must_use]
+    pub fn typical(&self) -> Duration {
+        match *self {
+            Self::Uniform(low, high) => (low + high) / 2,
+            Self::Constant(duration)
+            | Self::Exponential(duration)
+            | Self::LogNormal { median: duration, .. }
+            | Self::Pareto(duration) => duration,
+        }
+    }
+
     /// The duration that half of all samples exceed.
     #[must_use]
     pub fn median(&self) -> Duration {

@@ -381,14 +381,11 @@ fn make_certain(disk: &mut DiskFault, chance: fn(&mut DiskFault) -> &mut Option<
 
 /// A constant near the middle of a distribution, with one significant digit.
 pub(super) fn constant(distribution: Distribution) -> Distribution {
-    let middle = match distribution {
-        Distribution::Constant(_) => return distribution,
-        Distribution::Uniform(low, high) => (low + high) / 2,
-        Distribution::Exponential(mean) => mean,
-        Distribution::LogNormal { median, .. } => median,
-        Distribution::Pareto(minimum) => minimum,
-    };
+    if let Distribution::Constant(_) = distribution {
+        return distribution;
+    }
 
+    let middle = distribution.typical();
     let digit = 10_u64.pow(nanos(middle).max(1).ilog10());
     Distribution::Constant(Duration::from_nanos((nanos(middle) + digit / 2) / digit * digit))
 }

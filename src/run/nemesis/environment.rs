@@ -14,7 +14,7 @@ use elara_simulation::world::nemesis::swarm::stream_of;
 use elara_workloads::bank::BANK;
 use elara_workloads::commands::COMMANDS;
 
-use crate::nemesis::size::{Change, depends_on_its_size, mean};
+use crate::nemesis::size::{Change, depends_on_its_size};
 
 /// Clients are fast enough for about this many operations within `duration`.
 const OPERATIONS_MIN: u32 = 40;
@@ -110,7 +110,7 @@ fn network(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 
 /// Puts the clients next to the servers in most seeds, and whenever the servers are far apart.
 fn near_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let is_far = mean(scenario.network.link.delay) >= Duration::from_millis(10);
+    let is_far = scenario.network.link.delay.typical() >= Duration::from_millis(10);
     if !may_randomize(scenario, "network.delay") || (stream.one_in(3) && !is_far) {
         return None;
     }
@@ -191,7 +191,7 @@ fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
         return None;
     }
 
-    let operations = scenario.duration.as_micros() / mean(workload.think).as_micros().max(1);
+    let operations = scenario.duration.as_micros() / workload.think.typical().as_micros().max(1);
     let most = if has_setup { 0 } else { (operations / 8).min(16) as u64 };
     let fewest = if workload.writes_per_key.is_some() { 2 } else { 1 };
     workload.keys = stream.one_of(&[fewest, fewest, workload.keys, workload.keys.max(most)]);
@@ -230,7 +230,8 @@ fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<Strin
 /// Lengthens a run with a low request rate, to get more faults out of one start of the servers. It
 /// returns no phrase for the report, because `draw_swarm` reports the final duration.
 fn longer(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    if mean(scenario.workload.think) >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP {
+    if scenario.workload.think.typical() >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP
+    {
         scenario.duration *= stream.one_of(&[2, 4]);
     }
     None

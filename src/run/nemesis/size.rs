@@ -128,21 +128,10 @@ fn fraction(whole: u64, halvings: u64, min: u64, stream: &mut Stream) -> Option<
 /// still be reduced; at least 1.
 fn spare_operations(scenario: &Scenario) -> u64 {
     let workload = &scenario.workload;
-    let think = mean(workload.think).max(Duration::from_millis(1));
+    let think = workload.think.typical().max(Duration::from_millis(1));
     let per_client = (scenario.duration.as_nanos() / think.as_nanos()) as u64;
     let total = per_client.saturating_mul(workload.groups().count() as u64);
     (total / OPERATIONS_MIN).max(1)
-}
-
-/// The mean, or for distributions with a long tail a value near it.
-pub(super) fn mean(distribution: Distribution) -> Duration {
-    match distribution {
-        Distribution::Uniform(low, high) => (low + high) / 2,
-        Distribution::Constant(duration)
-        | Distribution::Exponential(duration)
-        | Distribution::LogNormal { median: duration, .. }
-        | Distribution::Pareto(duration) => duration,
-    }
 }
 
 /// Shrinks the cluster: to the system's minimum in half of the seeds, and otherwise to a random
@@ -185,7 +174,7 @@ fn keep_nodes(scenario: &mut Scenario, choose: impl FnOnce(u64) -> u64) -> Optio
 /// remain. Returns a phrase for the report, or `None` if nothing has changed.
 fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let think = scenario.workload.think;
-    if mean(think).is_zero() {
+    if think.typical().is_zero() {
         return None;
     }
 
