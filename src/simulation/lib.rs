@@ -42,7 +42,6 @@
 
 use std::ops::ControlFlow;
 
-pub mod builder;
 pub mod client;
 mod clients;
 mod delivery;
@@ -142,17 +141,7 @@ enum QueuedEvent {
     /// The set-up of real servers times out.
     SetupTimeout,
     /// The next phase of the run begins.
-    Phase(SimulationPhase),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum SimulationPhase {
-    /// No fault has begun.
-    Calm,
-    /// Faults happen.
-    Chaos,
-    /// The faults and the load are over, and the system must show that it works.
-    Recovery,
+    Phase(Stage),
 }
 
 /// A whole cluster with network, disks, clocks, power and clients, in one thread.
@@ -339,15 +328,15 @@ impl Simulation {
         result
     }
 
-    fn enter_phase(&mut self, phase: SimulationPhase) {
+    fn enter_phase(&mut self, phase: Stage) {
         self.lifecycle.enter(phase);
         match phase {
-            SimulationPhase::Calm => {}
-            SimulationPhase::Chaos => {
+            Stage::Calm => {}
+            Stage::Chaos => {
                 self.record(0, None, Fact::PhaseBegan(Stage::Chaos));
                 self.clients.iter_mut().for_each(|slot| slot.client.end_warm_up(self.now));
             }
-            SimulationPhase::Recovery => self.begin_recovery(),
+            Stage::Recovery => self.begin_recovery(),
         }
     }
 }

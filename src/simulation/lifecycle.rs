@@ -16,11 +16,11 @@ use crate::outcome::Outcome;
 use crate::packets::Packet;
 use crate::panics::{catch_node_panic, run_node_code};
 use crate::world::fault::{ScheduledFault, Trigger};
-use crate::{QueuedEvent, Simulation, SimulationPhase, metrics};
+use crate::{QueuedEvent, Simulation, metrics};
 
 /// How far a run has come. It only moves forward.
 pub(super) struct Lifecycle {
-    phase: SimulationPhase,
+    phase: Stage,
     /// The random faults that wait for the end of the set-up; `None` once the nodes are set up.
     deferred_faults: Option<Vec<ScheduleIndex>>,
     /// The machine of the administrator, while it runs the command `check`.
@@ -31,7 +31,7 @@ pub(super) struct Lifecycle {
 impl Lifecycle {
     pub fn new(options: &SimulationOptions) -> Self {
         Self {
-            phase: SimulationPhase::Calm,
+            phase: Stage::Calm,
             deferred_faults: options.host.has_setup.then(Vec::new),
             checking: None,
             has_ended: false,
@@ -47,13 +47,13 @@ impl Lifecycle {
         self.deferred_faults.as_mut().expect("the set-up is under way").push(index);
     }
 
-    pub fn enter(&mut self, phase: SimulationPhase) {
+    pub fn enter(&mut self, phase: Stage) {
         assert!(self.phase <= phase, "a run never returns to an earlier phase");
         self.phase = phase;
     }
 
     pub fn is_in_recovery(&self) -> bool {
-        self.phase == SimulationPhase::Recovery
+        self.phase == Stage::Recovery
     }
 
     /// Ends the last phase. The command `check` may still be running.
@@ -124,22 +124,21 @@ impl Simulation {
         self.plan_rounds();
 
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
-            self.queue.push(first.max(self.now), QueuedEvent::Phase(SimulationPhase::Chaos));
+            self.queue.push(first.max(self.now), QueuedEvent::Phase(Stage::Chaos));
         }
         self.plan_recovery();
     }
 
     /// Whether this phase may begin now. Since its event was queued, the phase may have begun, or a
     /// swarm may have postponed it.
-    pub(super) fn is_phase_due(&self, phase: SimulationPhase) -> bool {
-        let is_postponed =
-            phase == SimulationPhase::Recovery && self.now < self.options.recovery_start();
+    pub(super) fn is_phase_due(&self, phase: Stage) -> bool {
+        let is_postponed = phase == Stage::Recovery && self.now < self.options.recovery_start();
         self.lifecycle.phase < phase && !is_postponed
     }
 
     pub(super) fn plan_recovery(&mut self) {
         let at = self.options.recovery_start();
-        self.queue.push(at, QueuedEvent::Phase(SimulationPhase::Recovery));
+        self.queue.push(at, QueuedEvent::Phase(Stage::Recovery));
     }
 
     pub(super) fn plan_fault(&mut self, index: ScheduleIndex) {

@@ -1,5 +1,6 @@
 //! Helpers that the tests of whole scenarios share.
 
+pub mod builder;
 #[cfg(target_os = "linux")]
 pub mod crash_test;
 pub mod judge;

@@ -8,12 +8,12 @@ use elara_base::node::{Message, Node};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Fact;
-use elara_simulation::Simulation;
-use elara_simulation::builder::SimulationBuilder;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, Target};
 use elara_simulation::world::options::DiskOptions;
+
+use crate::common::builder::SimulationBuilder;
 
 pub const MILLI: Duration = Duration::from_millis(1);
 
@@ -60,7 +60,7 @@ impl Node for Steps {
 /// Syncs take 2 ms, everything else no time: the directory is durable at 12 ms, the steps at 14, 16
 /// and 18 ms.
 pub fn steps() -> SimulationBuilder {
-    Simulation::builder(|_| Steps)
+    SimulationBuilder::new(|_| Steps)
         .nodes(2)
         .delay(MILLI, MILLI)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Stage;
 
 use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
 use crate::outcome::{FaultOrigin, LeaderSpan};
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::{QueuedEvent, Simulation};
 
 const _: () = assert!(PRESCHEDULED_FAULTS >= ADMINISTRATORS_MAX, "rounds add no administrator");
 
@@ -116,7 +117,7 @@ impl Simulation {
                 self.plan_fault(index);
             }
 
-            self.queue.push(in_run(first), QueuedEvent::Phase(SimulationPhase::Chaos));
+            self.queue.push(in_run(first), QueuedEvent::Phase(Stage::Chaos));
             self.observer.outcome.played.faults.extend(faults);
         }
         delay

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use elara_base::node::script::{FIRST_SCRIPT_FAULT, LATE_FAULT, ScriptFault, ScriptOrder};
 use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Stage;
 
+use crate::Simulation;
 use crate::faults::{FaultId, ScheduleIndex};
 use crate::outcome::FaultOrigin;
 use crate::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
     Target,
 };
-use crate::{Simulation, SimulationPhase};
 
 impl Simulation {
     /// Begins or ends a fault for the script that runs on the node `script`.
@@ -32,8 +33,8 @@ impl Simulation {
 
     /// Begins a fault at once that the script of a test has asked for. Returns the id that ends it.
     fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
-        if self.is_phase_due(SimulationPhase::Chaos) {
-            self.enter_phase(SimulationPhase::Chaos);
+        if self.is_phase_due(Stage::Chaos) {
+            self.enter_phase(Stage::Chaos);
         }
 
         let index = FIRST_SCRIPT_FAULT + self.options.script_faults.len() as ScheduleIndex;

@@ -11,6 +11,7 @@ use elara_base::node::effects::Effect;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Stage;
 
 use crate::client::Client;
 use crate::client::step::{PlayedStep, Step};
@@ -18,7 +19,7 @@ use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
 use crate::steps::timers::HeldTimers;
 use crate::world::fault::{Fault, PowerFailure, Target};
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::{QueuedEvent, Simulation};
 
 /// The time for which a restarted node is down.
 const DOWNTIME: Duration = Duration::from_millis(1);
@@ -45,7 +46,7 @@ pub(super) struct Stepper<'a> {
 impl<'a> Stepper<'a> {
     /// Takes over a simulation whose nodes have just started.
     pub fn new(simulation: &'a mut Simulation, before_event: EventHook<'a>) -> Self {
-        simulation.enter_phase(SimulationPhase::Chaos);
+        simulation.enter_phase(Stage::Chaos);
         simulation.observer.outcome.played.steps = Some(Vec::new());
 
         let mut stepper = Self {

@@ -4,10 +4,12 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use elara::run::{RunOptions, run_on};
+use elara::system::OwnSystem;
 use elara_base::node::context::Context;
 use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
-use elara_simulation::Simulation;
+use elara_run::repeat::{Repeater, Repetition};
 
 use crate::common;
 
@@ -40,12 +42,19 @@ impl Node for Leaky {
 
 #[test]
 fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
-    let difference = Simulation::builder(|_| Leaky)
-        .check_determinism()
-        .expect_err("the node depends on more than the seed");
-    let first = difference.first.expect("both runs go on");
-    assert_eq!((first.node, first.at.as_nanos()), (Some(NodeId(1)), 5_000_000));
-    assert_eq!(difference.texts, ["Tell(0)", "Tell(1)"]);
+    let system = OwnSystem::new(|_| Leaky);
+    let text = r#"{ "elara": 1, "name": "leaky", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 }, "duration": "1s" }"#;
+    let scenario = elara::scenario::parse(&system, text).expect("it is valid");
+    let options = RunOptions::default();
+    let mut run = run_on(&system, &scenario, &options).expect("it can be run");
+
+    let repetition = Repeater::new(&system, &scenario).repeat(&mut run, &options);
+    assert!(matches!(repetition, Ok(Repetition::Different)));
+    let difference = run.difference.expect("the node depends on more than the seed");
+    for part in ["5ms", "n2", "Tell(2)", "Tell(3)"] {
+        assert!(difference.contains(part), "{difference}");
+    }
 }
 
 #[test]

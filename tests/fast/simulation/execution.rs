@@ -12,12 +12,11 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Stop};
-use elara_simulation::Simulation;
-use elara_simulation::builder::SimulationBuilder;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, PowerFailure, Target};
 use elara_simulation::world::options::DiskOptions;
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, Reached, Steps, crash, heard, list, millis, n, steps};
 
 #[test]
@@ -103,7 +102,7 @@ impl Node for Fragile {
 
 #[test]
 fn a_panic_in_a_node_is_a_verdict() {
-    let outcome = Simulation::builder(|_| Fragile).clients(1, &[("write", 1)]).simulate();
+    let outcome = SimulationBuilder::new(|_| Fragile).clients(1, &[("write", 1)]).simulate();
     let (checker, violation) = &outcome.violations[0];
     assert_eq!(checker.name, "panic");
     assert!(
@@ -179,7 +178,7 @@ impl Node for Overlapping {
 }
 
 fn overlapping() -> SimulationBuilder {
-    Simulation::builder(|_| Overlapping)
+    SimulationBuilder::new(|_| Overlapping)
         .nodes(2)
         .delay(MILLI, MILLI)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })
@@ -238,7 +237,7 @@ impl Node for Careful {
 fn a_node_that_learns_late_of_a_fault_is_started_again() {
     let failing = DiskFault { sync_failure: Some(Probability::ALWAYS), ..DiskFault::default() };
     let node = || Target::Node(NodeId(0));
-    let outcome = Simulation::builder(|_| Careful)
+    let outcome = SimulationBuilder::new(|_| Careful)
         .nodes(1)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })
         .fault(MILLI, MachineFault::Disk(failing).on(node()))
@@ -293,7 +292,7 @@ impl Node for Forgetful {
 
 #[test]
 fn a_timer_that_was_cancelled_while_it_waited_for_its_node_is_not_heard_of() {
-    let outcome = Simulation::builder(|_| Forgetful)
+    let outcome = SimulationBuilder::new(|_| Forgetful)
         .nodes(1)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })
         .duration(millis(50))
@@ -324,7 +323,7 @@ impl Node for Echo {
 
 #[test]
 fn a_run_in_which_time_stands_still_ends() {
-    let outcome = Simulation::builder(|_| Echo).nodes(1).duration(millis(50)).simulate();
+    let outcome = SimulationBuilder::new(|_| Echo).nodes(1).duration(millis(50)).simulate();
     assert!(outcome.cutoff.is_some());
     assert_eq!(
         outcome.cutoff.map(|cutoff| cutoff.cause),
@@ -357,7 +356,7 @@ fn a_panic_in_the_factory_or_in_waits_for_is_a_verdict_too() {
         assert!(lives.get() < 3, "no third life");
         Steps
     };
-    let outcome = Simulation::builder(factory)
+    let outcome = SimulationBuilder::new(factory)
         .nodes(2)
         .fault(millis(10), crash(1, Some(5)))
         .duration(millis(50))
@@ -366,7 +365,7 @@ fn a_panic_in_the_factory_or_in_waits_for_is_a_verdict_too() {
     assert!(message.contains("panicked: no third life"), "{message}");
     assert_eq!(outcome.end, Instant::ZERO + millis(15));
 
-    let outcome = Simulation::builder(|_| Hollow).nodes(1).duration(millis(5)).simulate();
+    let outcome = SimulationBuilder::new(|_| Hollow).nodes(1).duration(millis(5)).simulate();
     let (checker, violation) = &outcome.violations[0];
     assert_eq!(checker.name, "panic");
     assert!(violation.message.contains("nobody knows"), "{}", violation.message);
@@ -398,7 +397,7 @@ impl Node for Flood {
 
 #[test]
 fn a_message_that_a_full_mailbox_refuses_is_lost_and_not_delivered() {
-    let outcome = Simulation::builder(|_| Flood)
+    let outcome = SimulationBuilder::new(|_| Flood)
         .nodes(2)
         .delay(MILLI, MILLI)
         .fault_for(MILLI, millis(20), MachineFault::Pause.on(n(1)))

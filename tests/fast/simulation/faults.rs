@@ -14,7 +14,6 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, FaultKind, Stop};
-use elara_simulation::Simulation;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::{MissedFault, Outcome};
 use elara_simulation::world::fault::{
@@ -22,6 +21,7 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::options::DiskOptions;
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, Reached, crash, heard, list, millis, n, steps};
 
 /// A disk on which whatever is not synced is lost with the power, and syncs take `sync`.
@@ -246,7 +246,7 @@ fn reborn(syncs: Syncs, operations: u64, sync: Duration) -> Vec<String> {
         again_after_operations: Some(operations),
         ..PowerFailure::of(n(0), millis(10))
     };
-    let outcome = Simulation::builder(move |_| {
+    let outcome = SimulationBuilder::new(move |_| {
         lives.set(lives.get() + 1);
         Reborn { life: lives.get(), syncs }
     })
@@ -356,7 +356,7 @@ impl Node for Flusher {
 fn a_timer_runs_out_when_the_clock_says_so_however_fast_it_runs() {
     let half_speed = ClockFault { drift_ppm: Some(-500_000), ..ClockFault::default() };
     let slow = MachineFault::Clock(half_speed).on(n(1));
-    let outcome = Simulation::builder(|_| Flusher)
+    let outcome = SimulationBuilder::new(|_| Flusher)
         .fault_for(Duration::from_micros(10_500), millis(4), slow)
         .duration(millis(20))
         .recording(RecordingLevel::Trace)
@@ -371,7 +371,7 @@ fn a_timer_runs_out_when_the_clock_says_so_however_fast_it_runs() {
 #[test]
 fn a_fault_point_fires_on_its_node_while_the_fault_lasts() {
     let fails = MachineFault::Point("flush-fails").on(n(1));
-    let outcome = Simulation::builder(|_| Flusher)
+    let outcome = SimulationBuilder::new(|_| Flusher)
         .fault_for(millis(10), millis(5), fails)
         .duration(millis(30))
         .recording(RecordingLevel::Trace)

@@ -25,13 +25,13 @@ use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::Simulation;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, millis};
 
 /// The code of a message that panics.
@@ -113,7 +113,7 @@ impl Node for Bomber {
 }
 
 fn bombed(code: Code, link: LinkOptions) -> Outcome {
-    Simulation::builder(move |_| Bomber(code))
+    SimulationBuilder::new(move |_| Bomber(code))
         .nodes(2)
         .network(NetworkOptions { link, ..NetworkOptions::default() })
         .duration(millis(50))
@@ -190,7 +190,8 @@ impl Node for Sticky {
 
 #[test]
 fn a_panic_of_a_timer_or_of_a_node_that_goes_is_a_verdict() {
-    let run = |nodes| Simulation::builder(|_| Sticky).nodes(nodes).duration(millis(50)).simulate();
+    let run =
+        |nodes| SimulationBuilder::new(|_| Sticky).nodes(nodes).duration(millis(50)).simulate();
     let message = |outcome: &Outcome| {
         assert_eq!(outcome.violations.len(), 1, "the first panic says enough");
         outcome.violations[0].1.message.clone()
@@ -335,7 +336,7 @@ impl Node for Confused {
 #[test]
 fn an_answer_to_a_request_of_another_run_is_a_panic_of_the_node() {
     let run = |nodes| {
-        let cluster = Simulation::builder(|_| Confused).nodes(nodes).clients(1, &[("write", 1)]);
+        let cluster = SimulationBuilder::new(|_| Confused).nodes(nodes).clients(1, &[("write", 1)]);
         cluster.duration(millis(500)).simulate()
     };
     assert!(run(1).operations.ok > 0);

@@ -6,13 +6,13 @@ use elara::prelude::*;
 use elara_base::node::context::Machine;
 use elara_base::trace::Stop;
 use elara_kit::journal::Journal;
-use elara_simulation::Simulation;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{DiskFault, MachineFault, Trigger};
 use elara_simulation::world::fault::{Fault, PowerFailure};
 use elara_simulation::world::options::DiskOptions;
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, millis, n};
 
 /// The interface that a foreign crate wants from its host.
@@ -74,7 +74,7 @@ fn run(trigger: Option<Trigger>, fault: Fault) -> Outcome {
         sync: elara_base::primitives::distribution::Distribution::Constant(MILLI),
         ..DiskOptions::default()
     };
-    let run = Simulation::builder(|_| Host::default())
+    let run = SimulationBuilder::new(|_| Host::default())
         .nodes(1)
         .disk(slow)
         .recording(RecordingLevel::Trace);

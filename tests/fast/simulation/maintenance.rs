@@ -9,8 +9,6 @@ use elara_base::node::{Message, Node};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Fact;
-use elara_simulation::Simulation;
-use elara_simulation::builder::SimulationBuilder;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::NodeName;
@@ -19,6 +17,7 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::options::DiskOptions;
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, crash, heard, millis, n, steps};
 
 /// Every 10 ms it appends a digit to `data/wal`, syncs it, and shows that in every way. It logs the
@@ -78,7 +77,7 @@ impl Node for Writer {
 /// Three writers, which need this many milliseconds to shut down, or never do. The recovery phase
 /// begins at 200 ms.
 fn writers(shutdown: Option<u32>) -> SimulationBuilder {
-    Simulation::builder(move |_| Writer { shutdown: shutdown.map(millis) })
+    SimulationBuilder::new(move |_| Writer { shutdown: shutdown.map(millis) })
         .disk(DiskOptions {
             sync: Distribution::Constant(Duration::ZERO),
             ..DiskOptions::default()

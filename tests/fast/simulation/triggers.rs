@@ -9,12 +9,11 @@ use elara_base::node::context::Context;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::trace::{Fact, Stop};
-use elara_simulation::Simulation;
-use elara_simulation::builder::SimulationBuilder;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
 
+use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, Reached, crash, heard, list, millis, n, steps};
 
 const fn crash_there() -> Fault {
@@ -110,7 +109,7 @@ impl Node for Claimant {
 }
 
 fn claimant() -> SimulationBuilder {
-    Simulation::builder(|_| Claimant)
+    SimulationBuilder::new(|_| Claimant)
         .nodes(2)
         .delay(MILLI, MILLI)
         .duration(millis(60))
@@ -176,7 +175,7 @@ fn a_fault_without_a_target_stays_armed() {
 #[test]
 fn a_fault_at_the_first_action_may_start_a_node_before_its_turn() {
     let trigger = Trigger::Action { node: NodeId(0), nth: 1 };
-    let outcome = Simulation::builder(|_| Greeter)
+    let outcome = SimulationBuilder::new(|_| Greeter)
         .fault_on(Duration::ZERO, trigger, Fault::Restart { target: Target::All })
         .simulate();
     assert_eq!(outcome.faults.len(), 1);

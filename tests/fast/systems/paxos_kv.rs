@@ -5,11 +5,12 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SystemConfig;
-use elara_simulation::Simulation;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{Fault, Target};
 use elara_systems::paxos_kv::PaxosKv;
 use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
+
+use crate::common::builder::SimulationBuilder;
 
 /// An acceptor that does not know what it promised must not answer: it would be a majority's
 /// missing node, and say yes twice.
@@ -17,7 +18,7 @@ use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
 fn a_node_whose_disk_was_replaced_stops_and_says_why_and_the_others_go_on() {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
     let restart = Some(Distribution::Constant(Duration::from_millis(100)));
-    let outcome = Simulation::builder(move |_| PaxosKv::new(settings.clone()))
+    let outcome = SimulationBuilder::new(move |_| PaxosKv::new(settings.clone()))
         .nodes(3)
         .clients(3, &[("write", 1), ("read", 1)])
         .sessions()

@@ -14,11 +14,10 @@ use elara_checkers::registry::entry;
 use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
-use elara_simulation::Simulation;
-use elara_simulation::builder::SimulationBuilder;
 use elara_simulation::world::fault::{Fault, Target};
 
 use crate::common;
+use crate::common::builder::SimulationBuilder;
 
 /// Members change all the time, and leaders are cut off. The changes that are still to be made when
 /// the recovery phase begins go on for seconds, and depose one leader after the other.
@@ -78,7 +77,7 @@ impl Node for Counters {
 
 /// Three clients count and read, without faults and losses.
 fn counting(drops: Drops) -> SimulationBuilder {
-    Simulation::builder(move |_| Counters { counts: BTreeMap::new(), requests: 0, drops })
+    SimulationBuilder::new(move |_| Counters { counts: BTreeMap::new(), requests: 0, drops })
         .nodes(1)
         .delay(Duration::from_millis(1), Duration::from_millis(3))
         .clients(3, &[(functions::INCREMENT, 1), (functions::READ, 1)])

@@ -21,12 +21,13 @@ use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::Simulation;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
+
+use crate::common::builder::SimulationBuilder;
 
 static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCRIPTION };
 
@@ -162,7 +163,7 @@ fn a_cut_in_one_direction_is_one_in_both() {
         keeps_in_flight: false,
     };
     let second = Duration::from_secs(1);
-    let outcome = Simulation::builder(|_| Streamer::default())
+    let outcome = SimulationBuilder::new(|_| Streamer::default())
         .nodes(2)
         .network(NetworkOptions { ordered: true, ..NetworkOptions::default() })
         .fault_for(second, second, Fault::Partition(one_way))
@@ -193,7 +194,7 @@ fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
             keeps_in_flight: false,
         });
         let second = Duration::from_secs(1);
-        let outcome = Simulation::builder(|_| Streamer::default())
+        let outcome = SimulationBuilder::new(|_| Streamer::default())
             .nodes(2)
             .network(NetworkOptions { ordered: true, ..NetworkOptions::default() })
             .fault_for(second, 4 * second, fault)

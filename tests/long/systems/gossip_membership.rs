@@ -13,11 +13,12 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::SystemConfig;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Property, Verdict, Violation, When};
-use elara_simulation::Simulation;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 use elara_systems::gossip_membership::GossipMembership;
 use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
+
+use crate::common::builder::SimulationBuilder;
 
 /// Judges that all others suspect a node soon after it stopped, and nobody else.
 struct CrashIsKnown {
@@ -113,7 +114,7 @@ fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
                 flapping: None,
                 keeps_in_flight: false,
             };
-            let outcome = Simulation::builder(move |_| GossipMembership::new(settings))
+            let outcome = SimulationBuilder::new(move |_| GossipMembership::new(settings))
                 .nodes(nodes)
                 .seed(seed)
                 .fault(Duration::from_secs(10), Fault::Partition(cut))
@@ -137,7 +138,7 @@ fn crash(nodes: usize, seed: u64) -> Outcome {
         10 * settings.period + settings.spreading_time(nodes) + settings.refutation_time(nodes);
     let (at, node) = (Duration::from_millis(200), Target::Node(NodeId(nodes as u32 / 2)));
     let known_by = BTreeSet::new();
-    Simulation::builder(move |_| GossipMembership::new(settings))
+    SimulationBuilder::new(move |_| GossipMembership::new(settings))
         .nodes(nodes)
         .seed(seed)
         .loss(Probability::per_million(50_000))
