@@ -22,7 +22,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, PairedRun};
 use serde::Serialize;
 
-use crate::account::traced;
+use crate::failure_text::traced;
 use crate::seeds::Seeds;
 use crate::summary::{Stopped, SweepReport};
 use crate::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
@@ -205,7 +205,7 @@ fn first_problem(sweep: &SweepReport) -> String {
     if let Some((seed, difference)) = sweep.differences.first_key_value() {
         return format!("seed {seed} is not deterministic: {difference}");
     }
-    let reason = sweep.doubts().min_by_key(|(_, reason)| reason.first_seed);
+    let reason = sweep.untolerated_unknowns().min_by_key(|(_, reason)| reason.first_seed);
     reason.map_or_else(String::new, |(text, reason)| format!("seed {}: {text}", reason.first_seed))
 }
 

@@ -33,8 +33,8 @@ use elara_run::report::ViolationReport;
 use elara_simulation::world::fault::FaultClass;
 use serde::{Deserialize, Serialize};
 
-use crate::account::Account;
 use crate::failure::Failure;
+use crate::failure_text::FailureText;
 
 /// The number of failures of each cause that are reduced.
 pub const SAMPLE_SIZE: usize = 5;
@@ -71,11 +71,11 @@ pub struct CauseReport {
 }
 
 impl CauseReport {
-    /// The cause of this many runs, with an example and its account.
+    /// The cause of this many runs, with an example and its text.
     #[must_use]
     #[doc(hidden)]
-    pub fn new(runs: u64, example: Failure, account: Account) -> Self {
-        let Account { message, first_broken, explanation, diagnosis } = account;
+    pub fn new(runs: u64, example: Failure, text: FailureText) -> Self {
+        let FailureText { message, first_broken, explanation, diagnosis } = text;
         Self {
             cause: example.cause.clone(),
             runs,
@@ -222,12 +222,12 @@ pub fn group_of<'a>(
 }
 
 /// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
-/// worst group first. `account` describes the example of each group. With `is_shard`, failures with
+/// worst group first. `describe` words the example of each group. With `is_shard`, failures with
 /// different needs stay apart, because the merge of the shards may need their examples.
 pub(super) fn group(
     failures: &mut [Failure],
     is_shard: bool,
-    mut account: impl FnMut(&Failure) -> Account,
+    mut describe: impl FnMut(&Failure) -> FailureText,
 ) -> Vec<CauseReport> {
     let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
     ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
@@ -249,7 +249,7 @@ pub(super) fn group(
         }
     }
 
-    let report = |example: &Failure| CauseReport::new(0, example.clone(), account(example));
+    let report = |example: &Failure| CauseReport::new(0, example.clone(), describe(example));
     let mut reports: Vec<CauseReport> = examples.iter().map(report).collect();
     for failure in failures {
         reports[group_of(failure, examples.iter()).expect("each cause has an example")].runs += 1;
@@ -322,9 +322,9 @@ mod tests {
             Failure { seed, needs: Some(faults.clone()), faults, ..Failure::default() }
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
-        let reports = group(&mut failures, false, |_| Account::default());
+        let reports = group(&mut failures, false, |_| FailureText::default());
         failures.reverse();
-        assert_eq!(group(&mut failures, false, |_| Account::default()), reports);
+        assert_eq!(group(&mut failures, false, |_| FailureText::default()), reports);
         reports.iter().map(|report| (report.example.seed, report.runs)).collect()
     }
 
@@ -351,13 +351,13 @@ mod tests {
             failure(1, Severity::InternalRule, &["restart"]),
             failure(2, Severity::DataLoss, &["restart", "pause"]),
         ];
-        assert_eq!(group(&mut failures, false, |_| Account::default())[0].example.seed, 2);
+        assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);
     }
 
     #[test]
     fn clients_notice_the_example() {
         let failure = |seed, severity| Failure { seed, severity, ..Failure::default() };
         let mut failures = [failure(1, Severity::InternalRule), failure(2, Severity::WrongAnswer)];
-        assert_eq!(group(&mut failures, false, |_| Account::default())[0].example.seed, 2);
+        assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);
     }
 }

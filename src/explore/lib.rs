@@ -15,7 +15,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod ablate;
-pub mod account;
+pub mod failure_text;
 pub mod branch;
 pub mod causes;
 pub mod diagnosis;

@@ -6,8 +6,8 @@
 use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::Tolerance;
 
-use crate::account::Account;
 use crate::causes::{CauseReport, group};
+use crate::failure_text::FailureText;
 use crate::seeds::Shard;
 use crate::summary::{Stopped, SweepReport, UnknownReason};
 
@@ -44,7 +44,7 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     }
 
     // The groups are formed anew. Each takes its explanation from the shard that ran its example.
-    merged.causes = group(&mut merged.failures, false, |_| Account::default());
+    merged.causes = group(&mut merged.failures, false, |_| FailureText::default());
     for cause in &mut merged.causes {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // The example is missing only if somebody has edited a report.
@@ -146,7 +146,7 @@ fn keep_doubts(merged: &mut SweepReport, part: &ShardReport) {
 
     // The runs are counted already. Adding none only marks their reason as unacceptable.
     let tolerance = Tolerance::None;
-    for (reason, runs) in part.report.doubts() {
+    for (reason, runs) in part.report.untolerated_unknowns() {
         merged.add_unknown_reason(reason, UnknownReason { runs: 0, tolerance, ..*runs });
     }
     if part.report.unfinished().is_some() {

@@ -249,14 +249,14 @@ impl SweepReport {
     pub fn as_expected(&self) -> bool {
         self.unfinished().is_none()
             && self.failures.is_empty()
-            && self.doubts().next().is_none()
+            && self.untolerated_unknowns().next().is_none()
             && self.not_deterministic.is_empty()
     }
 
     /// The reasons for unknown verdicts that occurred in more runs than is tolerated. Any one of
     /// them keeps the sweep from passing.
     #[doc(hidden)]
-    pub fn doubts(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
+    pub fn untolerated_unknowns(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
         let decided = self.ok + self.violations;
         self.unknown_because
             .iter()
@@ -404,7 +404,11 @@ mod tests {
                 "why",
                 UnknownReason { runs: unknown, first_seed: 1, tolerance },
             );
-            assert_eq!(report.doubts().next().is_none(), passes, "{tolerance:?}, {unknown}");
+            assert_eq!(
+                report.untolerated_unknowns().next().is_none(),
+                passes,
+                "{tolerance:?}, {unknown}"
+            );
         }
     }
 

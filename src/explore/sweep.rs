@@ -28,9 +28,9 @@ use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
 
-use crate::account::Account;
 use crate::causes::{Samples, group};
 use crate::failure::Failure;
+use crate::failure_text::FailureText;
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
@@ -241,16 +241,16 @@ fn add_causes(
     let mut failures = std::mem::take(&mut report.failures);
     report.causes = group(&mut failures, report.shard.is_some(), |example| {
         let (mut run, mut reduced) = samples.take(example).expect("an example is in its sample");
-        let account = Account::repeating(system, scenario, &mut run, reduced.as_mut());
-        let account = account.unwrap_or_else(|error| {
+        let text = FailureText::repeating(system, scenario, &mut run, reduced.as_mut());
+        let text = text.unwrap_or_else(|error| {
             first_error.get_or_insert(error);
-            Account::of(&run, None)
+            FailureText::of(&run, None)
         });
 
         report.add_difference(&run);
         report.reduced.extend(reduced.map(|reduced| (run.seed, reduced)));
         report.examples.insert(run.seed, run);
-        account
+        text
     });
     report.failures = failures;
     first_error

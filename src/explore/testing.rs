@@ -93,7 +93,8 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
 #[track_caller]
 pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclusive<u64>) {
     if let Some(seed) = chosen_seed() {
-        let run = hold(system, &Scenario { seed, ..scenario.clone() }, ShrinkBudget::default());
+        let run =
+            check_case(system, &Scenario { seed, ..scenario.clone() }, ShrinkBudget::default());
         let run = run.unwrap_or_else(|message| panic!("{message}"));
         assert!(run.as_expected, "seed {seed} is unknown: {}", run.unknown_because.join("; "));
         return;
@@ -128,7 +129,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
         panic!("{}", not_deterministic(system, seed, difference));
     }
     let runs = report.runs;
-    if let Some((text, reason)) = report.doubts().next() {
+    if let Some((text, reason)) = report.untolerated_unknowns().next() {
         let UnknownReason { runs: unknown, first_seed: seed, .. } = reason;
         panic!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}");
     }
@@ -143,7 +144,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
 /// # Errors
 /// The message of the failed test: for a violation, for nodes that are not deterministic, or for a
 /// scenario that cannot run.
-pub fn hold(
+pub fn check_case(
     system: &dyn System,
     scenario: &Scenario,
     budget: ShrinkBudget,

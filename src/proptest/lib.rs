@@ -30,7 +30,7 @@ use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
-    ShrinkBudget, Tolerance, chosen_seed, coverage_points, expect_reached, hold,
+    ShrinkBudget, Tolerance, check_case, chosen_seed, coverage_points, expect_reached,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
@@ -187,7 +187,7 @@ impl Case {
         scenario.mark_as_fixed(&self.set);
         scenario.seed = self.seed;
         scenario.without = scenario.patterns_off_with(&self.without);
-        let run = hold(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
+        let run = check_case(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
 
         let mut tally = self.shared.tally();
         if run.verdict == RunVerdict::Unknown {

@@ -12,9 +12,9 @@
 use elara_crash_test::report::CrashReport;
 use elara_explanation::Explanation;
 use elara_explore::ablate::{AblationReport, RunWithoutPattern};
-use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
+use elara_explore::failure_text::FailureText;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::VariationReport;
@@ -171,7 +171,7 @@ fn sweep_suite(sweep: &SweepReport) -> Suite {
         cases.push(case(&name, Some(cause_problem(group))));
     }
 
-    for (reason, occurrences) in sweep.doubts() {
+    for (reason, occurrences) in sweep.untolerated_unknowns() {
         let text =
             format!("{reason}\nruns: {}, first seed: {}", occurrences.runs, occurrences.first_seed);
         let problem = Problem::new(Outcome::Error, "unknown", reason, &text);
@@ -214,7 +214,7 @@ fn run_problem(run: &RunReport, explanation: Option<&Explanation>) -> Option<Pro
         let explanation = explanation.map(Explanation::lines).unwrap_or_default();
         ("unknown".to_owned(), reasons.clone(), [vec![reasons], explanation].concat())
     } else {
-        let Account { message, explanation, .. } = Account::of(run, explanation);
+        let FailureText { message, explanation, .. } = FailureText::of(run, explanation);
         let found = Failure::of(run).filter(|_| run.verdict == RunVerdict::Violation);
         (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, explanation)
     };

@@ -8,9 +8,9 @@ use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
-use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
+use elara_explore::failure_text::FailureText;
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 use elara_run::options::RunOptions;
@@ -104,7 +104,7 @@ pub fn sweep() -> SweepReport {
         ..Failure::default()
     };
     let failures = vec![failure(7, Some("kept/coast-seed-7.json")), failure(80, None)];
-    let account = Account {
+    let text = FailureText {
         message: "c0's write of <7> is lost".into(),
         first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
         explanation: vec!["Violation: c0's write of <7> is lost (durability).".into()],
@@ -127,7 +127,7 @@ pub fn sweep() -> SweepReport {
         ok: 77,
         violations: 2,
         unknown: 1,
-        causes: vec![CauseReport::new(2, failures[0].clone(), account)],
+        causes: vec![CauseReport::new(2, failures[0].clone(), text)],
         failures,
         checkers: SortedMap::from([
             ("at-most-once".into(), idle),

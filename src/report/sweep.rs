@@ -363,7 +363,7 @@ fn reservation(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<St
 
 #[cfg(test)]
 mod tests {
-    use elara_explore::account::Account;
+    use elara_explore::failure_text::FailureText;
 
     use super::*;
     use crate::sample;
@@ -386,7 +386,7 @@ mod tests {
             ..Failure::default()
         };
         sweep.failures = (1..=50).map(failure).collect();
-        let cause = |runs, seed| CauseReport::new(runs, failure(seed), Account::default());
+        let cause = |runs, seed| CauseReport::new(runs, failure(seed), FailureText::default());
         sweep.causes =
             [cause(24, 1)].into_iter().chain((25..=50).map(|seed| cause(1, seed))).collect();
         let text = render(&sweep, Style::default());

@@ -14,7 +14,7 @@ use elara_base::primitives::time::Instant;
 pub(super) use elara_base::words::count_of;
 pub(super) use elara_base::words::with_thousands_separators;
 use elara_explanation::Explanation;
-use elara_explore::account::also_violated;
+use elara_explore::failure_text::also_violated;
 use elara_run::report::{
     Expectation, Exposure, RunReport, RunVerdict, ViolationReport, ViolationStatus,
 };

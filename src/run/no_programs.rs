@@ -8,7 +8,7 @@ use elara_base::system::OwnWorkload;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::inputs::{Fingerprint, RecordedInputs};
 use elara_base::trace::Event;
-use elara_simulation::world::disk::FirstDisk;
+use elara_simulation::world::disk::DiskImage;
 
 use crate::report::ProcessorUsage;
 use crate::systems::System;
@@ -54,7 +54,7 @@ pub(crate) fn diverging_calls<'a>(_: [(&'a [Event], &Event); 2]) -> Option<[&'a 
     None
 }
 
-pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
+pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[DiskImage]>, String> {
     Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see \
         docs/guides/docker.md"
         .to_owned())

@@ -10,7 +10,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::Simulation;
 use crate::panics::catch_node_panic;
-use crate::world::disk::{FirstDisk, SimulatedDisk};
+use crate::world::disk::{DiskImage, SimulatedDisk};
 
 /// The disks of a run. The machines of clients have the numbers after those of the nodes.
 pub struct RunDisks {
@@ -61,7 +61,7 @@ impl Simulation {
     /// # Panics
     /// If node code panics.
     #[must_use]
-    pub fn first_disks_at(mut self, time: Instant) -> Vec<FirstDisk> {
+    pub fn first_disks_at(mut self, time: Instant) -> Vec<DiskImage> {
         self.run_to(time, &mut |_| {});
         self.drop_nodes();
         self.machines.iter_mut().map(|machine| machine.disk.take_image(time)).collect()
@@ -69,7 +69,7 @@ impl Simulation {
 
     /// Gives the first nodes these disks, at the start and after each wipe.
     #[must_use]
-    pub fn with_first_disks(mut self, disks: &[FirstDisk]) -> Self {
+    pub fn with_first_disks(mut self, disks: &[DiskImage]) -> Self {
         for (machine, first) in self.machines.iter_mut().zip(disks) {
             machine.disk.install(first);
         }

@@ -19,8 +19,8 @@ use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;
 
-use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
+use crate::failure_text::{FailureText, also_violated};
 use crate::reduction::ReducedRun;
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
 use crate::testing::{
@@ -164,16 +164,16 @@ pub(super) fn explain_run(
     mut reduced: Option<ReducedRun>,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        match Account::repeating(system, scenario, run, reduced.as_mut()) {
-            Ok(account) => account.explanation,
+        match FailureText::repeating(system, scenario, run, reduced.as_mut()) {
+            Ok(text) => text.explanation,
             Err(error) => {
-                let mut lines = Account::of(run, None).explanation;
+                let mut lines = FailureText::of(run, None).explanation;
                 lines.push(format!("not explained: {error}"));
                 lines
             }
         }
     } else {
-        Account::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
+        FailureText::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
 
     lines.extend(last_words(reduced.as_ref().map_or(run, |reduced| &reduced.run)));

@@ -19,7 +19,7 @@ use elara_process::servers::init;
 use elara_simulation::Simulation;
 use elara_simulation::options::SimulationOptions;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::disk::FirstDisk;
+use elara_simulation::world::disk::DiskImage;
 use elara_simulation::world::options::ClockOptions;
 
 /// The virtual time in which `init` must end. It begins this long before time 0, so no file is from
@@ -29,7 +29,7 @@ const TIME_MAX: Duration = Duration::from_secs(600);
 /// The number of deployments whose disks are cached.
 const CACHED_MAX: usize = 8;
 
-type DisksResult = Result<Arc<[FirstDisk]>, String>;
+type DisksResult = Result<Arc<[DiskImage]>, String>;
 
 static CACHE: Mutex<VecDeque<(Deployment, RunInputs, DisksResult)>> = Mutex::new(VecDeque::new());
 

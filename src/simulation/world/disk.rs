@@ -166,7 +166,7 @@ impl PowerLoss {
 
 /// The content of a new disk. All of it is durable.
 #[derive(Clone, Debug)]
-pub struct FirstDisk(Arc<FileTree>);
+pub struct DiskImage(Arc<FileTree>);
 
 /// One node's disk. The module's documentation states its rules.
 #[derive(Clone, Debug)]
@@ -181,7 +181,7 @@ pub struct SimulatedDisk {
 
     tree: FileTree,
     /// The initial content, which a wipe restores; `None` for an empty disk.
-    first: Option<FirstDisk>,
+    first: Option<DiskImage>,
     /// The paths of the files that random damage leaves alone.
     spared: Vec<String>,
 
@@ -266,7 +266,7 @@ impl SimulatedDisk {
     }
 
     /// Gives an unused disk its content, which it also has after each wipe.
-    pub(crate) fn install(&mut self, first: &FirstDisk) {
+    pub(crate) fn install(&mut self, first: &DiskImage) {
         assert_eq!(self.operations, 0, "the disk is unused");
         self.tree = FileTree::clone(&first.0);
         self.first = Some(first.clone());
@@ -274,10 +274,10 @@ impl SimulatedDisk {
 
     /// Makes the content durable and takes it, as the initial content of other disks. All
     /// operations must have ended by `now`.
-    pub(crate) fn take_image(&mut self, now: Instant) -> FirstDisk {
+    pub(crate) fn take_image(&mut self, now: Instant) -> DiskImage {
         // A power failure with an empty list of losses makes everything in the cache durable.
         self.power_failure_with(now, &[]);
-        FirstDisk(Arc::new(std::mem::take(&mut self.tree)))
+        DiskImage(Arc::new(std::mem::take(&mut self.tree)))
     }
 
     /// Replaces the chances and the stream that decide later crashes and power failures. So a test

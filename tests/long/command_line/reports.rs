@@ -5,7 +5,7 @@ use std::process::Command;
 use elara_explore::ablate::{AblateOptions, AblationReport, ablate};
 use elara_explore::seeds::Seeds;
 use elara_explore::sweep::{SweepOptions, sweep};
-use elara_explore::testing::{ShrinkBudget, hold};
+use elara_explore::testing::{ShrinkBudget, check_case};
 use elara_report::text::{Detail, Style};
 use elara_report::{self as report, junit};
 use elara_run::systems::shipped;
@@ -104,7 +104,7 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
         json.lines().filter(|line| !line.contains("digest\": ")).collect(),
         junit::render_sweeps(&swept),
         report::ablate::render(&ablated, verbose),
-        hold(system, scenario, ShrinkBudget { runs: 0, ..ShrinkBudget::default() })
+        check_case(system, scenario, ShrinkBudget { runs: 0, ..ShrinkBudget::default() })
             .expect_err("it fails"),
     ]
 }

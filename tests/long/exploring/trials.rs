@@ -12,7 +12,7 @@ use elara_explore::diagnosis::crash_points::crash_test_scenario;
 use elara_explore::seeds::Seeds;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
-use elara_explore::testing::{ShrinkBudget, expect_ok_on, hold};
+use elara_explore::testing::{ShrinkBudget, check_case, expect_ok_on};
 use elara_explore::variations::search;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
@@ -172,7 +172,7 @@ fn a_failed_test_names_its_violation_and_an_error_in_any_rerun() {
     for runs in [0, 10] {
         report_each_error(1, |system| {
             let budget = ShrinkBudget { runs, ..ShrinkBudget::default() };
-            let message = hold(system, &scenario, budget).expect_err("it fails");
+            let message = check_case(system, &scenario, budget).expect_err("it fails");
             assert!(message.contains("never-twice") || system.failing_run == 0, "{message}");
             message
         });

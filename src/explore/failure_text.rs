@@ -20,7 +20,7 @@ const NOT_FOUND: &str = "the expected violation was not found";
 
 /// The sentences of a report about a run that failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Account {
+pub struct FailureText {
     /// The violation that harms clients most, in one sentence.
     pub message: String,
     /// The first broken rule after the name of its checker, if that is another violation.
@@ -32,9 +32,9 @@ pub struct Account {
     pub diagnosis: Vec<String>,
 }
 
-impl Account {
+impl FailureText {
     /// Repeats a run of this scenario, or its `reduced` run, with a trace, and explains it. If the
-    /// repetition differs, `run` records that, and the account has the checkers' own words.
+    /// repetition differs, `run` records that, and the text has the checkers' own words.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
@@ -65,7 +65,7 @@ impl Account {
         Ok(Self::of(&traced, explanation.as_ref()))
     }
 
-    /// The account of a run with its trace and its explanation. Without an explanation, it has the
+    /// The text of a run with its trace and its explanation. Without an explanation, it has the
     /// checkers' own words.
     #[must_use]
     pub fn of(run: &RunReport, explanation: Option<&Explanation>) -> Self {
