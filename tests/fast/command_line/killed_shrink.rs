@@ -5,6 +5,12 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
+const SPLIT_BRAIN: &str = r#"{
+    "elara": 1, "name": "split", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
+    "workload": { "clients": [{ "count": 3 }] }, "without": ["majority-quorum"], "duration": "2s",
+    "faults": [{ "at": "0s", "partition": [["n1"], ["n2", "n3"]] }]
+}"#;
+
 #[test]
 fn the_best_scenario_so_far_is_on_the_disk_when_shrinking_is_killed() {
     let folder = temp_dir::TempDir::new().expect("a folder");
@@ -15,13 +21,16 @@ fn the_best_scenario_so_far_is_on_the_disk_when_shrinking_is_killed() {
     };
     let best = || fs::read_to_string(folder.path().join("best.json")).unwrap_or_default();
 
-    let shrink = "shrink without/election-restriction --jobs 1 -o best.json";
+    fs::write(folder.path().join("split.json"), SPLIT_BRAIN).expect("there is room");
+    let shrink = "shrink split.json --jobs 1 -o best.json";
     let mut shrinker = elara(shrink).spawn().expect("the program starts");
-    while best().is_empty() && shrinker.try_wait().expect("it is our child").is_none() {
+    // A script in place of the random clients shows progress. Most of the work comes after that.
+    while !best().contains("\"script\"") && shrinker.try_wait().expect("it is our child").is_none()
+    {
         sleep(Duration::from_millis(1));
     }
     shrinker.kill().expect("it is our child");
-    shrinker.wait().expect("it ends");
+    assert!(!shrinker.wait().expect("it ends").success(), "it was killed too late");
 
     assert!(best().contains("has not finished"), "{}", best());
     let run = elara("run best.json").output().expect("the program starts");
