@@ -55,11 +55,10 @@
 //!
 //! # Costs
 //!
-//! A cache operation (open, read, write, rename, resize, list) takes `access` plus the cost of its
-//! bytes. Reads cost as much as writes, because a restarted node may find nothing cached. Reading a
-//! file's length is free. A sync takes `sync` plus the cost of the dirty bytes. The device runs one
-//! sync at a time, in the order of the calls. Cache operations do not wait for syncs: otherwise a
-//! background sync would gain nothing.
+//! A cache operation (open, read, write, rename, resize, list) takes `access`, whatever its size.
+//! Reads cost as much as writes, because a restarted node may find nothing cached. Reading a file's
+//! length is free. A sync takes `sync`. The device runs one sync at a time, in the order of the
+//! calls. Cache operations do not wait for syncs: otherwise a background sync would gain nothing.
 //!
 //! A failed sync of a file drops its dirty data: no later sync writes it. A failed sync of a
 //! directory keeps the name changes.
