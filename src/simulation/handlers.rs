@@ -76,6 +76,8 @@ impl Simulation {
     }
 
     /// Queues the events of the timers that were set or rescheduled.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "it follows each handler, and mostly finds no timer")]
     pub(super) fn queue_timers(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
         let incarnation = machine.incarnation;

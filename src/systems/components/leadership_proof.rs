@@ -74,6 +74,11 @@ impl LeadershipProof {
         self.proven_at
     }
 
+    /// Whether all rounds are proven and no read waits. Counting acknowledgements is then useless.
+    pub fn is_settled(&self) -> bool {
+        self.round_starts.is_empty() && self.reads.is_empty()
+    }
+
     pub fn start_round(&mut self, now: LocalTime) {
         self.round = self.round.next();
         self.round_starts.push_back((self.round, now));

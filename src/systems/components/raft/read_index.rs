@@ -28,6 +28,10 @@ impl<C: Command> Raft<C> {
     /// Answers the reads whose round a majority has acknowledged, and starts the next round if
     /// other reads need it.
     pub(super) fn advance_reads(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
+        if self.leader.as_ref().is_none_or(|leader| leader.proof.is_settled()) {
+            return Ok(());
+        }
+
         let Some(proven) = self.proven_round(ctx) else { return Ok(()) };
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let is_current = self.commit.get() >= leader.no_op_index;
