@@ -52,7 +52,7 @@ fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
     let repetition = Repeater::new(&system, &scenario).repeat(&mut run, &options);
     assert!(matches!(repetition, Ok(Repetition::Different)));
     let difference = run.difference.expect("the node depends on more than the seed");
-    for part in ["5ms", "n2", "Tell(2)", "Tell(3)"] {
+    for part in ["0.005000s n2 sends", "Tell(2)", "Tell(3)"] {
         assert!(difference.contains(part), "{difference}");
     }
 }
