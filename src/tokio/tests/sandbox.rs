@@ -1,7 +1,7 @@
 //! Ordinary code repeats, idle time is free, and the real machine is out of reach.
 
 use std::collections::{HashMap, HashSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -245,6 +245,29 @@ fn a_look_at_the_real_disk_fails_unless_it_is_at_a_fixture_or_the_system() {
     };
     reader().fixtures("tests").expect_ok(1..=1);
     expect_failure(&reader().fixtures("tests/traced"), &["`tests/main.rs`"]);
+}
+
+#[test]
+fn a_fixture_may_be_a_symbolic_link_and_its_neighbours_stay_forbidden() -> std::io::Result<()> {
+    let folder = TempDir::new()?;
+    let link = folder.child("link");
+    std::fs::create_dir(folder.child("fixture"))?;
+    std::fs::write(folder.child("fixture/config"), "")?;
+    std::fs::create_dir(folder.child("neighbour"))?;
+    std::os::unix::fs::symlink("fixture", &link)?;
+
+    let lister = |path: PathBuf| {
+        let cluster = scripted(async move |_| {
+            for entry in std::fs::read_dir(&path)? {
+                entry?.metadata()?;
+            }
+            Ok(())
+        });
+        cluster.fixtures(&link)
+    };
+    lister(link.clone()).expect_ok(1..=1);
+    expect_failure(&lister(link.join("../neighbour")), &["it looks for", "neighbour"]);
+    Ok(())
 }
 
 #[test]
