@@ -147,7 +147,7 @@ impl Kernel {
             names: Rc::clone(&launch.host_names),
             aliases: launch.aliases.clone(),
         };
-        let last_packets = launch.page_cache.last_packets();
+        let orphans = launch.page_cache.orphans();
         let folder = match &launch.kind {
             LaunchKind::Node => None,
             LaunchKind::Server { folder } | LaunchKind::Command { folder } => {
@@ -162,7 +162,7 @@ impl Kernel {
             (Clock::new(machine, launch.date, &mut boot), 300 + boot.below(30_000) as Pid);
         let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
         let mut kernel = Self {
-            network: Network::new(&identity, networking, last_packets),
+            network: Network::new(&identity, networking, orphans),
             identity,
             clock,
             alarms: Alarms::default(),

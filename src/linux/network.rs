@@ -30,6 +30,7 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+use elara_tcp::connection::Connection;
 use elara_tcp::packet::IpPayload;
 pub use elara_tcp::packet::Packet;
 use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
@@ -50,9 +51,15 @@ use crate::errno::{EINVAL, ensure};
 use crate::identity::Identity;
 use crate::processes::Pid;
 
-/// The last packets of the connections that a killed program had. They leave when its node stops,
-/// or with the next program there.
-pub(crate) type LastPackets = Rc<RefCell<Vec<(NodeId, Packet)>>>;
+/// The TCP connections of a program that has ended.
+#[derive(Debug, Default)]
+pub(crate) struct Orphans {
+    /// Their last packets, which leave when the node stops, or with the next program there.
+    pub packets: Vec<(NodeId, Packet)>,
+    /// Those whose FIN is not acknowledged. Unless the node stops, the next program's kernel
+    /// retransmits it. Otherwise one lost packet could make the peer wait for ever.
+    connections: Vec<Connection>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -61,20 +68,25 @@ pub(crate) struct Network {
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
     unix: Rc<Unix>,
-    last_packets: LastPackets,
+    orphans: Rc<RefCell<Orphans>>,
 }
 
 impl Network {
-    pub fn new(identity: &Identity, mut random: Stream, last_packets: LastPackets) -> Self {
+    pub fn new(identity: &Identity, mut random: Stream, orphans: Rc<RefCell<Orphans>>) -> Self {
         let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
-        Self {
+        let network = Self {
             host,
-            last_packets,
+            orphans,
             budget: Budget::default(),
             udp: Rc::new(RefCell::new(Udp::new(host, identity.hosts(), &mut random))),
             unix: Rc::new(Unix::new(&mut random)),
             tcp: Rc::new(RefCell::new(Tcp::new(host, random))),
+        };
+
+        for connection in network.orphans.borrow_mut().connections.drain(..) {
+            network.tcp.borrow_mut().adopt(connection, &network.budget);
         }
+        network
     }
 
     pub fn listens_on(&self, port: u16) -> bool {
@@ -165,7 +177,7 @@ impl Network {
 
     /// Takes the packets for other nodes, at the end of a step.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
-        let mut output = self.last_packets.take();
+        let mut output = std::mem::take(&mut self.orphans.borrow_mut().packets);
         output.extend(self.udp.borrow_mut().take_output());
         output.extend(self.tcp.borrow_mut().take_output(now));
         output
@@ -180,7 +192,7 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.last_packets.borrow_mut().extend(self.tcp.borrow_mut().close_all());
+            self.tcp.borrow_mut().close_all(&mut self.orphans.borrow_mut());
         }
         self.unix.discard_all();
     }

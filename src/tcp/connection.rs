@@ -216,12 +216,16 @@ impl Connection {
         last
     }
 
-    /// Ends the connection in order, with one last segment that nobody will repeat. If the peer
-    /// misses an earlier one, its acknowledgement of the gap is refused.
+    /// Closes the connection of a program that has ended. Returns one segment with all unsent data
+    /// and the FIN, whatever the window is, because the caller may be unable to send another.
     pub fn close_at_once(&mut self, now: LocalTime) -> TcpSegment {
         let (sequence, bytes) = self.sender.rest();
-        self.end(None);
-        self.segment(sequence, Content::Data { bytes, is_last: true }, now)
+        let last = self.segment(sequence, Content::Data { bytes, is_last: true }, now);
+
+        self.close();
+        self.is_orphan = true;
+        self.sender.next = sequence + last.length();
+        last
     }
 
     /// Ends the connection without a segment.

@@ -73,7 +73,7 @@ impl TcpSegment {
     }
 
     /// Whether a machine that does not know its connection responds with a reset. The connections
-    /// of a killed program are forgotten at once. Linux keeps them for a minute, so it takes the
+    /// of a crashed node are forgotten at once. Linux keeps them for a minute, so it takes the
     /// acknowledgement of their end in silence.
     #[must_use]
     pub fn is_refused(&self) -> bool {

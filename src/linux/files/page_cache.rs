@@ -21,7 +21,7 @@ use crate::files::real::INSTALLED_AT;
 use crate::files::{disk, real};
 use crate::host_error::checked;
 use crate::memory::PAGE;
-use crate::network::{LastPackets, Packet};
+use crate::network::{Orphans, Packet};
 
 /// The memory that a node keeps when its program is killed, until power fails. Clones are the same.
 #[derive(Clone, Debug, Default)]
@@ -41,15 +41,16 @@ struct Kept {
     mapped: RefCell<BTreeMap<u64, Rc<Inode>>>,
     /// Whether the present program has had a writable shared mapping of a file with a name.
     is_written_by_stores: Cell<bool>,
-    last_packets: LastPackets,
+    orphans: Rc<RefCell<Orphans>>,
 }
 
 impl PageCache {
-    /// Takes the last packets of the connections of the programs that have ended. If the last step
-    /// `is_interrupted`, they have no data: it may depend on calls of the disk that were undone.
+    /// Forgets the connections of the programs that have ended, and returns their last packets. If
+    /// the last step `is_interrupted`, they have no data: it may depend on calls of the disk that
+    /// were undone.
     #[must_use]
     pub fn take_last_packets(&self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {
-        let mut packets = self.0.last_packets.take();
+        let mut packets = self.0.orphans.take().packets;
         if is_interrupted {
             for (_, packet) in &mut packets {
                 packet.drop_bytes();
@@ -58,8 +59,8 @@ impl PageCache {
         packets
     }
 
-    pub(crate) fn last_packets(&self) -> LastPackets {
-        Rc::clone(&self.0.last_packets)
+    pub(crate) fn orphans(&self) -> Rc<RefCell<Orphans>> {
+        Rc::clone(&self.0.orphans)
     }
 
     pub(super) fn used(&self) -> u64 {
@@ -125,7 +126,7 @@ impl PageCache {
         let has_lost_power = machine.power_failures() != self.0.power_failures.get();
         if has_lost_power {
             self.0.tops.borrow_mut().clear();
-            self.0.last_packets.borrow_mut().clear();
+            self.0.orphans.take();
         }
         // Stores from before would land in other files, or in older versions of theirs.
         if self.0.disk_alterations.replace(machine.disk_alterations()) != machine.disk_alterations()

@@ -309,6 +309,7 @@ impl Network {
             let socket = &mut self.connections.sockets[key];
             if socket.closes_in_order() {
                 let last = socket.connection.close_at_once(self.now);
+                socket.connection.forget();
                 self.send_segment(last);
             } else {
                 self.abort(key);

@@ -2,10 +2,11 @@
 
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
-use elara_run::report::RunReport;
+use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use elara_workloads::WORKLOADS;
 use serde_json::json;
 
 use crate::programs::runnable;
@@ -46,4 +47,21 @@ fn no_stuck_program_passes() {
 #[test]
 fn no_stuck_server_passes() {
     assert_none_passes(23, |case| run("server", case));
+}
+
+/// This server reads one connection at a time, so it waits for the FIN of a killed client.
+#[test]
+fn a_server_is_not_stuck_because_the_fin_of_a_killed_client_was_lost() {
+    let workload = WORKLOADS.iter().find(|workload| workload.name == "set").unwrap();
+    for seed in 1..=6 {
+        let set = vec![
+            r#"workload={"kind":"set","timeout":"100ms","once":true}"#.to_owned(),
+            "network.loss=0.2".to_owned(),
+            "nemesis=[]".to_owned(),
+            "duration=2s".to_owned(),
+            format!("seed={seed}"),
+        ];
+        let report = run("server", &Case { workload, defect: None, set });
+        assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+    }
 }
