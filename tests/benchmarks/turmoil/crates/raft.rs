@@ -10,9 +10,10 @@ use async_raft::raft::{
 };
 use async_raft::{Config, RaftNetwork};
 use async_trait::async_trait;
+use elara::run::{RunOptions, run_on};
 use elara::system::Description;
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{DEFAULTS, HostContext};
+use elara_tokio::{Cluster, DEFAULTS, HostContext};
 use memstore::{ClientRequest, ClientResponse, MemStore};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
 
 type Raft = async_raft::Raft<ClientRequest, ClientResponse, Tcp, MemStore>;
+type Metrics = Receiver<async_raft::RaftMetrics>;
 
 #[derive(Serialize, Deserialize)]
 enum Call {
@@ -78,7 +80,7 @@ impl RaftNetwork<ClientRequest> for Tcp {
     }
 }
 
-async fn start(host: HostContext) -> elara_tokio::Result<Receiver<async_raft::RaftMetrics>> {
+async fn start(host: HostContext, write_timeout: Duration) -> elara_tokio::Result<Metrics> {
     let (id, config) = (host.index().into(), Config::build("test".into()).validate()?);
     let raft = Raft::new(id, config.into(), Arc::new(Tcp), Arc::new(MemStore::new(id)));
     raft.initialize((0..host.nodes().len() as u64).collect()).await?;
@@ -92,19 +94,39 @@ async fn start(host: HostContext) -> elara_tokio::Result<Receiver<async_raft::Ra
     tokio::spawn(async move {
         for serial in 0.. {
             let write = ClientRequest { client: host.name().into(), serial, status: "up".into() };
-            _ = writer.client_write(ClientWriteRequest::new(write)).await;
+            let response = writer.client_write(ClientWriteRequest::new(write));
+            _ = tokio::time::timeout(write_timeout, response).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
     Ok(raft.metrics())
 }
 
-#[test]
-fn async_raft_replicates_and_repeats() {
-    let cluster = elara_tokio::service(start)
+fn cluster(write_timeout: Duration) -> Cluster<Metrics> {
+    elara_tokio::service(async move |host| start(host, write_timeout).await)
         .described(&Description { survives: &["partition", "pause", "link"], ..DEFAULTS })
         .eventually("entries-are-applied", |nodes| {
             nodes.iter().any(|metrics| metrics.borrow().last_applied > 5)
-        });
-    crate::repeated::expect_the_same_run_elsewhere(cluster);
+        })
+}
+
+#[test]
+fn async_raft_replicates_and_repeats() {
+    crate::repeated::expect_the_same_run_elsewhere(cluster(Duration::from_secs(10)));
+}
+
+/// docs/findings.md describes this bug of async-raft.
+#[test]
+fn async_raft_can_leave_a_write_uncommitted_until_the_next_one() {
+    let is_stuck = |write_timeout, seed| {
+        let cluster = cluster(write_timeout).set("duration=3s");
+        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+        let run = run_on(&cluster, &cluster.scenario(), &options).expect("the scenario is valid");
+        run.violations.iter().any(|found| found.checker == "entries-are-applied")
+    };
+
+    let longer_than_a_run = Duration::from_secs(3_600);
+    let seed = (1..=2_000).find(|&seed| is_stuck(longer_than_a_run, seed));
+    let seed = seed.expect("some run is stuck");
+    assert!(!is_stuck(Duration::from_secs(10), seed), "the next write frees seed {seed}");
 }
