@@ -23,6 +23,8 @@ use tokio::sync::watch::Receiver;
 type Raft = async_raft::Raft<ClientRequest, ClientResponse, Tcp, MemStore>;
 type Metrics = Receiver<async_raft::RaftMetrics>;
 
+const LONGER_THAN_A_RUN: Duration = Duration::from_secs(3_600);
+
 #[derive(Serialize, Deserialize)]
 enum Call {
     Append(AppendEntriesRequest<ClientRequest>),
@@ -112,7 +114,7 @@ fn cluster(write_timeout: Duration) -> Cluster<Metrics> {
 
 #[test]
 fn async_raft_replicates_and_repeats() {
-    crate::repeated::expect_the_same_run_elsewhere(cluster(Duration::from_secs(10)));
+    crate::repeated::expect_the_same_run_elsewhere(cluster(LONGER_THAN_A_RUN));
 }
 
 /// docs/findings.md describes this bug of async-raft.
@@ -125,8 +127,7 @@ fn async_raft_can_leave_a_write_uncommitted_until_the_next_one() {
         run.violations.iter().any(|found| found.checker == "entries-are-applied")
     };
 
-    let longer_than_a_run = Duration::from_secs(3_600);
-    let seed = (1..=2_000).find(|&seed| is_stuck(longer_than_a_run, seed));
+    let seed = (1..=2_000).find(|&seed| is_stuck(LONGER_THAN_A_RUN, seed));
     let seed = seed.expect("some run is stuck");
     assert!(!is_stuck(Duration::from_secs(10), seed), "the next write frees seed {seed}");
 }
