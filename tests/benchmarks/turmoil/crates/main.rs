@@ -1,7 +1,8 @@
 //! Published crates run without a fork, and repeat.
 
-mod findings;
+mod async_raft_findings;
 mod gossip;
+mod openraft_findings;
 mod raft;
 #[path = "../../../../docs/examples/services/repeated.rs"]
 mod repeated;
