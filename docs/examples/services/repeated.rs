@@ -20,26 +20,41 @@ pub fn expect_the_same_run_elsewhere<S: 'static>(cluster: Cluster<S>) {
     let mut seeds: Vec<u64> = (1..=number("SEEDS").unwrap_or(2) as u64).collect();
     let cluster = cluster.set("duration=3s");
     let scenario = cluster.scenario();
-    let digest = |&seed: &u64| {
+    let run = |seed| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
         let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
-        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
-        format!("seed {seed} has the digest {}", run.digest)
+        let summary = format!("seed {seed} is {:?} with the digest {}", run.verdict, run.digest);
+        (summary, run)
     };
+
     if let Some(jobs) = number("JOBS_ELSEWHERE") {
         seeds.reverse();
         return thread::scope(|scope| {
             for share in seeds.chunks(seeds.len().div_ceil(jobs)) {
-                scope.spawn(|| share.iter().for_each(|seed| println!("{}", digest(seed))));
+                scope.spawn(move || {
+                    for &seed in share {
+                        let (summary, _) = run(seed);
+                        println!("{summary}");
+                    }
+                });
             }
         });
     }
-    let digests: Vec<String> = seeds.iter().map(digest).collect();
-    for output in ["1", "2"].map(run_this_test_elsewhere) {
-        for line in &digests {
-            assert!(output.contains(line), "{line}, but another process printed\n{output}");
+
+    let outputs = ["1", "2"].map(run_this_test_elsewhere);
+    let mut failures = Vec::new();
+    for seed in seeds {
+        let (summary, run) = run(seed);
+        for output in &outputs {
+            assert!(output.contains(&summary), "{summary}, but another process printed\n{output}");
+        }
+        if run.verdict != RunVerdict::Ok {
+            failures.push(format!("{summary}\n{run}"));
         }
     }
+
+    // This comes last, so that a bug of the service cannot hide a run that does not repeat.
+    assert!(failures.is_empty(), "all runs repeat, but these are not ok:\n{}", failures.join("\n"));
 }
 
 fn run_this_test_elsewhere(jobs: &str) -> String {
