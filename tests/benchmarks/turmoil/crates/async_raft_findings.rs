@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 type Raft = async_raft::Raft<ClientRequest, ClientResponse, Cluster, MemStore>;
 
 const LEADER: u64 = 0;
+/// Delays the first heartbeat, so that a write is in the send buffer when the followers reject it.
 const LATENCY: Duration = Duration::from_millis(10);
 /// Time for 200 heartbeats.
 const LONG: Duration = Duration::from_secs(10);
