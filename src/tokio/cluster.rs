@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once, OnceLock};
+use std::time::Duration;
 use std::{fmt, fs};
 
 use elara::checker::{Checker, When};
@@ -74,6 +75,7 @@ pub fn service<S: 'static>(
             skips_destructors: false,
         },
         fixtures: Vec::new(),
+        step_time_max: sandbox::STEP_TIME_MAX,
         functions: &[],
         other_hosts: Vec::new(),
         invariants: Vec::new(),
@@ -98,6 +100,9 @@ pub fn service<S: 'static>(
 pub struct Cluster<S = (), V = S> {
     pub(crate) service: HostCode,
     fixtures: Vec<PathBuf>,
+    /// The real time after which a node that stays in one step is stuck. Our own tests shorten it.
+    #[doc(hidden)]
+    pub step_time_max: Duration,
     pub(crate) closures: Vec<Closure>,
     /// The functions that clients choose from, such as `read`.
     functions: &'static [&'static str],
@@ -227,6 +232,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         Cluster {
             service: HostCode { view: Some(View::new(view)), ..self.service },
             fixtures: self.fixtures,
+            step_time_max: self.step_time_max,
             closures: self.closures,
             functions: self.functions,
             other_hosts: self.other_hosts,
@@ -505,7 +511,8 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         // The self-test starts threads, which a node may not do.
         sandbox::is_available();
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
-        sandbox::enclose(seed, &self.fixtures, || dispatcher::with_default(log, run));
+        let run = || dispatcher::with_default(log, run);
+        sandbox::enclose(seed, &self.fixtures, self.step_time_max, run);
     }
 
     /// The checkers of one run: that no node ends with an error, that main functions return where

@@ -40,6 +40,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::{EPOCH, LocalTime, WallTime};
 
 use crate::runtime;
+pub(crate) use crate::sandbox::watchdog::STEP_TIME_MAX;
 use crate::sandbox::watchdog::Watchdog;
 
 /// The stack of a run. Futures are large in a debug build.
@@ -107,8 +108,13 @@ struct Clocks {
 
 /// Calls `run` on a new thread, whose random bytes come from `seed`. It must be new, because
 /// `HashMap` and `rand` seed themselves once for each thread. Its nodes may read the real files in
-/// `fixtures`.
-pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send) {
+/// `fixtures`, and stay in one step for `step_time_max` of real time.
+pub(crate) fn enclose(
+    seed: u64,
+    fixtures: &[PathBuf],
+    step_time_max: Duration,
+    run: impl FnOnce() + Send,
+) {
     let (watchdog, watched) = Watchdog::new();
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
@@ -119,7 +125,7 @@ pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send
         });
         let thread = thread.expect("the machine can start a thread");
 
-        watchdog.wait(seed);
+        watchdog.wait(seed, step_time_max);
         thread.join().unwrap_or_else(|panic| resume_unwind(panic));
     });
 }
@@ -130,7 +136,7 @@ pub(crate) fn is_available() -> bool {
     static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
         let [one, other] = [(); 2].map(|()| {
             let mut seen = None;
-            enclose(0, &[], || {
+            enclose(0, &[], STEP_TIME_MAX, || {
                 let hash = std::hash::BuildHasher::hash_one(&RandomState::new(), 0);
                 let (time, _) =
                     enter(LocalTime::ZERO, WallTime::ZERO, || UNIX_EPOCH.elapsed().ok());

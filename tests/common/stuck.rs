@@ -165,10 +165,8 @@ fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
     })
 }
 
-/// Runs a sample of cases, with the workloads in turn. `ELARA_STUCK` replaces its size.
-#[allow(clippy::disallowed_methods, reason = "the nightly build asks for a larger sample")]
+/// Runs a sample of cases, with the workloads in turn.
 pub fn assert_none_passes(size: usize, run: impl Fn(&Case) -> RunReport) {
-    let size = std::env::var("ELARA_STUCK").map_or(size, |size| size.parse().unwrap());
     let has_updates =
         |workload: &&&Workload| workload.name != "commands" && !updates(workload).is_empty();
     let mut runner = TestRunner::default();

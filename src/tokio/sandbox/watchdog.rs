@@ -11,9 +11,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-/// The real time between two checks. We count checks, so that an hour in a debugger is only one.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A node that stays in one step for this many checks is stuck.
+/// A node that stays in one step for this much real time is stuck.
+pub(crate) const STEP_TIME_MAX: Duration = Duration::from_secs(15);
+/// The number of checks in that time. We count checks, so that an hour in a debugger is only one.
 const CHECKS_MAX: u32 = 15;
 
 const STUCK: &str = "it spins without an `await`, or blocks its only thread in a lock, a channel \
@@ -46,12 +46,12 @@ impl Watchdog {
         (Self { progress, end }, watched)
     }
 
-    /// Waits until the run has ended. If a node's code does not return for too long in real time,
+    /// Waits until the run has ended. If a node's code does not return for `limit` of real time,
     /// it aborts the program, and names `seed` in the message.
-    pub fn wait(self, seed: u64) {
+    pub fn wait(self, seed: u64, limit: Duration) {
         let mut previous = 0;
         let mut checks = 0;
-        while self.end.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while self.end.recv_timeout(limit / CHECKS_MAX) == Err(RecvTimeoutError::Timeout) {
             let progress = self.progress.load(Ordering::Relaxed);
             // The counter is odd while the code of a node runs.
             let is_in_same_step = progress == previous && progress % 2 == 1;
@@ -59,8 +59,7 @@ impl Watchdog {
             previous = progress;
 
             if checks == CHECKS_MAX {
-                let waited = CHECKS_MAX * CHECK_INTERVAL;
-                abort(seed, &format!("for {waited:?} of real time, {STUCK}"));
+                abort(seed, &format!("for {limit:?} of real time, {STUCK}"));
             }
         }
     }

@@ -10,7 +10,7 @@ use std::path::Path;
 use proptest::prelude::*;
 use temp_dir::TempDir;
 
-use crate::{SECOND, scripted};
+use crate::common::{SECOND, scripted};
 
 #[path = "conformance"]
 mod theirs {
@@ -115,7 +115,11 @@ fn call() -> impl Strategy<Value = Call> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: effort::sample_size(64, 2_000),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn random_calls_on_files_have_the_results_of_tokio(
@@ -126,7 +130,7 @@ proptest! {
             assert_eq!(ours::suite::results(Path::new("/"), &calls).await, expected);
             Ok(())
         });
-        let run = crate::run(&cluster, 1);
+        let run = crate::common::run(&cluster, 1);
         prop_assert_eq!(run.verdict, elara::run::RunVerdict::Ok, "{}", run);
     }
 }

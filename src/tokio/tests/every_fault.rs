@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::time::SystemTime;
 
 use elara::node::Machine;
-use elara::run::{RunOptions, RunReport, run_on};
+use elara::run::RunReport;
 use elara::system::Description;
 use elara_scenario::fault::FAULTS;
 use elara_tokio::claims::cover;
@@ -17,7 +17,7 @@ use elara_tokio::{Cluster, DEFAULTS, HostContext, Operation, Result, Value, serv
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};
 
-use crate::{MILLISECOND, SECOND, failure_of, run};
+use crate::common::{MILLISECOND, SECOND, failure_of, run};
 
 /// The expected outcome of a fault.
 enum Outcome {
@@ -125,7 +125,7 @@ async fn check_files() -> io::Result<()> {
 async fn watch_machine<const IS_TRACED: bool>() {
     loop {
         let (start, wall_start) = (Instant::now(), SystemTime::now());
-        sleep(50 * MILLISECOND).await;
+        sleep(250 * MILLISECOND).await;
         cover_if(fs::write("unsynced", "data").await.is_err(), "disk.failed");
         if !IS_TRACED {
             _ = Machine::current(|machine| machine.fault_point("probe.fails"));
@@ -150,7 +150,7 @@ async fn watch_peer() {
             if let Err(error) = ping(&mut stream).await {
                 break error;
             }
-            sleep(50 * MILLISECOND).await;
+            sleep(150 * MILLISECOND).await;
         };
         cover_if(error.kind() == ErrorKind::ConnectionReset, "connection.reset");
         lost_at = Some(Instant::now());
@@ -249,25 +249,4 @@ fn a_traced_service_notices_each_fault_or_refuses_it() {
     let probes = || probes::<true>(&[]).traced();
     check_stated_faults(probes, true);
     check_swarms(probes, true);
-}
-
-#[test]
-fn a_swarm_refuses_a_kind_that_the_default_assumptions_rule_out() {
-    for (kind, assumption) in [("wipe", "DurableDisks"), ("reconfigure", "FixedMembers")] {
-        let nemesis = format!(r#"nemesis={{"swarm": ["crash", "{kind}"]}}"#);
-        let cluster = service(async |_| Ok(())).set(nemesis);
-        let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
-        assert!(error.message.contains(kind) && error.message.contains(assumption), "{error}");
-    }
-}
-
-#[test]
-fn a_service_without_a_client_function_refuses_membership_changes() {
-    let stated = r#"faults=[{"at": "1s", "reconfigure": ["n1"]}]"#;
-    for change in [stated, r#"nemesis={"swarm": ["crash", "reconfigure"]}"#] {
-        let cluster = service(async |_| Ok(())).set(change);
-        let cluster = cluster.described(&Description { relies_on: &[], ..DEFAULTS });
-        let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
-        assert!(error.message.contains("add it with `.client(..)`"), "{error}");
-    }
 }

@@ -7,11 +7,12 @@ use elara_base::trace::Fact;
 use elara_tokio::fs::{self, File};
 use elara_tokio::net::{TcpListener, TcpStream, UdpSocket};
 use elara_tokio::{Cluster, Result, Value, claims, service};
+use expect_test::expect;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
+use crate::common::{MILLISECOND, SECOND, expect_violation, run, scripted};
 
 async fn echo() -> Result {
     let listener = TcpListener::bind("[::]:7").await?;
@@ -105,7 +106,7 @@ fn forwarding(reconnects: bool) -> Cluster<Mutex<Option<TcpStream>>> {
         }
         answer.map(|_| Value::Nil)
     });
-    cluster.nodes(2).set("workload.routing=fixed")
+    cluster.nodes(2).set("workload.routing=fixed").set("workload.think=200ms")
 }
 
 #[test]
@@ -113,7 +114,7 @@ fn a_reset_catches_a_service_that_does_not_reconnect() {
     let stated = ["nemesis=[]", r#"faults=[{"at": "2s", "reset-connections": "n1"}]"#];
     let drawn = [r#"nemesis={"swarm": ["reset-connections"]}"#, "faults=[]"];
     for [nemesis, faults] in [stated, drawn] {
-        forwarding(true).set(nemesis).set(faults).expect_ok(1..=5);
+        forwarding(true).set(nemesis).set(faults).expect_ok(1..=effort::sample_size(1, 5));
 
         let run = run(&forwarding(false).set(nemesis).set(faults), 1);
         assert!(run.violations.iter().any(|found| found.checker == "progress"), "{run}");
@@ -123,13 +124,13 @@ fn a_reset_catches_a_service_that_does_not_reconnect() {
 
 #[test]
 fn the_default_swarm_resets_connections_unless_there_is_one_machine() {
-    let resets = |nodes| {
+    let resets = |nodes, seeds| {
         let cluster = forwarding(true).nodes(nodes).set("duration=2s");
         let has_reset = |seed| run(&cluster, seed).overview.drawn.concat().contains("reset-conn");
-        (1..=40).any(has_reset)
+        (1..=seeds).find(|seed| has_reset(*seed))
     };
-    assert!(resets(2));
-    assert!(!resets(1));
+    let first = resets(2, 40).expect("some seed draws a reset");
+    assert_eq!(resets(1, first.max(effort::sample_size(12, 40))), None);
 }
 
 #[test]
@@ -204,7 +205,7 @@ fn streams_through_a_proxy_are_never_garbled() {
             Ok(())
         });
     let cluster = cluster.set("network.loss=0.05").set("network.duplication=0.2");
-    cluster.set("nemesis=swarm").expect_ok(1..=30);
+    cluster.set("nemesis=swarm").expect_ok(1..=effort::sample_size(3, 30));
 }
 
 #[test]
@@ -245,7 +246,7 @@ fn only_a_power_failure_loses_data_and_only_if_it_was_not_synced() {
     for cluster in [keeping_a_file("crash", false), keeping_a_file("power-failure", true)] {
         assert_eq!(run(&cluster, 1).coverage.get("recovered"), Some(&1));
     }
-    expect_failure(&keeping_a_file("power-failure", false), &["the file is lost"]);
+    expect_violation(&keeping_a_file("power-failure", false), "panic", &["the file is lost"]);
 }
 
 #[test]
@@ -292,7 +293,7 @@ fn a_service_may_only_end_after_a_disk_error() {
     let run = run(&full.set("nemesis=[]").set("disk.capacity=1048576"), 1);
     assert!(run.violations.is_empty(), "{run}");
     let missing = service(async |_| Ok(fs::read("missing").await?));
-    expect_failure(&missing, &["ended: no such file or directory"]);
+    expect_violation(&missing, "exit", &["ended: no such file or directory"]);
 }
 
 #[test]
@@ -334,5 +335,6 @@ fn a_service_with_sockets_files_and_faults_gives_its_pinned_digest() {
 
     let run = run(&cluster.set(faults), 1);
     assert!(run.as_expected, "{:?}", run.unknown_because);
-    assert_eq!((run.digest.as_str(), run.events), ("7089af7ad255d107", 277));
+    expect!["7089af7ad255d107, 277 events"]
+        .assert_eq(&format!("{}, {} events", run.digest, run.events));
 }

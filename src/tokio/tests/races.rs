@@ -8,7 +8,7 @@ use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::task::{consume_budget, spawn_local};
 use tokio::time::timeout;
 
-use crate::{SECOND, failure_of};
+use crate::common::{SECOND, failure_of};
 
 /// As many as a property test has.
 const SEEDS: u64 = 256;
@@ -19,8 +19,8 @@ fn expect_race(code: impl AsyncFn(bool) -> Result + Copy + Send + Sync + 'static
         let cluster = service(async move |_| code(has_race).await);
         cluster.nodes(1).script("script", async |_| Ok(()))
     };
-    cluster(false).expect_ok(1..=SEEDS);
-    cluster(true).set("cpu.fifo-tasks=true").expect_ok(1..=20);
+    cluster(false).expect_ok(effort::seeds(16, SEEDS));
+    cluster(true).set("cpu.fifo-tasks=true").expect_ok(effort::seeds(8, 20));
 
     let failure = failure_of(|| cluster(true).expect_ok(1..=SEEDS));
     assert!(failure.contains(message) && failure.contains("a race between tasks"), "{failure}");
@@ -116,6 +116,7 @@ fn a_task_that_awaits_nothing_is_reordered_at_consume_budget() {
 
 #[test]
 fn a_failure_in_any_order_is_not_called_a_race() {
-    let failure = failure_of(|| crate::scripted(async |_| Err("wrong".into())).expect_ok(1..=1));
+    let failure =
+        failure_of(|| crate::common::scripted(async |_| Err("wrong".into())).expect_ok(1..=1));
     assert!(!failure.contains("race between"), "{failure}");
 }

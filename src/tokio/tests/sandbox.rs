@@ -8,14 +8,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara::system::{Description, System, SystemConfig};
-use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Cluster, claims, service};
 use proptest::prelude::*;
 use temp_dir::TempDir;
-use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
 
-use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
+use crate::common::{MILLISECOND, SECOND, expect_failure, expect_violation, run, scripted};
 
 /// Expects that a source of randomness depends on the seed, and on nothing else.
 fn expect_seeded(draw: impl AsyncFn() -> String + Send + Sync + 'static) {
@@ -77,7 +75,7 @@ impl System for Unenclosed {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 24,
+        cases: effort::sample_size(8, 256),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
@@ -146,11 +144,6 @@ fn real_files_are_not_changed() {
 fn code_that_waits_for_real_time_fails_and_does_not_hang() {
     expect_escape(async || std::thread::sleep(3_600 * SECOND), "blocks its thread");
     expect_escape(async || std::sync::mpsc::channel::<()>().1.recv_timeout(SECOND), "blocks");
-    let spin = async || {
-        let start = Instant::now();
-        while start.elapsed() < SECOND {}
-    };
-    expect_escape(spin, "it spins");
 }
 
 #[test]
@@ -171,7 +164,7 @@ fn an_invariant_may_not_read_the_real_clock() {
     let cluster = service(async |_| Ok(Instant::now() + SECOND)).always("one-lease", |leases| {
         leases.iter().filter(|until| Instant::now() < **until).count() <= 1
     });
-    expect_failure(&cluster, &["it reads a clock"]);
+    expect_violation(&cluster, "one-lease", &["it reads a clock"]);
 }
 
 /// Runs a test that affects its whole process in another one. Expects it to fail with this text.
@@ -244,7 +237,7 @@ fn a_look_at_the_real_disk_fails_unless_it_is_at_a_fixture_or_the_system() {
         })
     };
     reader().fixtures("tests").expect_ok(1..=1);
-    expect_failure(&reader().fixtures("tests/traced"), &["`tests/main.rs`"]);
+    expect_violation(&reader().fixtures("tests/traced"), "exit", &["`tests/main.rs`"]);
 }
 
 #[test]
@@ -266,43 +259,23 @@ fn a_fixture_may_be_a_symbolic_link_and_its_neighbours_stay_forbidden() -> std::
         cluster.fixtures(&link)
     };
     lister(link.clone()).expect_ok(1..=1);
-    expect_failure(&lister(link.join("../neighbour")), &["it looks for", "neighbour"]);
+    expect_violation(&lister(link.join("../neighbour")), "exit", &["it looks for", "neighbour"]);
     Ok(())
-}
-
-#[test]
-fn a_loop_around_a_closed_socket_spins_and_a_long_one_that_ends_does_not() {
-    let reader = async || -> std::io::Result<()> {
-        let listener = TcpListener::bind("0.0.0.0:7").await?;
-        drop(TcpStream::connect("localhost:7").await?);
-        let (mut stream, _) = listener.accept().await?;
-        loop {
-            _ = stream.read(&mut [0]).await?;
-        }
-    };
-    let cluster = scripted(async move |_| Ok(reader().await?));
-    assert!(run(&cluster, 1).violations[0].message.contains("it spins"));
-
-    let busy = scripted(async |_| {
-        for _ in 0..400_000 {
-            tokio::task::consume_budget().await;
-        }
-        Ok(())
-    });
-    assert_eq!(run(&busy, 1).verdict, RunVerdict::Ok);
 }
 
 #[test]
 fn a_node_that_never_returns_names_its_seed() {
     let test = || {
-        let cluster = scripted(async |_| {
+        let mut cluster = scripted(async |_| {
             let (sender, receiver) = std::sync::mpsc::channel();
             tokio::spawn(async move { sender.send(()) });
             Ok(receiver.recv()?)
         });
+        assert_eq!(cluster.step_time_max, 15 * SECOND);
+        cluster.step_time_max = 300 * MILLISECOND;
         cluster.expect_ok(7..=7);
     };
-    expect_failure_alone(test, "seed 7: for 15s of real time, it spins without an `await`, or blo");
+    expect_failure_alone(test, "seed 7: for 300ms of real time, it spins without an `await`, or b");
 }
 
 /// A correct service whose guards only a crash drops.

@@ -6,7 +6,7 @@ use elara_tokio::{Cluster, NodeId, Result, ScriptContext, fs, service};
 use proptest::prelude::*;
 use tokio::time::{sleep, timeout};
 
-use crate::{MILLISECOND, SECOND, expect_failure, run};
+use crate::common::{MILLISECOND, SECOND, expect_failure, expect_violation, run};
 
 /// Nodes that echo datagrams. Each returns whether it has found the unsynced file of an earlier
 /// start.
@@ -119,7 +119,11 @@ fn a_script_never_goes_on_without_a_fault_that_it_has_asked_for() {
             sleep(2 * SECOND).await;
             Ok(())
         });
-        expect_failure(&cluster, &["operator is not done with them", "a longer `duration`"]);
+        expect_violation(
+            &cluster,
+            "main-returns",
+            &["operator is not done with them", "a longer `duration`"],
+        );
         cluster.set("duration=14s").expect_ok(1..=1);
     }
 }
@@ -135,13 +139,13 @@ fn wrong_hosts_are_named() {
             sim.partition("n1", hosts).await;
             Ok(())
         });
-        expect_failure(&cluster, &[problem]);
+        expect_violation(&cluster, "panic", &[problem]);
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 64,
+        cases: effort::sample_size(8, 256),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

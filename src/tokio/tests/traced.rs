@@ -22,7 +22,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
-use crate::{MILLISECOND, failure_of, run};
+use crate::common::{MILLISECOND, expect_violation, failure_of, run, violation_message};
 
 /// Two nodes without faults. Each executes `check`, and then reaches the coverage point `done`.
 fn cluster(check: impl AsyncFn(HostContext) -> io::Result<()> + Send + Sync + 'static) -> Cluster {
@@ -45,12 +45,7 @@ fn expect_done(cluster: &Cluster, count: u64) {
 
 fn expect_end(cluster: &Cluster, reason: &str) {
     let run = run(cluster, 1);
-    assert!(run.violations.iter().any(|it| it.message.contains(reason)), "{run}");
-}
-
-/// The message with which a user's test of this cluster fails.
-fn failure_text(cluster: &Cluster) -> String {
-    failure_of(|| cluster.expect_ok(1..=1))
+    assert!(run.fails() && run.violations[0].message.contains(reason), "{run}");
 }
 
 fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {

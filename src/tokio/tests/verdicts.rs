@@ -6,12 +6,11 @@ use std::future::pending;
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara::system::{Description, OptionKind, OptionSchema};
 use elara_proptest::cases_of;
-use elara_tokio::{Cluster, DEFAULTS, Value, claims, service};
+use elara_tokio::{Cluster, DEFAULTS, HostContext, Value, claims, service};
 use proptest::test_runner::{Config, TestError, TestRunner};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::stuck::{Store, assert_none_passes};
-use crate::{SECOND, expect_failure, failure_of, run, scripted};
+use crate::common::{SECOND, expect_failure, expect_violation, failure_of, run, scripted};
 
 /// One register in memory, without faults. `start` runs first, and each read goes through `answer`.
 fn register(
@@ -47,18 +46,21 @@ fn a_panic_in_any_task_fails_the_test() {
         || drop(elara_tokio::task::spawn_blocking(|| panic!("the books are wrong"))),
     ];
     for start in starts {
-        expect_failure(
+        expect_violation(
             &register(start, |value| value),
+            "panic",
             &["n1 panicked: the books are wrong", file!()],
         );
     }
-    expect_failure(&register(|| (), |_| panic!("a bad answer")), &["a bad answer"]);
+    expect_violation(&register(|| (), |_| panic!("a bad answer")), "panic", &["a bad answer"]);
 }
 
 #[test]
 fn the_arguments_of_proptest_reach_the_nodes() {
-    let cases = cases_of(&register(|| (), |value| value).scenario());
-    let mut runner = TestRunner::new(Config { failure_persistence: None, ..Config::default() });
+    let cases = cases_of(&register(|| (), |value| value).set("duration=1s").scenario());
+    // This also limits the shrinking of each run.
+    let config = Config { failure_persistence: None, max_shrink_iters: 4, ..Config::default() };
+    let mut runner = TestRunner::new(config);
     let result = runner.run(&(0..4, cases), |(batch, case)| {
         let answer = move |value| if batch == 2 { Value::Int(-1) } else { value };
         case.check(&register(|| (), answer)).map(drop)
@@ -84,7 +86,11 @@ fn only_a_snapshot_may_skip_entries() {
         claims::applied(9, "ninth");
     }
     register(apply::<true>, |value| value).expect_ok(1..=2);
-    expect_failure(&register(apply::<false>, |value| value), &["applies index 9 after index 1"]);
+    expect_violation(
+        &register(apply::<false>, |value| value),
+        "state-machine-safety",
+        &["applies index 9 after index 1"],
+    );
 }
 
 #[test]
@@ -116,11 +122,16 @@ fn invariants_see_the_state_of_the_service_which_sees_its_options() {
 
 #[test]
 fn a_script_must_finish_without_an_error() {
-    expect_failure(
+    expect_violation(
         &scripted(async |_| pending().await).set("checks=safety"),
+        "main-returns",
         &["script has not finished"],
     );
-    expect_failure(&scripted(async |_| Err("no luck".into())), &["script ended: no luck"]);
+    expect_violation(
+        &scripted(async |_| Err("no luck".into())),
+        "exit",
+        &["script ended: no luck"],
+    );
 }
 
 #[test]
@@ -151,8 +162,9 @@ fn the_error_of_a_client_is_shown_though_it_retries() {
     let cluster =
         service(async |_| Ok(())).client(&["read"], async |_, _| Err::<i64, _>("bad page 7"));
     let cluster = cluster.nodes(1).set("nemesis=[]").set("duration=1s");
-    expect_failure(
+    expect_violation(
         &cluster.set("workload.clients[0].count=1").set("workload.backoff=0.5s"),
+        "progress",
         &["bad page 7"],
     );
 }
@@ -182,7 +194,9 @@ fn tracing_goes_to_the_log_of_the_node_at_its_virtual_time() {
 #[test]
 fn invariants_do_not_pass_a_node_that_hangs_in_its_start() {
     let cluster = service(async |host| if host.index() == 2 { pending().await } else { Ok(()) });
-    expect_failure(&cluster.eventually("all-agree", |_| true), &["invariants cannot see n3"]);
+    let cluster = cluster.eventually("all-agree", |_| true);
+    assert_eq!(run(&cluster, 1).verdict, RunVerdict::Unknown);
+    expect_failure(&cluster, &["invariants cannot see n3"]);
 }
 
 #[test]
@@ -202,7 +216,7 @@ fn a_failure_shows_the_state_and_the_backtrace_of_its_task() {
         assert_eq!(value, Value::Nil);
         value
     }
-    expect_failure(&register(|| (), reject), &["::reject\n"]);
+    expect_violation(&register(|| (), reject), "panic", &["::reject\n"]);
     let is_empty = |held: &RefCell<Value>| *held.borrow() == Value::Nil;
     let cluster =
         register(|| (), |value| value).always("empty", move |nodes| nodes.iter().all(is_empty));
@@ -210,20 +224,29 @@ fn a_failure_shows_the_state_and_the_backtrace_of_its_task() {
 }
 
 #[test]
-fn no_stuck_service_passes() {
-    assert_none_passes(46, |case| {
-        let defect = case.defect;
-        let cluster =
-            service(async move |_| Ok((Instant::now(), RefCell::new(Store::new(defect)))));
-        let cluster = cluster.client(&[], async |client, operation| {
-            let (started, store) = client.service().await;
-            let reply = store.borrow_mut().execute(&operation, started.elapsed());
-            match reply {
-                Some(reply) => reply,
-                None => pending().await,
-            }
-        });
-        let cluster = case.set.iter().fold(cluster.nodes(1).set(Store::CHECKS), Cluster::set);
-        run(&cluster, cluster.scenario().seed)
-    });
+fn a_swarm_refuses_a_kind_that_the_default_assumptions_rule_out() {
+    for (kind, assumption) in [("wipe", "DurableDisks"), ("reconfigure", "FixedMembers")] {
+        let nemesis = format!(r#"nemesis={{"swarm": ["crash", "{kind}"]}}"#);
+        let cluster = service(async |_| Ok(())).set(nemesis);
+        let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
+        assert!(error.message.contains(kind) && error.message.contains(assumption), "{error}");
+    }
+}
+
+#[test]
+fn a_service_without_a_client_function_refuses_membership_changes() {
+    let stated = r#"faults=[{"at": "1s", "reconfigure": ["n1"]}]"#;
+    for change in [stated, r#"nemesis={"swarm": ["crash", "reconfigure"]}"#] {
+        let cluster = service(async |_| Ok(())).set(change);
+        let cluster = cluster.described(&Description { relies_on: &[], ..DEFAULTS });
+        let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
+        assert!(error.message.contains("add it with `.client(..)`"), "{error}");
+    }
+}
+
+#[test]
+fn a_view_also_works_in_process() {
+    let cluster = service(async |host| Ok(host)).view(HostContext::index);
+    let cluster = cluster.always("few", |indices| indices.iter().all(|index| *index < 2));
+    expect_violation(&cluster, "few", &["`few` is false after a step of n3"]);
 }

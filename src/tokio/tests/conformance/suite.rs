@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::fs::{self, File};
 use super::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
-use crate::MILLISECOND;
+use crate::common::MILLISECOND;
 use crate::conformance::Call;
 
 fn kind<T>(result: Result<T>) -> Option<ErrorKind> {

@@ -1,16 +1,9 @@
 //! A traced test runs what it defines, or is refused.
 
-use elara::run::{RunOptions, run_on};
 use elara::system::Description;
 use elara_tokio::{DEFAULTS, claims};
 
 use super::*;
-
-/// Makes one run. A failing test would also shrink it, and each rerun would resolve a backtrace.
-fn expect_violation(cluster: &Cluster, text: &str) {
-    let run = run_on(cluster, &cluster.scenario(), &RunOptions::default()).unwrap();
-    assert!(run.fails() && run.violations[0].message.contains(text), "{run}");
-}
 
 #[test]
 fn a_panic_in_a_task_fails_the_test() {
@@ -18,13 +11,13 @@ fn a_panic_in_a_task_fails_the_test() {
         tokio::spawn(async { panic!("the books are wrong") });
         Ok(())
     };
-    expect_violation(&cluster(check).nodes(1), "the books are wrong");
+    expect_end(&cluster(check).nodes(1), "the books are wrong");
 }
 
 #[test]
 fn a_panic_in_a_thread_fails_the_test() {
     let check = async |_| thread::Builder::new().spawn(|| panic!("the books are wrong")).map(drop);
-    expect_violation(&cluster(check).nodes(1), "the books are wrong");
+    expect_end(&cluster(check).nodes(1), "the books are wrong");
 }
 
 #[test]
@@ -59,5 +52,5 @@ fn a_second_service_needs_its_own_name() {
     let second = || service::<()>(async |_| Err("the second one runs".into())).set("nemesis=[]");
     assert!(failure_of(|| drop(second().traced())).contains("its own name"));
     let named = second().described(&Description { name: "second", ..DEFAULTS }).traced();
-    assert!(failure_text(&named).contains("the second one runs"));
+    expect_violation(&named, "exit", &["the second one runs"]);
 }

@@ -54,7 +54,7 @@ fn threads_that_poll_in_a_loop_let_time_pass() {
             io::Result::Ok(())
         };
         let threads = [thread::spawn(poll), thread::spawn(poll)];
-        sleep(50 * MILLISECOND).await;
+        sleep(10 * MILLISECOND).await;
         IS_OVER.store(true, Ordering::Relaxed);
         threads.into_iter().try_for_each(|thread| thread.join().expect("it does not panic"))
     };
@@ -126,7 +126,7 @@ fn a_panic_is_reported_with_its_place_and_backtrace() {
         panic!("the log is damaged\nin page 7")
     }
     let cluster = cluster(async |_| black_box(read_log())).nodes(1);
-    let failure = failure_text(&cluster);
+    let failure = violation_message(&cluster);
     let place = format!("panicked at {}:{}:9: the log is damaged", file!(), line!() - 4);
     for part in [&place, "| in page 7", "| stack backtrace:", "read_log\n"] {
         assert!(failure.contains(part), "no {part} in\n{failure}");
@@ -139,9 +139,8 @@ fn the_error_of_a_client_is_shown_though_it_retries() {
     let cluster = service(async |_| pending::<elara_tokio::Result>().await)
         .client(&["read"], async |_, _| Err::<i64, _>("bad checksum\x1b[2J in page 7"));
     let cluster = cluster.traced().nodes(1).set("nemesis=[]").set("duration=1s");
-    let failure =
-        failure_text(&cluster.set("workload.clients[0].count=1").set("workload.backoff=0.5s"));
-    assert!(failure.contains(r"bad checksum\u001b[2J in page 7"), "{failure}");
+    let cluster = cluster.set("workload.clients[0].count=1").set("workload.backoff=0.5s");
+    expect_violation(&cluster, "progress", &[r"bad checksum\u001b[2J in page 7"]);
 }
 
 #[test]

@@ -47,10 +47,3 @@ fn a_false_invariant_shows_the_view_and_is_not_left_to_elaras_command_line() {
     let failure = failure_of(|| restarted::<true>().expect_ok(1..=1));
     assert!(parts.iter().all(|part| failure.contains(part)), "{failure}");
 }
-
-#[test]
-fn a_view_also_works_in_process() {
-    let cluster = service(async |host| Ok(host)).view(HostContext::index);
-    let cluster = cluster.always("few", |indices| indices.iter().all(|index| *index < 2));
-    assert!(failure_of(|| cluster.expect_ok(1..=1)).contains("`few` is false after a step of n3"));
-}

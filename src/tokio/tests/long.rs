@@ -1,0 +1,23 @@
+//! The tests of async services that take more than about a second, and all that are traced.
+//!
+//! `cargo test --profile quick --package elara-tokio --test async-long` runs them.
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "services use clocks, hash maps and threads"
+)]
+
+#[allow(dead_code, reason = "the fast tests use the rest")]
+mod common;
+// Elsewhere, `SystemTime` is the real time.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod every_fault;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod spinning;
+#[allow(dead_code, reason = "the tests of programs use the rest")]
+#[path = "../../../tests/common/stuck.rs"]
+mod stuck;
+mod stuck_services;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod traced;

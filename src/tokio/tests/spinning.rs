@@ -1,0 +1,47 @@
+//! A node that never waits fails, and does not hang. Each test reaches the real limit of a step.
+
+use std::time::Instant;
+
+use elara::run::RunVerdict;
+use elara_tokio::Cluster;
+use elara_tokio::net::{TcpListener, TcpStream};
+use tokio::io::AsyncReadExt;
+
+use crate::common::{SECOND, run, scripted};
+
+#[track_caller]
+fn expect_spin(cluster: &Cluster) {
+    let run = run(cluster, 1);
+    assert!(run.fails() && run.violations[0].message.contains("it spins"), "{run}");
+}
+
+#[test]
+fn a_loop_that_waits_for_the_clock_spins() {
+    expect_spin(&scripted(async |_| {
+        let start = Instant::now();
+        while start.elapsed() < SECOND {}
+        Ok(())
+    }));
+}
+
+#[test]
+fn a_loop_around_a_closed_socket_spins_and_a_long_one_that_ends_does_not() {
+    let reader = async || -> std::io::Result<()> {
+        let listener = TcpListener::bind("0.0.0.0:7").await?;
+        drop(TcpStream::connect("localhost:7").await?);
+        let (mut stream, _) = listener.accept().await?;
+        loop {
+            _ = stream.read(&mut [0]).await?;
+        }
+    };
+    let cluster = scripted(async move |_| Ok(reader().await?));
+    expect_spin(&cluster);
+
+    let busy = scripted(async |_| {
+        for _ in 0..400_000 {
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    });
+    assert_eq!(run(&busy, 1).verdict, RunVerdict::Ok);
+}

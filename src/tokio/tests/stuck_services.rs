@@ -1,0 +1,29 @@
+//! Async services that are stuck never pass.
+
+use std::cell::RefCell;
+use std::future::pending;
+
+use elara_tokio::{Cluster, service};
+use tokio::time::Instant;
+
+use crate::common::run;
+use crate::stuck::{Store, assert_none_passes};
+
+#[test]
+fn no_stuck_service_passes() {
+    assert_none_passes(effort::sample_size(23, 200), |case| {
+        let defect = case.defect;
+        let cluster =
+            service(async move |_| Ok((Instant::now(), RefCell::new(Store::new(defect)))));
+        let cluster = cluster.client(&[], async |client, operation| {
+            let (started, store) = client.service().await;
+            let reply = store.borrow_mut().execute(&operation, started.elapsed());
+            match reply {
+                Some(reply) => reply,
+                None => pending().await,
+            }
+        });
+        let cluster = case.set.iter().fold(cluster.nodes(1).set(Store::CHECKS), Cluster::set);
+        run(&cluster, cluster.scenario().seed)
+    });
+}
