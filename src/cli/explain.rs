@@ -125,7 +125,12 @@ pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure>
         found = each.collect::<Result<Vec<_>, _>>()?.concat();
     }
 
-    let pages: Vec<String> = found.into_iter().map(|entry| render_entry(entry, program)).collect();
+    // Only patterns need the scenarios, and parsing them takes longer than all the rest.
+    let has_pattern = found.iter().any(|entry| pattern_of(entry).is_some());
+    let scenarios = if has_pattern { program.shipped.scenarios() } else { Vec::new() };
+
+    let pages: Vec<String> =
+        found.into_iter().map(|entry| render_entry(entry, program, &scenarios)).collect();
     Terminal::print(&pages.join("\n"))?;
     Ok(Exit::AsExpected)
 }
@@ -154,7 +159,11 @@ fn require_entries<'a>(
 }
 
 /// The text that `elara explain` prints for an entry: its name, summary, details and synonyms.
-fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
+fn render_entry(
+    entry: &ListEntry,
+    program: &Program<'_>,
+    scenarios: &[(String, Scenario)],
+) -> String {
     let terminal = &program.terminal;
     let width = terminal.width;
     let mut text = format!(
@@ -163,8 +172,10 @@ fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
         entry.kind.singular()
     );
 
-    let details = pattern_of(entry)
-        .map_or_else(|| entry.text.clone(), |pattern| patterns::terminal_text(pattern, program));
+    let details = pattern_of(entry).map_or_else(
+        || entry.text.clone(),
+        |pattern| patterns::terminal_text(pattern, program, scenarios),
+    );
     let words = match entry.synonyms {
         [] => String::new(),
         words => format!("\n\nOther search terms: {}", words.join(", ")),

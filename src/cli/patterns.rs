@@ -26,8 +26,12 @@ const PATTERN_SCENARIOS: &str = "patterns/";
 const EXPLANATION_WIDTH: usize = 78;
 
 /// The page of a pattern, for a terminal.
-pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String {
-    let (text, _) = page(pattern, program.systems, &program.shipped.scenarios());
+pub(super) fn terminal_text(
+    pattern: &Pattern,
+    program: &Program<'_>,
+    scenarios: &[(String, Scenario)],
+) -> String {
+    let (text, _) = page(pattern, program.systems, scenarios);
     plain(&with_program_name(program.name, &text))
 }
 
