@@ -11,7 +11,8 @@ fn people_find_things_by_the_words_they_know() {
     let words = "wal term epoch lsm quorum 2pc hlc phi swim tombstone kill get raft";
     let phrases =
         ["split brain", "leader election", "Vector clock", "fencing_token", "heartbeat timeout"];
-    for word in words.split(' ').chain(phrases) {
+    // One unknown word fails the whole command.
+    for word in [words].into_iter().chain(phrases) {
         let page = elara(&[&["explain"], &word.split(' ').collect::<Vec<_>>()[..]].concat());
         assert_eq!(page.status.code(), Some(0), "{word}: {}", stderr(&page));
     }

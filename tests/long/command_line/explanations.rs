@@ -44,5 +44,6 @@ fn every_name_in_the_lists_is_explained() {
 fn a_new_scenario_is_ok_with_every_seed() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     elara(folder.path(), &["new", "mine"]);
-    elara(folder.path(), &["sweep", "mine.json", "--seeds", "20", "--no-remember"]);
+    let seeds = effort::sample_size("6", "20");
+    elara(folder.path(), &["sweep", "mine.json", "--seeds", seeds, "--no-remember"]);
 }

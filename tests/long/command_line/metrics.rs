@@ -18,10 +18,12 @@ fn number(value: &Value) -> f64 {
 #[test]
 fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
     needs::tool("python3");
+    let runs = effort::sample_size("25", "500");
     let mut script = Command::new("python3");
-    script.arg("tests/long/metrics.py").env("ELARA", env!("CARGO_BIN_EXE_elara"));
+    script.args(["tests/long/metrics.py", runs]).env("ELARA", env!("CARGO_BIN_EXE_elara"));
     let output = script.output().expect("Python starts");
-    assert!(out(&output).starts_with("500 runs: equal"), "{}", stderr(&output));
+    assert!(output.status.success(), "{}", stderr(&output));
+    assert!(out(&output).starts_with(&format!("{runs} runs: equal")), "{}", out(&output));
 }
 
 #[test]
@@ -144,8 +146,8 @@ fn a_failing_setting_has_a_command_that_fails_too() {
     let (_, command) =
         report.trim_end().split_once("the original run: elara replay ").expect("a seed");
     assert!(command.contains("faults[0].for=2500ms"), "{report}");
-    let replayed = out(&place.elara(&format!("replay {}", command.replace('\'', ""))));
-    assert!(replayed.starts_with("Violation"), "{replayed}");
+    let replayed = place.elara(&format!("replay {}", command.replace('\'', "")));
+    assert_eq!(replayed.status.code(), Some(1), "{}", out(&replayed));
 }
 
 #[test]
@@ -215,20 +217,6 @@ fn a_rate_that_the_clients_cannot_reach_gets_a_warning() {
 /// The output of a command, without the breaks of its lines.
 fn unwrapped(place: &Place, command: &str) -> String {
     out(&place.elara(command)).split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-#[test]
-fn the_stories_tell_who_refused_writes_and_who_replayed_a_log() {
-    let place = Place::new();
-
-    let coasts = unwrapped(&place, "run west-coast-partition");
-    assert!(coasts.contains("longest outage 111ms (for writes in west: 60.33s),"), "{coasts}");
-    assert!(coasts.contains("the nodes refuse 1,000 of their writes"), "{coasts}");
-
-    let power = unwrapped(&place, "run total-power-failure");
-    assert!(power.contains("every node has restarted and replayed its log"), "{power}");
-    assert!(power.contains("n2 becomes leader of generation 2"), "{power}");
-    assert!(!power.contains("never"), "{power}");
 }
 
 #[test]

@@ -29,6 +29,18 @@ fn expect(place: &Place, arguments: &str, code: i32, part: &str) {
     assert!(output.status.code() == Some(code) && line.contains(part), "{arguments}: {text}");
 }
 
+#[track_caller]
+fn expect_ok(place: &Place, run: &str) {
+    let (report, code) = place.document(&format!("{run} --format json"));
+    assert!(code == Some(0) && report["verdict"] == "ok", "{run}: {report}");
+}
+
+#[track_caller]
+fn expect_violation(place: &Place, run: &str, checker: &str) {
+    let (report, code) = place.document(&format!("{run} --format json"));
+    assert!(code == Some(1) && report["violations"][0]["checker"] == checker, "{run}: {report}");
+}
+
 #[test]
 fn a_run_in_which_every_update_times_out_is_unknown() {
     for (kind, timeout) in [("txn-kv", "60ms"), ("quorum-kv", "5ms")] {
@@ -44,7 +56,7 @@ fn a_run_in_which_every_update_times_out_is_unknown() {
 
         expect(&place, "run s.json", 3, "`workload.timeout`");
         expect(&place, "sweep s.json --seeds 5 --no-remember", 3, "`workload.timeout`");
-        expect(&place, "run s.json --set workload.timeout=2s", 0, "Ok");
+        expect_ok(&place, "run s.json --set workload.timeout=2s");
     }
 }
 
@@ -72,8 +84,8 @@ fn a_service_level_counts_an_outage_before_the_first_answer() {
     });
     let place = folder("raft-kv", &keys);
 
-    expect(&place, "run s.json", 1, "(service-level)");
-    expect(&place, "run s.json --set faults=[]", 0, "Ok");
+    expect_violation(&place, "run s.json", "service-level");
+    expect_ok(&place, "run s.json --set faults=[]");
 }
 
 #[test]
@@ -81,7 +93,7 @@ fn a_service_level_is_never_dropped_in_silence() {
     let place = Place::new();
     let run = "run patterns/31-request-batch --without request-batch";
 
-    expect(&place, &format!("{run} --set budget=unlimited"), 1, "(service-level)");
+    expect_violation(&place, &format!("{run} --set budget=unlimited"), "service-level");
     expect(&place, &format!("{run} --set checks=safety"), 2, "service-level");
 }
 
@@ -110,7 +122,7 @@ fn the_pauses_of_the_recovery_phase_are_no_outage() {
         "workload": { "clients": [{ "count": 20 }], "timeout": "3s" },
         "service-level": { "within": "1s", "share": 0.9, "outage": "400ms" },
     });
-    expect(&folder("quorum-kv", &keys), "run s.json", 0, "Ok");
+    expect_ok(&folder("quorum-kv", &keys), "run s.json");
 }
 
 #[test]
@@ -153,7 +165,7 @@ fn loss_overload_and_contention_are_no_violations() {
         [("paxos-kv", lossy), ("quorum-kv", hasty), ("raft-kv", overloaded), ("txn-kv", contended)]
     {
         let place = folder(kind, &keys);
-        for seed in 1..=10 {
+        for seed in 1..=effort::sample_size(3, 10) {
             let (report, _) = place.document(&format!("run s.json --seed {seed} --format json"));
             assert_eq!(report["violations"], json!([]), "{kind}, seed {seed}");
         }
@@ -173,13 +185,13 @@ fn a_leader_that_hears_nobody_must_resign() {
     let place = folder("raft-kv", &keys);
 
     expect(&place, "sweep s.json --seeds 30 --no-remember", 0, "");
-    expect(&place, "run s.json --without check-quorum", 1, "(progress)");
-    expect(&place, "run s.json --without check-quorum --set tail=all", 0, "Ok");
+    expect_violation(&place, "run s.json --without check-quorum", "progress");
+    expect_ok(&place, "run s.json --without check-quorum --set tail=all");
 }
 
 #[test]
 fn patient_clients_need_no_longer_limit() {
-    expect(&Place::new(), "run gossip-membership/swarm --set workload.timeout=10s", 0, "Ok");
+    expect_ok(&Place::new(), "run gossip-membership/swarm --set workload.timeout=10s");
 }
 
 #[test]

@@ -11,6 +11,8 @@ use elara_report::{self as report, junit};
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation, PairedRun};
+use expect_test::expect_file;
+use serde_json::Value;
 
 use crate::common;
 
@@ -52,21 +54,36 @@ fn the_failures_of_the_two_stories_fit_in_35_rows() {
     assert_short("run total-power-failure --without write-ahead-log");
 }
 
+/// The report of a story that goes well, as text and as JSON.
+fn story(name: &str) -> (String, Value) {
+    let report: Value = elara(&format!("run {name} --format json")).parse().unwrap();
+    assert_eq!(report["verdict"], "ok");
+    assert!(report["held"].as_array().unwrap().contains(&"durability".into()), "{report}");
+
+    let text = elara(&format!("run {name}"));
+    assert!(text.lines().count() <= 35, "{text}");
+    (text, report)
+}
+
 #[test]
-fn the_two_stories_say_what_happened_if_all_goes_well() {
-    for (name, sentence) in [
-        ("west-coast-partition", "the clients in west get no write acknowledged for 60."),
-        ("total-power-failure", "every node has restarted and replayed its log"),
-    ] {
-        let text = elara(&format!("run {name}"));
-        assert!(text.starts_with("Ok: ") && text.lines().count() <= 35, "{text}");
-        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(words.contains(sentence) && words.contains("longest outage"), "{text}");
-        assert_eq!(words.contains("replayed"), sentence.contains("replayed"), "{text}");
-        let report: serde_json::Value =
-            elara(&format!("run {name} --format json")).parse().unwrap();
-        assert!(report["held"].as_array().unwrap().contains(&"durability".into()), "{report}");
-    }
+fn the_report_of_the_partition_says_who_refused_writes() {
+    let (text, report) = story("west-coast-partition");
+    let seconds = |outage: &Value| outage["length-ns"].as_u64().unwrap() / 1_000_000_000;
+    let west = &report["groups"]["west"];
+    assert_eq!(seconds(&report["longest-outage"]), 0);
+    assert_eq!(seconds(&west["longest-write-outage"]), 60);
+    assert!(west["refused-writes"].as_u64() > Some(0), "{west}");
+
+    expect_file!["snapshots/west-coast-partition.txt"].assert_eq(&text);
+}
+
+#[test]
+fn the_report_of_the_power_failure_says_who_replayed_a_log() {
+    let (text, report) = story("total-power-failure");
+    assert_eq!(report["lost-writes"], 0);
+    assert!(report["failover"].is_object() && report["failover"]["is-unfinished"] != true);
+
+    expect_file!["snapshots/total-power-failure.txt"].assert_eq(&text);
 }
 
 /// The first word that is the id of a node or of a request (`s12.3`), or a digest.

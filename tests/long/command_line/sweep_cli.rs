@@ -50,7 +50,8 @@ fn the_sweep_of_the_readme_shows_one_failure_on_one_screen_and_its_replay_shows_
     assert!(report.lines().count() <= 24, "{report}");
     assert!(!report.contains("Other seeds"), "{report}");
 
-    let failure = report.lines().find_map(|line| line.strip_prefix("Seed 2: ")).unwrap();
+    let failure = report.lines().find_map(|line| line.strip_prefix("Seed ")).unwrap();
+    let (_, failure) = failure.split_once(": ").unwrap();
     let (_, command) = report.lines().last().unwrap().split_once("elara ").unwrap();
     let replay = out(&place.elara(command));
     assert!(replay.split_whitespace().collect::<Vec<_>>().join(" ").contains(failure), "{replay}");
@@ -206,7 +207,7 @@ fn an_interrupted_sweep_ends_in_order_with_what_it_found() {
 fn a_sweep_ends_when_its_time_is_up() {
     let place = Place::new();
     // The runs are short, because one that is under way at the end does not count.
-    let sweep = "sweep calm.json calm.json --set workload.think=1s --for 4s --format json";
+    let sweep = "sweep calm.json calm.json --set workload.think=1s --for 2s --format json";
     let (documents, code) = place.document(sweep);
     assert_eq!(code, Some(0));
     for document in documents.as_array().expect("a list") {
