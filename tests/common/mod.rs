@@ -12,6 +12,7 @@ pub mod program;
 pub mod proof;
 pub mod schema;
 pub mod steps;
+pub mod storm;
 #[cfg(target_os = "linux")]
 pub mod user;
 
@@ -22,13 +23,11 @@ use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::time::Duration;
 
-use elara_base::primitives::distribution::Distribution;
-use elara_base::primitives::time::Instant;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, ScheduledFault};
+use elara_simulation::world::fault::ScheduledFault;
 
 /// The text that a program printed on standard error.
 pub fn stderr(output: &Output) -> String {
@@ -112,19 +111,6 @@ pub fn paused_leader() -> Scenario {
 /// The scenario of the total power failure.
 pub const POWER_FAILURE: &str = "scenarios/total-power-failure.json";
 
-/// The total power failure in a quarter of its time: power fails at 8 s, after the first snapshots,
-/// and is back by 10 s.
-pub fn short_power_failure() -> Scenario {
-    let mut scenario = load(POWER_FAILURE);
-    for fault in &mut scenario.faults {
-        let Fault::PowerFailure(failure) = &mut fault.fault else { continue };
-        fault.at = Instant::ZERO + Duration::from_secs(8);
-        failure.restart = Some(Distribution::Uniform(Duration::ZERO, Duration::from_secs(2)));
-    }
-    scenario.duration = Duration::from_secs(14);
-    scenario
-}
-
 /// One run of a scenario, with some patterns off.
 pub fn run(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
     let options =
@@ -158,13 +144,13 @@ impl Mutants {
         &mut self,
         mutant: &impl Debug,
         judge: &str,
-        seeds: u64,
+        mut seeds: impl Iterator<Item = u64>,
         run: impl Fn(u64) -> RunReport,
     ) {
         let finds = |seed: &u64| run(*seed).violations.iter().any(|found| found.checker == judge);
-        match (1..=seeds).find(finds) {
+        match seeds.find(finds) {
             Some(seed) => self.found.push(format!("{mutant:?}: {judge}, seed {seed}")),
-            None => self.missed.push(format!("{mutant:?}: not {judge} in {seeds} seeds")),
+            None => self.missed.push(format!("{mutant:?}: not {judge} with any seed")),
         }
     }
 

@@ -22,9 +22,10 @@ pub fn sample<S: Strategy>(strategy: S) -> impl Iterator<Item = S::Value> {
     std::iter::repeat_with(move || strategy.new_tree(&mut runner).unwrap().current())
 }
 
-#[allow(clippy::disallowed_methods, reason = "the nightly build asks for a larger sample")]
-pub fn sample_size(variable: &str, default: usize) -> usize {
-    std::env::var(variable).map_or(default, |size| size.parse().unwrap())
+/// The seeds from 1 to `last`, beginning with one that has found the bug before. If that one no
+/// longer does, the search only takes longer. `--nocapture` then shows the seed to save instead.
+pub fn saved_seed_first(saved: u64, last: u64) -> impl Iterator<Item = u64> {
+    std::iter::once(saved).chain((1..=last).filter(move |&seed| seed != saved))
 }
 
 /// The shipped swarm of a system, with these values of `--set`.

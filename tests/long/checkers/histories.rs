@@ -11,24 +11,42 @@ use elara_scenario::Scenario;
 
 use crate::common;
 
-/// The result for the history of a run, which is the same for both forms of the file.
-pub fn checked(run: &RunReport) -> CheckReport {
+/// A format of history files.
+#[derive(Clone, Copy, Debug)]
+enum Format {
+    JsonLines,
+    Edn,
+}
+
+const FORMATS: [Format; 2] = [Format::JsonLines, Format::Edn];
+
+fn checked_as(format: Format, run: &RunReport) -> CheckReport {
     let history = &run.recording.history;
-    let [first, second] = [json_lines, edn].map(|render| {
-        let text = render(history, &remarks_of(run));
-        match read("-", text.as_bytes(), (None, Objects::Guess), &elara_workloads::known(&[])) {
-            Ok(History::Recording(recording)) => {
-                let report =
-                    recording.check(&recording.default_level(), &Assumed::default(), 4_000_000);
-                report.unwrap_or_else(|error| panic!("{}: {error}", run.scenario))
-            }
-            Ok(History::Decided(report)) => *report,
-            Err(error) => panic!("{}: {error}", run.scenario),
+    let text = match format {
+        Format::JsonLines => json_lines(history, &remarks_of(run)),
+        Format::Edn => edn(history, &remarks_of(run)),
+    };
+
+    let known = elara_workloads::known(&[]);
+    let report = match read("-", text.as_bytes(), (None, Objects::Guess), &known) {
+        Ok(History::Recording(recording)) => {
+            let report =
+                recording.check(&recording.default_level(), &Assumed::default(), 4_000_000);
+            report.unwrap_or_else(|error| panic!("{} as {format:?}: {error}", run.scenario))
         }
-    });
-    assert_eq!(first, second, "{}", run.scenario);
+        Ok(History::Decided(report)) => *report,
+        Err(error) => panic!("{} as {format:?}: {error}", run.scenario),
+    };
+
     let invoked = history.iter().filter(|event| event.phase == Phase::Invoke);
-    assert_eq!(first.operations, invoked.count() as u64, "{}", run.scenario);
+    assert_eq!(report.operations, invoked.count() as u64, "{} as {format:?}", run.scenario);
+    report
+}
+
+/// The result for the history of a run, which is the same in both formats.
+pub fn checked(run: &RunReport) -> CheckReport {
+    let [first, second] = FORMATS.map(|format| checked_as(format, run));
+    assert_eq!(first, second, "{}", run.scenario);
     first
 }
 
@@ -66,23 +84,22 @@ fn the_history_of_each_system_has_the_verdict_of_its_run() {
     );
 }
 
-/// With its pattern, no history is accused. Without it, a history is accused exactly if a checker
-/// of histories accused the run.
-#[test]
-fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
+/// Checks that a history is accused exactly if a checker of histories accused the run. It runs the
+/// scenario of each pattern without each list of `patterns_off`. Returns the accused models.
+fn accused_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<String> {
+    let checkers =
+        ["linearizability", "bounded-staleness", "consistent-offsets", "strict-serializable"];
+    // Parsing takes most of the time, so by default the formats take turns.
+    let reads_both_formats = effort::sample_size(false, true);
+    let files =
+        common::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
+
     let mut accused = Vec::new();
-    for file in common::shipped().iter().filter(|file| file.starts_with("scenarios/patterns/")) {
-        let scenario = common::load(file);
-        let ablations = scenario.ablations.iter().map(|pair| &pair.off[..]);
-        for without in ablations.chain([&[][..]]) {
-            let run = run(&scenario, without, scenario.seed);
-            let report = checked(&run);
-            let checkers = [
-                "linearizability",
-                "bounded-staleness",
-                "consistent-offsets",
-                "strict-serializable",
-            ];
+    for (file, &format) in files.zip(FORMATS.iter().cycle()) {
+        let scenario = common::load(&file);
+        for without in patterns_off(&scenario) {
+            let run = run(&scenario, &without, scenario.seed);
+            let report = if reads_both_formats { checked(&run) } else { checked_as(format, &run) };
             let is_visible = run.violations.iter().any(|found| {
                 checkers.contains(&&*found.checker)
                     || (report.model == "bank" && found.checker == "snapshot-read")
@@ -95,7 +112,19 @@ fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
             accused.extend(is_visible.then_some(report.model));
         }
     }
+    accused
+}
+
+#[test]
+fn with_its_pattern_no_history_is_accused() {
+    assert_eq!(accused_models(|_| vec![Vec::new()]), [""; 0]);
+}
+
+#[test]
+fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
+    let accused =
+        accused_models(|scenario| scenario.ablations.iter().map(|pair| pair.off.clone()).collect());
     for model in ["key-value", "bank"] {
-        assert!(accused.iter().any(|it| it == model), "{model} is not among {accused:?}");
+        assert!(accused.iter().any(|name| name == model), "{model} is not among {accused:?}");
     }
 }

@@ -18,9 +18,6 @@ use elara_scenario::expectations::Expectation;
 
 use crate::common;
 
-/// Of a long animation, only this many frames are checked.
-const FRAMES_MAX: usize = 40;
-
 /// The events up to a frame.
 struct Past<'a> {
     run: &'a RunReport,
@@ -272,6 +269,8 @@ fn is_red(shape: &str) -> bool {
 
 #[test]
 fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red() {
+    // Of a long animation, only this many frames are checked, and the last one.
+    let frames_max = effort::sample_size(10, 40);
     let (mut problems, mut checked) = (Vec::new(), BTreeMap::<&str, usize>::new());
     let lessons = elara::book::SCENARIOS
         .iter()
@@ -285,12 +284,12 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
         for (run, explanation) in runs.iter().zip(&explanations) {
             let scene = Scene {
                 views: runs[1].overview.views.clone(),
-                ..Scene::of(run, Some(explanation))
+                ..Scene::outline(run, Some(explanation))
             };
             let (animation, words) = (Animation::of(run, &scene), run.words());
             let last = animation.frames.len() - 1;
             let mut has_red = false;
-            for frame in (0..last).step_by(last.div_ceil(FRAMES_MAX)).chain([last]) {
+            for frame in (0..last).step_by(last.div_ceil(frames_max)).chain([last]) {
                 let past = Past {
                     run,
                     words: &words,

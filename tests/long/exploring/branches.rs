@@ -14,7 +14,6 @@ use elara_scenario::Scenario;
 
 use crate::common;
 
-const SEQUENCES: usize = 500;
 const ACTIONS_MAX: u64 = 5;
 /// The number of variants of [`Action`].
 const KINDS: usize = 11;
@@ -190,14 +189,16 @@ fn check_all<T>(cases: impl Iterator<Item = T>, check: impl Fn(T)) {
 }
 
 #[test]
-fn every_action_works_in_every_lesson() {
-    check_all(lessons().iter(), |file| {
+fn every_action_works_and_every_lesson_takes_actions() {
+    // By default the lessons take turns, each with two kinds, such as a crash and a restart.
+    let turns = effort::sample_size(KINDS.div_ceil(2), 1);
+    check_all(lessons().iter().enumerate(), |(number, file)| {
         let lesson = Visit::with_pattern(file);
         // Many animations end after the final reads, which makes their past the hardest to keep.
         let end = lesson.time(lesson.animation.frames.len() - 1);
         lesson.act(end, &Action::Read(lesson.scenario.cluster.names[0].clone()));
         let mut latest: Option<Visit> = None;
-        for kind in 0..KINDS {
+        for kind in (0..KINDS).filter(|kind| kind / 2 % turns == number % turns) {
             // A restart, say, is possible only after the action before it.
             let offer = [Some(&lesson), latest.as_ref()].into_iter().flatten().find_map(|visit| {
                 let count = visit.animation.frames.len();
@@ -212,10 +213,10 @@ fn every_action_works_in_every_lesson() {
     });
 }
 
-fn visit_at_random(lesson: &Visit, seed: u64) {
+fn visit_at_random(lesson: &Visit, seed: u64, actions_max: u64) {
     let mut latest = None;
     let mut random = Stream::new(seed, Purpose::Nemesis, 0, 0);
-    for _ in 0..=random.below(ACTIONS_MAX) {
+    for _ in 0..=random.below(actions_max) {
         let visit = latest.as_ref().unwrap_or(lesson);
         // Most visitors go on from their last action. Some rewind.
         let last = visit.scenario.branches.last().filter(|_| random.below(5) > 0);
@@ -231,19 +232,21 @@ fn visit_at_random(lesson: &Visit, seed: u64) {
 #[test]
 fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
     let lessons = lessons();
-    let count = SEQUENCES.div_ceil(lessons.len());
-    check_all((0..).zip(&lessons), |(first_seed, file)| {
+    let stride = effort::sample_size(4, 1);
+    let sequences_each = effort::sample_size(1, 13);
+    check_all((0..).zip(&lessons).step_by(stride), |(first_seed, file)| {
         let lesson = Visit::with_pattern(file);
-        for seed in (first_seed..).step_by(lessons.len()).take(count) {
-            visit_at_random(&lesson, seed);
+        for seed in (first_seed..).step_by(lessons.len()).take(sequences_each) {
+            visit_at_random(&lesson, seed, ACTIONS_MAX);
         }
     });
 }
 
 #[test]
 fn actions_keep_the_past_without_the_pattern_too() {
+    let actions_max = effort::sample_size(1, ACTIONS_MAX);
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(&Visit::of(common::load(&file), file + " (off)"), seed);
+        visit_at_random(&Visit::of(common::load(&file), file + " (off)"), seed, actions_max);
     });
 }
 

@@ -2,6 +2,7 @@
 //! failures are known.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::SweepReport;
@@ -19,23 +20,29 @@ const BUGS: &[(&str, &[&str])] = &[
     ("raft-kv", &["idempotent-receiver", "majority-quorum", "read-index"]),
 ];
 
-fn swept(system: &str, without: &[&str]) -> SweepReport {
+fn swept(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> SweepReport {
     let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
     let without = without.iter().map(|&off| off.to_owned()).collect();
     // Without versioned values, only one seed in 15 fails.
     let to = if system == "txn-kv" { 100 } else { 30 };
-    let options = SweepOptions { seeds: Seeds { from: 1, to }, without, ..SweepOptions::default() };
+    let options = SweepOptions {
+        seeds: Seeds { from: 1, to },
+        without,
+        failures_max,
+        ..SweepOptions::default()
+    };
     let system = shipped(&scenario.system).expect("it comes with elara");
     sweep(system, &scenario, &options).expect("it runs")
 }
 
 #[test]
 fn most_failures_of_a_bug_share_a_cause_and_other_bugs_have_others() {
+    let failures_max = effort::sample_size(NonZeroU64::new(3), None);
     let (mut failures, mut elsewhere) = (0, 0);
     for (system, patterns) in BUGS {
         let mut causes = BTreeMap::new();
         for pattern in *patterns {
-            let report = swept(system, &[pattern]);
+            let report = swept(system, &[pattern], failures_max);
             let main = report.causes.iter().max_by_key(|cause| cause.runs);
             let main = main.unwrap_or_else(|| panic!("nothing breaks without {pattern}"));
             println!("{system} without {pattern}: {:?}", report.causes);
@@ -50,7 +57,7 @@ fn most_failures_of_a_bug_share_a_cause_and_other_bugs_have_others() {
 
 #[test]
 fn two_bugs_in_one_program_are_two_causes() {
-    let report = swept("raft-kv", &["majority-quorum", "idempotent-receiver"]);
+    let report = swept("raft-kv", &["majority-quorum", "idempotent-receiver"], None);
     for rule in ["at-most-once", "leader-completeness"] {
         let mut causes = report.causes.iter();
         assert!(causes.any(|it| it.cause == rule), "{rule}: {:#?}", report.causes);

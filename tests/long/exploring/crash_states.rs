@@ -263,9 +263,8 @@ fn compare(programs: usize, runs_until_stopped: bool) {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "the nightly build asks for more programs")]
 fn the_default_finds_what_brute_force_finds_and_claims_no_state_that_it_skips() {
-    compare(std::env::var("ELARA_CRASH_PROGRAMS").map_or(40, |it| it.parse().unwrap()), false);
+    compare(effort::sample_size(20, 1_000), false);
 }
 
 #[test]

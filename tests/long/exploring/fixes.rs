@@ -181,15 +181,25 @@ fn replay_has_one_exit_code_for_each_answer() {
             output.status.code() == Some(code) && printed.contains(expected),
             "{name}: {printed}"
         );
+        printed
     };
     // By then, the follower has caught up for the read.
     let read = "/workload/script/1/at";
     let at = record.pointer(read).and_then(Json::as_str).expect("the script has a read");
     let at = elara_scenario::parse_duration(at).expect("it is valid");
     let later = elara_scenario::duration_text(at + Duration::from_millis(100));
-    replay("suite/fixed.json", "/without", json!([]), 0, "Ok: not reproduced in 1,000 variations");
-    replay("suite/fixed-too.json", "/without", json!([]), 0, "With the recorded code, ");
+    let fixed = replay(
+        "suite/fixed.json",
+        "/without",
+        json!([]),
+        0,
+        "Ok: not reproduced in 1,000 variations",
+    );
+    assert!(fixed.contains("With the recorded code, "), "{fixed}");
+    fs::copy(place.path("suite/fixed.json"), place.path("suite/copy.json")).expect("there is room");
     assert_eq!(place.elara("replay suite").status.code(), Some(0));
+    fs::remove_file(place.path("suite/copy.json")).expect("it is there");
+
     replay("slower.json", "/disk/access", json!("1ns"), 1, "the file has been edited");
     replay("suite/hidden.json", read, json!(later), 1, "Not fixed: it still fails in ");
     assert_eq!(place.elara("replay target/elara").status.code(), Some(1), "there is a new record");
@@ -204,10 +214,10 @@ fn replay_has_one_exit_code_for_each_answer() {
 
     let (runs, code) = place.document("replay suite --format json");
     assert_eq!(
-        (code, &runs[0]["verdict"], &runs[2]["verdict"]),
+        (code, &runs[0]["verdict"], &runs[1]["verdict"]),
         (Some(1), &json!("ok"), &json!("violation"))
     );
-    assert!(runs[2]["variations"]["failed"].as_u64() > Some(0));
+    assert!(runs[1]["variations"]["failed"].as_u64() > Some(0));
     place.refused("replay record.json --debug n1@5ms", "only for real programs");
 }
 

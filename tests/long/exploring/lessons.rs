@@ -19,7 +19,7 @@ fn lesson(name: &str) -> Scenario {
 fn animation(scenario: &Scenario, options: RunOptions) -> Animation {
     let options = RunOptions { keep_trace: true, ..options };
     let run = elara_run::run(scenario, &options).expect("it runs");
-    Animation::of(&run, &Scene::of(&run, None))
+    Animation::of(&run, &Scene::outline(&run, None))
 }
 
 #[test]

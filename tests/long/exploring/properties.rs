@@ -30,10 +30,11 @@ fn config(cases: u32, seed: u64) -> Config {
 #[test]
 fn a_sweep_injects_only_the_faults_that_the_protocol_survives() {
     let system = viewstamped();
-    let options = SweepOptions { seeds: Seeds { from: 1, to: 300 }, ..SweepOptions::default() };
+    let runs = effort::sample_size(60, 300);
+    let options = SweepOptions { seeds: Seeds { from: 1, to: runs }, ..SweepOptions::default() };
     let report = sweep(&system, &load_for(&system, SCENARIO), &options).expect("it can be run");
     assert!(
-        report.as_expected() && report.ok == 300,
+        report.as_expected() && report.ok == runs,
         "{:?} {:?}",
         report.causes,
         report.unknown_because

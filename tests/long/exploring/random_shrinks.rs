@@ -1,5 +1,5 @@
 //! Shrinking keeps a failure real: random failures of systems that lack a pattern are shrunk, and
-//! each result is judged by further runs. `ELARA_SHRINKS` sets the size of the sample.
+//! each result is judged by further runs.
 
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::systems::shipped;
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use crate::common;
-use crate::sample::{SYSTEMS, command, sample, sample_size, swarm};
+use crate::sample::{SYSTEMS, command, sample, swarm};
 
 fn violated(scenario: &Scenario) -> Vec<String> {
     let run = common::run(scenario, scenario.seed, &[]);
@@ -39,7 +39,8 @@ fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Optio
 #[test]
 fn a_shrunk_run_fails_with_the_original_recovery_phase_and_passes_on_the_correct_system() {
     // A search that is stopped early must have a true result too.
-    let cases = (select(&SYSTEMS[..]), any::<[Index; 2]>(), 1..1_000_000_u64, 10..400_u64);
+    let runs_max: u64 = effort::sample_size(100, 400);
+    let cases = (select(&SYSTEMS[..]), any::<[Index; 2]>(), 1..1_000_000_u64, 10..runs_max);
     let results = sample(cases).filter_map(|(system, [pattern, checker], seed, runs)| {
         let pattern = pattern.get(swarm(system, &[]).unwrap().system.description.ablations).name;
         let without = format!(r#"without=["{pattern}"]"#);
@@ -53,7 +54,7 @@ fn a_shrunk_run_fails_with_the_original_recovery_phase_and_passes_on_the_correct
         println!("elara shrink {command} --checker {checker} --runs {runs}: {flaw:?}");
         Some(flaw)
     });
-    let flaws: Vec<_> = results.take(sample_size("ELARA_SHRINKS", 4)).flatten().collect();
+    let flaws: Vec<_> = results.take(effort::sample_size(2, 200)).flatten().collect();
     assert!(flaws.is_empty(), "{flaws:?}");
 }
 

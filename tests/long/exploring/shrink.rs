@@ -388,24 +388,35 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
     assert_eq!(error, ShrinkError::Stopped, "nobody says that it does not fail");
 }
 
-#[test]
-fn the_stories_shrink_to_a_few_faults_and_operations() {
+fn assert_shrinks_to_a_few_faults_and_operations(file: &str, off: &str) {
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
-    for (file, off) in [
-        ("scenarios/west-coast-partition.json", "majority-quorum"),
-        ("scenarios/patterns/33-raft-durable-vote.json", "durable-vote"),
-        ("scenarios/patterns/33-raft-joint-consensus.json", "joint-consensus"),
-    ] {
-        let mut scenario = common::load(file);
-        scenario.without.push(off.into());
-        let shrunk = shrunk(system, &scenario);
-        let size = shrunk.after;
-        assert!(size.faults <= 5 && size.operations <= 12 && shrunk.complete, "{file}: {size:?}");
-        let named = shrunk.scenario.about.contains(&format!("Without {off}: "));
-        assert!(named || scenario.without.len() > 1, "{}", shrunk.scenario.about);
-        assert!(shrunk.scenario.about.starts_with("Violation: "), "{}", shrunk.scenario.about);
-        replays(system, &shrunk);
-    }
+    let mut scenario = common::load(file);
+    scenario.without.push(off.into());
+    let shrunk = shrunk(system, &scenario);
+    let size = shrunk.after;
+    assert!(size.faults <= 5 && size.operations <= 12 && shrunk.complete, "{file}: {size:?}");
+    let named = shrunk.scenario.about.contains(&format!("Without {off}: "));
+    assert!(named || scenario.without.len() > 1, "{}", shrunk.scenario.about);
+    assert!(shrunk.scenario.about.starts_with("Violation: "), "{}", shrunk.scenario.about);
+    replays(system, &shrunk);
+}
+
+#[test]
+fn a_split_brain_shrinks_to_a_few_faults_and_operations() {
+    let file = "scenarios/west-coast-partition.json";
+    assert_shrinks_to_a_few_faults_and_operations(file, "majority-quorum");
+}
+
+#[test]
+fn a_forgotten_vote_shrinks_to_a_few_faults_and_operations() {
+    let file = "scenarios/patterns/33-raft-durable-vote.json";
+    assert_shrinks_to_a_few_faults_and_operations(file, "durable-vote");
+}
+
+#[test]
+fn a_jump_to_new_members_shrinks_to_a_few_faults_and_operations() {
+    let file = "scenarios/patterns/33-raft-joint-consensus.json";
+    assert_shrinks_to_a_few_faults_and_operations(file, "joint-consensus");
 }
 
 #[test]

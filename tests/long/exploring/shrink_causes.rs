@@ -189,6 +189,12 @@ fn scenario(system: &dyn System, rest: &str) -> Scenario {
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
+fn violates(system: &dyn System, scenario: &Scenario, seed: u64, checker: &str) -> bool {
+    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+    let run = run_on(system, scenario, &options).expect("it runs");
+    run.violations.iter().any(|found| found.checker == checker)
+}
+
 /// Shrinks a failure of more than a hundred operations to at most six faults and six operations.
 fn shrunk(system: &dyn System, scenario: &Scenario, checker: &str) -> Shrunk {
     let options = ShrinkOptions { checker: Some(checker.into()), ..ShrinkOptions::default() };
@@ -210,7 +216,8 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
            "workload": { "clients": [{ "count": 4 }], "keys": 4, "routing": "roaming" },
            "duration": "15s""#,
     );
-    scenario.seed = 2;
+    let seed = (1..=50).find(|&seed| violates(&system, &scenario, seed, "linearizability"));
+    scenario.seed = seed.expect("a later write gets an earlier stamp");
     let shrunk = shrunk(&system, &scenario, "linearizability");
     assert_ne!(shrunk.scenario.clock.drift_ppm, (0, 0), "the rates are the cause");
 }
@@ -228,11 +235,7 @@ fn a_request_that_is_never_answered_needs_only_who_blocks_it() {
            ],
            "duration": "6s""#,
     );
-    let fails = |seed: &u64| {
-        let options = RunOptions { seed: Some(*seed), ..RunOptions::default() };
-        let run = run_on(&system, &scenario, &options).expect("it runs");
-        run.violations.iter().any(|found| found.checker == "progress")
-    };
+    let fails = |seed: &u64| violates(&system, &scenario, *seed, "progress");
     let failing: Vec<u64> = (1..=50).filter(fails).take(2).collect();
     assert_eq!(failing.len(), 2, "a node crashes with a lock");
     for seed in failing {

@@ -119,11 +119,13 @@ fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
 #[test]
 fn shrinking_ends_at_an_error_in_any_run() {
     let scenario = failing();
-    let text =
-        report_each_error(5, |system| match shrink(system, &scenario, &ShrinkOptions::default()) {
+    let step = effort::sample_size(23, 5);
+    let text = report_each_error(step, |system| {
+        match shrink(system, &scenario, &ShrinkOptions::default()) {
             Ok(shrunk) => shrunk.scenario.to_json(),
             Err(error) => error.to_string(),
-        });
+        }
+    });
     assert!(text.contains("variations") && text.contains("Missing fsync"), "{text}");
 }
 
@@ -142,7 +144,7 @@ fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
 fn variations_end_at_an_error_in_any_run() {
     let record = shrink(&counters(), &failing(), &ShrinkOptions::default()).expect("it fails");
     let failure = record.scenario.failure.as_ref().expect("it is a record");
-    let text = report_each_error(1, |system| {
+    let text = report_each_error(effort::sample_size(7, 1), |system| {
         match search(system, &record.scenario, failure, &record.report, &|| false, &mut |_| {}) {
             Ok(found) => found.report.lines().join(" "),
             Err(error) => error.message,

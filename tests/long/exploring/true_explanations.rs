@@ -1,14 +1,7 @@
 //! Explanations are checked like verdicts: the explanations of every ablation, over many seeds, are
 //! compared with their traces.
-//!
-//! `FAILURES=34 cargo test --profile quick --test long true_explanations --
-//! --nocapture` checks 34 failing runs of each ablation, and `EXPLANATIONS=FOLDER` writes their
-//! explanations there.
-
-#![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 
 use elara_explanation::{Explanation, side_by_side};
 use elara_run::options::RunOptions;
@@ -17,31 +10,13 @@ use elara_scenario::Scenario;
 
 use crate::common::{self, judge};
 
-/// The failing runs that are checked for each ablation and each of its scenarios.
-const FAILURES: u64 = 3;
-/// The search for them gives up after this many seeds for each.
+/// The search for failing runs gives up after this many seeds for each one that is wanted.
 const SEEDS_EACH: u64 = 10;
 
 /// A swarm has all kinds of faults, and so the most confusing traces. But most of its seeds do not
 /// miss a given pattern.
 fn is_swarm(file: &str) -> bool {
     file.ends_with("/swarm.json")
-}
-
-/// The scenarios in which a pattern is missed, and the swarms, each with the patterns that are off.
-fn ablations() -> Vec<(String, Scenario, Vec<String>)> {
-    let scenarios = common::shipped().into_iter().map(|file| (common::load(&file), file));
-    let pairs = scenarios.flat_map(|(scenario, file)| {
-        let mut pairs: Vec<Vec<String>> =
-            scenario.ablations.iter().map(|pair| pair.off.clone()).collect();
-        if is_swarm(&file) {
-            pairs.extend(
-                scenario.system.description.ablations.iter().map(|it| vec![it.name.to_owned()]),
-            );
-        }
-        pairs.into_iter().map(move |off| (file.clone(), scenario.clone(), off))
-    });
-    pairs.collect()
 }
 
 fn traced(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
@@ -65,63 +40,99 @@ fn comparison_problems(scenario: &Scenario, runs: [&RunReport; 2]) -> Vec<String
         .collect()
 }
 
-#[test]
-fn the_explanations_of_all_ablations_are_true() {
-    let wanted = std::env::var("FAILURES").map_or(FAILURES, |it| it.parse().expect("a number"));
-    let folder = std::env::var("EXPLANATIONS").ok();
-    let (work, results) = (Mutex::new(ablations().into_iter()), Mutex::new(Vec::new()));
-    let next = || work.lock().expect("no worker panics").next();
-    let check = || {
-        while let Some((file, scenario, off)) = next() {
-            let seeds = if is_swarm(&file) { FAILURES + wanted / 5 } else { wanted * SEEDS_EACH };
-            let runs = (1..=seeds).map(|seed| traced(&scenario, seed, &off));
-            let failures =
-                runs.filter_map(|run| Some((Explanation::of_first(&scenario, &run)?, run)));
-            for (number, (explanation, run)) in (0..wanted).zip(failures) {
-                let mut problems = judge::problems(&explanation, &run);
-                problems.extend(common::proof::problem(&scenario, &run, &explanation));
-                if number % 8 == 0 {
-                    problems.extend(comparison_problems(
-                        &scenario,
-                        [&traced(&scenario, run.seed, &[]), &run],
-                    ));
-                }
-                let command =
-                    format!("elara run {file} --without {} --seed {}", off.join(","), run.seed);
-                if let Some(folder) = &folder {
-                    let path =
-                        format!("{folder}/{}-{}-{}.txt", scenario.name, off.join("-"), run.seed);
-                    std::fs::write(
-                        path,
-                        format!("{command}\n{}\n", explanation.lines().join("\n")),
-                    )
-                    .expect("the folder exists");
-                }
-                let result =
-                    (off.clone(), explanation.first_mistake().is_some(), command, problems);
-                results.lock().expect("no worker panics").push(result);
+/// The judgements of many explanations.
+#[derive(Default)]
+struct Judgements {
+    runs: usize,
+    problems: Vec<String>,
+    /// The commands of the runs whose explanations show no broken rule.
+    without_cause: Vec<String>,
+}
+
+impl Judgements {
+    /// Judges the first failing runs without some patterns, and returns whether there was any.
+    fn add(&mut self, file: &str, off: &[String]) -> bool {
+        let wanted = effort::sample_size(1, 3);
+        let seeds = if is_swarm(file) { wanted } else { wanted * SEEDS_EACH };
+        let scenario = common::load(file);
+        let runs = (1..=seeds).map(|seed| traced(&scenario, seed, off));
+        let failures = runs.filter_map(|run| Some((Explanation::of_first(&scenario, &run)?, run)));
+
+        let runs_before = self.runs;
+        for (number, (explanation, run)) in (0..wanted).zip(failures) {
+            let mut problems = judge::problems(&explanation, &run);
+            problems.extend(common::proof::problem(&scenario, &run, &explanation));
+            if number == 0 {
+                let sound = traced(&scenario, run.seed, &[]);
+                problems.extend(comparison_problems(&scenario, [&sound, &run]));
+            }
+
+            let command =
+                format!("elara run {file} --without {} --seed {}", off.join(","), run.seed);
+            self.runs += 1;
+            self.problems.extend(problems.iter().map(|problem| format!("{command}: {problem}")));
+            if explanation.first_mistake().is_none() {
+                self.without_cause.push(command);
             }
         }
-    };
-    std::thread::scope(|scope| {
-        scope.spawn(check);
-        check();
-    });
-    let results = results.into_inner().expect("no worker panics");
-    let with_cause = results.iter().filter(|it| it.1).count();
-    println!("{} failing runs, {with_cause} with a broken rule", results.len());
-    let wrong = results.iter().flat_map(|(.., command, problems)| {
-        problems.iter().map(move |it| format!("{command}: {it}"))
-    });
-    let wrong: Vec<String> = wrong.collect();
-    assert!(wrong.is_empty(), "{} problems:\n{}", wrong.len(), wrong.join("\n"));
-    let checked: BTreeSet<&String> = results.iter().flat_map(|it| &it.0).collect();
-    let all = ablations();
-    let unchecked: Vec<_> =
-        all.iter().flat_map(|it| &it.2).filter(|off| !checked.contains(off)).collect();
-    assert!(unchecked.is_empty(), "no run failed without {unchecked:?}");
-    let bare: Vec<_> = results.iter().filter(|it| !it.1).map(|it| &it.2).collect();
-    assert!(10 * with_cause >= 8 * results.len(), "too many show no broken rule: {bare:#?}");
+        self.runs > runs_before
+    }
+
+    fn assert_all_true(self) {
+        let Self { runs, problems, without_cause } = self;
+        assert!(runs > 0, "no run has failed");
+        assert!(problems.is_empty(), "{} problems:\n{}", problems.len(), problems.join("\n"));
+        assert!(
+            5 * without_cause.len() <= runs,
+            "too many of {runs} show no broken rule: {without_cause:#?}"
+        );
+    }
+}
+
+/// Judges the ablations that some shipped scenarios list. Of a swarm, it judges all ablations of
+/// the system.
+fn judge_ablations(is_selected: impl Fn(&str) -> bool) {
+    let mut judgements = Judgements::default();
+    for file in common::shipped().iter().filter(|file| is_selected(file)) {
+        let scenario = common::load(file);
+        for pair in &scenario.ablations {
+            let has_failed = judgements.add(file, &pair.off);
+            assert!(has_failed || is_swarm(file), "{file}: no run failed without {:?}", pair.off);
+        }
+        if is_swarm(file) {
+            for ablation in scenario.system.description.ablations {
+                judgements.add(file, &[ablation.name.to_owned()]);
+            }
+        }
+    }
+    judgements.assert_all_true();
+}
+
+fn is_pattern_or_swarm(file: &str) -> bool {
+    file.starts_with("scenarios/patterns/") || is_swarm(file)
+}
+
+#[test]
+fn the_explanations_of_the_ablations_of_patterns_and_swarms_are_true() {
+    judge_ablations(is_pattern_or_swarm);
+}
+
+#[test]
+fn the_explanations_of_all_other_ablations_are_true() {
+    judge_ablations(|file| !is_pattern_or_swarm(file));
+}
+
+/// So the two tests above judge a failure without each pattern.
+#[test]
+fn each_pattern_is_off_in_an_ablation_that_must_fail() {
+    let files = common::shipped().into_iter().filter(|file| !is_swarm(file));
+    let pairs = files.flat_map(|file| common::load(&file).ablations);
+    let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
+    for system in elara_scenario::book::descriptions() {
+        for ablation in system.ablations {
+            assert!(paired.contains(ablation.name), "{}", ablation.name);
+        }
+    }
 }
 
 #[test]

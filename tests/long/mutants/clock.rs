@@ -160,7 +160,7 @@ fn each_mistake_of_a_clock_is_found() {
         (Mistake::NoLimitAhead, "clock-bounds", WILD),
         (Mistake::ObserveOnlyRequests, "clock-condition", RESTARTS),
     ] {
-        mutants.hunt(&mistake, judge, 20, |seed| stamps(mistake, faults, seed));
+        mutants.hunt(&mistake, judge, 1..=20, |seed| stamps(mistake, faults, seed));
     }
     mutants.assert_all_found();
 }
@@ -289,7 +289,7 @@ fn each_mistake_of_a_wait_is_found() {
     }
     let mut mutants = Mutants::of("the wait for clocks");
     for wait in [Wait::AfterRelease, Wait::UntilShown] {
-        mutants.hunt(&wait, "linearizability", 20, |seed| register(wait, seed));
+        mutants.hunt(&wait, "linearizability", 1..=20, |seed| register(wait, seed));
     }
     mutants.assert_all_found();
 }

@@ -26,6 +26,7 @@ use elara_systems::consistent_core::{
 };
 
 use crate::common::Mutants;
+use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -251,7 +252,7 @@ const LAGGING: &str = r#"[
 #[test]
 fn without_a_mistake_the_judges_are_content() {
     for faults in [SPLIT, ALONE, DEPOSED, SLOW, LAGGING] {
-        for seed in 1..=3 {
+        for seed in 1..=effort::sample_size(1, 3) {
             let report = run(Mistake::None, &with_faults(faults, 1), seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
         }
@@ -261,19 +262,20 @@ fn without_a_mistake_the_judges_are_content() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("consistent-core");
-    for (mistake, judge, faults) in [
-        (Mistake::CachedOwnersAfterLeaseLoss, "linearizability", SPLIT),
-        (Mistake::LeaseFromReplyTime, "linearizability", SPLIT),
-        (Mistake::OldLeaderRevokes, "linearizability", DEPOSED),
-        (Mistake::ReadsBeforeItFences, "mutual-exclusion", SLOW),
-        (Mistake::RenewalWithoutChanges, "linearizability", ALONE),
-        (Mistake::ResumesOnLaggingNode, "watch-completeness", LAGGING),
-        (Mistake::ResumesAfterAGap, "watch-completeness", SPLIT),
+    for (mistake, judge, faults, saved_seed) in [
+        (Mistake::CachedOwnersAfterLeaseLoss, "linearizability", SPLIT, 15),
+        (Mistake::LeaseFromReplyTime, "linearizability", SPLIT, 13),
+        (Mistake::OldLeaderRevokes, "linearizability", DEPOSED, 82),
+        (Mistake::ReadsBeforeItFences, "mutual-exclusion", SLOW, 4),
+        (Mistake::RenewalWithoutChanges, "linearizability", ALONE, 3),
+        (Mistake::ResumesOnLaggingNode, "watch-completeness", LAGGING, 1),
+        (Mistake::ResumesAfterAGap, "watch-completeness", SPLIT, 1),
     ] {
         // A new owner that writes at once raises the fence by that.
         let reads = if mistake == Mistake::ReadsBeforeItFences { 40 } else { 1 };
         let scenario = with_faults(faults, reads);
-        mutants.hunt(&mistake, judge, 200, |seed| run(mistake, &scenario, seed));
+        let seeds = saved_seed_first(saved_seed, 200);
+        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, &scenario, seed));
     }
     mutants.assert_all_found();
 }

@@ -399,7 +399,7 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
 
 #[test]
 fn without_a_mistake_all_know_the_same_and_follow_one_leader() {
-    for seed in 1..=10 {
+    for seed in 1..=effort::sample_size(3, 10) {
         for tail in [HealScope::All, HealScope::Majority] {
             let report = explain(Mistake::None, tail, seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");

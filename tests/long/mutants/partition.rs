@@ -12,6 +12,7 @@ use elara_systems::partition_log::description::{DESCRIPTION, settings};
 use elara_systems::partition_log::{PartitionLog, Parts, Settings};
 
 use crate::common::Mutants;
+use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug)]
 enum Mistake {
@@ -106,7 +107,7 @@ fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
 
 #[test]
 fn without_a_mistake_nothing_is_found() {
-    for seed in 1..=15 {
+    for seed in 1..=effort::sample_size(5, 15) {
         for set in [&[], LOSSY] {
             let report = run(Mistake::None, set, seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
@@ -117,16 +118,17 @@ fn without_a_mistake_nothing_is_found() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("partition-log");
-    for (mistake, judge, set) in [
-        (Mistake::OldEpochFramesAccepted, "ordered-channel", &[][..]),
-        (Mistake::ResendFromSentNotAcknowledged, "log-matching", &[]),
-        (Mistake::ResendOverlapAppendedTwice, "log-matching", &[]),
-        (Mistake::HeartbeatOnOtherSocket, "progress", LOSSY),
-        (Mistake::FollowerMarkWithinLastIndex, "state-machine-safety", &[]),
-        (Mistake::TruncateToMark, "durability", &[]),
-        (Mistake::ShrinksBeforeItIsAgreed, "durability", &[]),
+    for (mistake, judge, set, saved_seed) in [
+        (Mistake::OldEpochFramesAccepted, "ordered-channel", &[][..], 1),
+        (Mistake::ResendFromSentNotAcknowledged, "log-matching", &[], 1),
+        (Mistake::ResendOverlapAppendedTwice, "log-matching", &[], 1),
+        (Mistake::HeartbeatOnOtherSocket, "progress", LOSSY, 1),
+        (Mistake::FollowerMarkWithinLastIndex, "state-machine-safety", &[], 30),
+        (Mistake::TruncateToMark, "durability", &[], 3),
+        (Mistake::ShrinksBeforeItIsAgreed, "durability", &[], 39),
     ] {
-        mutants.hunt(&mistake, judge, 200, |seed| run(mistake, set, seed));
+        let seeds = saved_seed_first(saved_seed, 200);
+        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, set, seed));
     }
     mutants.assert_all_found();
 }

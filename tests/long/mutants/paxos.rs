@@ -261,7 +261,7 @@ fn run(mistake: Mistake, faults: Vec<ScheduledFault>, seed: u64) -> RunReport {
 
 #[test]
 fn without_a_mistake_all_nodes_agree_on_every_slot() {
-    for seed in 1..=20 {
+    for seed in 1..=effort::sample_size(5, 20) {
         for faults in [Vec::new(), wipes()] {
             let report = run(Mistake::None, faults, seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
@@ -284,7 +284,7 @@ fn each_mistake_is_found() {
     let mut mutants = Mutants::of("Paxos");
     for (mistake, judge) in mistakes {
         let faults = || if mistake == Mistake::WipedAcceptorAnswers { wipes() } else { Vec::new() };
-        mutants.hunt(&mistake, judge, 60, |seed| run(mistake, faults(), seed));
+        mutants.hunt(&mistake, judge, 1..=60, |seed| run(mistake, faults(), seed));
     }
     mutants.assert_all_found();
 }

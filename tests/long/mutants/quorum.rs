@@ -88,7 +88,7 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
     ];
     let mut score = Mutants::of("quorum-kv");
     for (name, checker, file, parts) in mutants {
-        score.hunt(&name, checker, 50, |seed| run(file, parts, seed));
+        score.hunt(&name, checker, 1..=50, |seed| run(file, parts, seed));
     }
     score.assert_all_found();
 }

@@ -20,6 +20,7 @@ use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 
 use crate::common::Mutants;
+use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -415,18 +416,19 @@ fn without_a_mistake_nothing_is_found() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("Raft");
-    for (mistake, judge, set) in [
-        (Mistake::VoteNotDurable, "election-safety", FORGETFUL),
-        (Mistake::CountVotesOfOldGeneration, "election-safety", SLOW),
-        (Mistake::HalfIsEnough, "election-safety", &[]),
-        (Mistake::CountSelfBeforeSync, "leader-completeness", &[]),
-        (Mistake::CountAnswerTwice, "leader-completeness", &[]),
-        (Mistake::FollowerAppliesUnverifiedTail, "state-machine-safety", &[]),
-        (Mistake::TruncateToMark, "recovery-equivalence", &[]),
-        (Mistake::TruncateOnEveryAppend, "leader-completeness", &[]),
-        (Mistake::SkipPreviousCheck, "log-matching", &[]),
+    for (mistake, judge, set, saved_seed) in [
+        (Mistake::VoteNotDurable, "election-safety", FORGETFUL, 54),
+        (Mistake::CountVotesOfOldGeneration, "election-safety", SLOW, 36),
+        (Mistake::HalfIsEnough, "election-safety", &[], 4),
+        (Mistake::CountSelfBeforeSync, "leader-completeness", &[], 1),
+        (Mistake::CountAnswerTwice, "leader-completeness", &[], 1),
+        (Mistake::FollowerAppliesUnverifiedTail, "state-machine-safety", &[], 19),
+        (Mistake::TruncateToMark, "recovery-equivalence", &[], 1),
+        (Mistake::TruncateOnEveryAppend, "leader-completeness", &[], 1),
+        (Mistake::SkipPreviousCheck, "log-matching", &[], 19),
     ] {
-        mutants.hunt(&mistake, judge, 60, |seed| run(mistake, set, seed));
+        let seeds = saved_seed_first(saved_seed, 60);
+        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, set, seed));
     }
     mutants.assert_all_found();
 }

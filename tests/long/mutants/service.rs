@@ -349,14 +349,14 @@ fn each_mistake_is_found() {
         (Mistake::TableNotInSnapshot, "at-most-once"),
         (Mistake::NondeterministicApply, "linearizability"),
     ] {
-        mutants.hunt(&mistake, judge, 20, |seed| run(with_store, mistake, &counters(), seed));
+        mutants.hunt(&mistake, judge, 1..=20, |seed| run(with_store, mistake, &counters(), seed));
     }
     let followers = changed("33-raft-read-index", &["network.links[0].loss=0.2"]);
     for (mistake, judge, scenario) in [
         (Mistake::KeyedByIndexOnly, "durability", short_cut()),
         (Mistake::WaitForCommitNotApplied, "linearizability", followers),
     ] {
-        mutants.hunt(&mistake, judge, 20, |seed| run(with_engine, mistake, &scenario, seed));
+        mutants.hunt(&mistake, judge, 1..=20, |seed| run(with_engine, mistake, &scenario, seed));
     }
     mutants.assert_all_found();
 }

@@ -227,7 +227,7 @@ fn each_mistake_in_a_commitment_is_found() {
         Mistake::LostVoteCountedAsYes,
         Mistake::CommitOnMajorityOfVotes,
     ] {
-        mutants.hunt(&mistake, "atomic-commitment", 20, |seed| transactions(mistake, seed));
+        mutants.hunt(&mistake, "atomic-commitment", 1..=20, |seed| transactions(mistake, seed));
     }
     mutants.assert_all_found();
 }
@@ -326,7 +326,7 @@ fn a_split_outside_the_log_gives_a_key_two_owners() {
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
     let mut mutants = Mutants::of("key ranges");
-    mutants.hunt(&Split::OutsideTheLog, "ownership-cover", 20, |seed| {
+    mutants.hunt(&Split::OutsideTheLog, "ownership-cover", 1..=20, |seed| {
         ranges(Split::OutsideTheLog, seed)
     });
     mutants.assert_all_found();

@@ -580,7 +580,7 @@ fn scenario() -> impl Strategy<Value = Scenario> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(60, 1_000)))]
 
     #[test]
     fn scenarios_survive_a_round_trip_and_fit_the_schema(scenario in scenario()) {
@@ -594,23 +594,33 @@ proptest! {
 
 #[test]
 fn parser_and_schema_refuse_the_same_unknown_keys() {
-    // One object for each place in the format and each set of keys: some scenarios list hundreds of
-    // messages.
+    // Some scenarios list hundreds of messages. So an object is tried only if it has a key that is
+    // new at its place in the format, or in the nightly build a new combination of keys.
+    let tries_combinations = effort::sample_size(false, true);
+    let mut seen_keys = BTreeSet::new();
     let mut tried = BTreeSet::new();
-    for (name, text) in SCENARIOS {
+    // The shortest file that has an object is the quickest to parse.
+    let mut scenarios = SCENARIOS.to_vec();
+    scenarios.sort_by_key(|(_, text)| text.len());
+    for (name, text) in scenarios {
         let value: Value = serde_json::from_str(text).expect("it is JSON");
         let mut paths = Vec::new();
         objects(&value, "", &mut paths);
         assert!(paths.len() > 5, "{name} has objects to try");
         for path in paths {
-            let mut wrong = value.clone();
-            let object = wrong.pointer_mut(&path).expect("the path was found in it");
+            let object = value.pointer(&path).expect("the path was found in it");
             let keys = object.as_object().expect("it is an object").keys().cloned();
             let place = path.replace(|c: char| c.is_ascii_digit(), "");
-            if !tried.insert((place, keys.collect::<Vec<_>>())) {
+            let keys: Vec<String> = keys.collect();
+            let seen_before = seen_keys.len();
+            seen_keys.extend(keys.iter().map(|key| format!("{place}/{key}")));
+            let is_wanted = tries_combinations || keys.is_empty() || seen_keys.len() > seen_before;
+            if !is_wanted || !tried.insert((place, keys)) {
                 continue;
             }
-            object["an-unknown-key"] = json!(1);
+
+            let mut wrong = value.clone();
+            wrong.pointer_mut(&path).expect("it is a copy")["an-unknown-key"] = json!(1);
             let error = parse(&wrong.to_string()).expect_err("an unknown key is refused");
             assert!(error.contains("an-unknown-key"), "{name}{path}: {error}");
             assert!(complaint(schema(), &wrong).is_some(), "the schema allows it at {name}{path}");

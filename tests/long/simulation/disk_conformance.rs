@@ -342,7 +342,7 @@ fn simulated() -> SimulatedDisk {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(128, 2_048)))]
 
     #[test]
     fn without_failures_a_simulated_disk_answers_like_a_real_one(

@@ -1,5 +1,5 @@
 //! Different faults that put a cluster into the same condition give the same `Health`, and the same
-//! verdict on a correct system. `ELARA_SCENARIOS` sets the size of the sample.
+//! verdict on a correct system.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 
 use crate::common;
-use crate::sample::{sample, sample_size};
+use crate::sample::sample;
 
 /// The faults begin at this time. All times are in milliseconds.
 const START: u64 = 2_000;
@@ -108,12 +108,14 @@ fn condition(run: &RunReport) -> impl PartialEq + std::fmt::Debug + use<> {
 fn equal_conditions_give_the_same_health_and_the_same_verdict() {
     let rhythms = (500..6_000_u64, 1..4_u64).prop_map(|(length, count)| Rhythm { length, count });
     let systems = select(vec!["raft-kv", "paxos-kv"]);
-    let kinds = select(vec!["partition", "partition", "crash", "power-failure"]);
-    let cases = sample((systems, kinds, rhythms, any::<bool>(), 1..1_000_000_u64));
+    let kinds = ["partition", "crash", "partition", "power-failure"].into_iter().cycle();
+    let drawn = kinds.zip(sample((systems, rhythms, any::<bool>(), 1..1_000_000_u64)));
+    // A small sample may have no cut that is long enough to check the minority.
+    let long_cut = ("partition", ("raft-kv", Rhythm { length: 5_000, count: 1 }, false, 1));
 
     let mut watched = 0;
-    for case in cases.take(sample_size("ELARA_SCENARIOS", 40)) {
-        let (system, kind, rhythm, ordered, seed) = case;
+    for case in drawn.take(effort::sample_size(20, 500)).chain([long_cut]) {
+        let (kind, (system, rhythm, ordered, seed)) = case;
         let end = START + rhythm.total() + TIME_TO_NOTICE + 1_000;
         let mut setting = json!({
             "elara": 1, "name": "coasts", "system": { "kind": system }, "duration": millis(end),

@@ -22,7 +22,6 @@ const FILES: [&str; 3] = [
     "scenarios/raft-kv/wiped-disks.json",
     "scenarios/patterns/33-raft-joint-consensus.json",
 ];
-const SEEDS: std::ops::Range<u64> = 1..3;
 
 fn traced(scenario: &Scenario, seed: u64) -> RunReport {
     let options = RunOptions { seed: Some(seed), keep_trace: true, ..RunOptions::default() };
@@ -60,7 +59,7 @@ fn before_the_recovery(run: &RunReport) -> &[Event] {
 fn the_run_of_a_script_is_the_run_that_drew_it() {
     for file in FILES {
         let scenario = busy(file);
-        for seed in SEEDS {
+        for seed in effort::seeds(1, 4) {
             let drawn = traced(&scenario, seed);
             let scripted = scripted(&scenario, &drawn);
             let text = scripted.to_json();
@@ -118,7 +117,7 @@ fn chancy(file: &str) -> Scenario {
 fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
     for file in FILES.into_iter().chain(["scenarios/patterns/09-generation-clock.json"]) {
         let scenario = chancy(file);
-        for seed in SEEDS {
+        for seed in effort::seeds(1, 4) {
             let drawn = traced(&scenario, seed);
             let mut explicit = scenario.clone();
             explicit.network = scenario.network.without_randomness(Duration::from_micros(700));

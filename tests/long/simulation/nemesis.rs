@@ -49,12 +49,12 @@ pub fn reread(scenario: &Scenario) -> Scenario {
 #[test]
 fn the_run_of_the_drawn_schedule_is_the_same_run() {
     let scenario = troubled();
-    for seed in 1..=6 {
-        let expanded = expand(&scenario, &common::run(&scenario, seed, &[]));
+    for seed in 1..=effort::sample_size(2, 6) {
+        let drawn = common::run(&scenario, seed, &[]);
+        let expanded = expand(&scenario, &drawn);
         assert!(expanded.nemesis.is_none());
         assert!(expanded.faults.len() > scenario.faults.len(), "seed {seed} draws faults");
-        let [drawn, listed] =
-            [&scenario, &reread(&expanded)].map(|one| common::run(one, seed, &[]));
+        let listed = common::run(&reread(&expanded), seed, &[]);
         assert_eq!(drawn.digest, listed.digest, "seed {seed}");
         assert_eq!(drawn.faults, listed.faults);
         assert!(drawn.faults["crash"] > 0, "seed {seed}: {:?}", drawn.faults);
@@ -132,7 +132,10 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
     let listed = common::run(&rotting(false), 1, &[]);
     assert!(listed.held_back.is_empty());
     assert_eq!(listed.faults["disk"], 3);
-    assert!(listed.unknown_because[0].starts_with("assumption broken:"), "{listed:?}");
+    assert!(
+        listed.verdict == RunVerdict::Unknown && listed.overview.has_broken_assumption,
+        "{listed}"
+    );
 }
 
 #[test]
@@ -141,7 +144,7 @@ fn without_a_budget_nothing_is_held_back_and_nobody_asks_for_progress() {
     let report = common::run(&scenario, 1, &[]);
     assert!(report.held_back.is_empty());
     assert_eq!(report.verdict, RunVerdict::Unknown);
-    assert!(report.unknown_because[0].starts_with("assumption broken:"));
+    assert!(report.overview.has_broken_assumption);
     // Nothing ever arrives, so nothing is ever done; and no checker of liveness says so.
     let mut deaf = Scenario { budget: Budget::Unlimited, ..swarming() };
     deaf.nemesis = Nemesis::default();

@@ -134,7 +134,8 @@ fn run(seed: u64, ordered: bool) -> RunReport {
 #[test]
 fn nothing_is_out_of_order_within_a_connection() {
     let mut coverage_points = BTreeMap::new();
-    for seed in 1..=25 {
+    let runs = effort::sample_size(8, 25);
+    for seed in 1..=runs {
         let report = run(seed, true);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
         for (point, count) in report.coverage {
@@ -142,7 +143,7 @@ fn nothing_is_out_of_order_within_a_connection() {
         }
     }
     assert!(
-        coverage_points["link.up"] > 500 && coverage_points["link.down"] > 50,
+        coverage_points["link.up"] > 20 * runs && coverage_points["link.down"] > 2 * runs,
         "{coverage_points:?}"
     );
 }

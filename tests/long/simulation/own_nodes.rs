@@ -1,13 +1,10 @@
 //! Nodes of your own are tested like ours: from code or from a file, with their own checkers and
 //! with ours, in a plain test and in a property, and a failing run says how to see it again.
 
-#[allow(dead_code, reason = "its `main` is run by tests/fast/project/examples.rs")]
 #[path = "../../../docs/examples/own_node_sweep.rs"]
 mod example;
 
-use std::fs;
 use std::panic::catch_unwind;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -15,7 +12,7 @@ use elara_base::history::{Value, functions};
 use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::system::Description;
-use elara_explore::testing::{expect_ok, expect_ok_on, load, replay_on};
+use elara_explore::testing::{expect_ok, expect_ok_on, replay_on};
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;
@@ -28,6 +25,7 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::Nemesis;
 
 use self::example::own_node as counters;
+use crate::common::place::Place;
 use crate::common::{failure_of, saved_file};
 
 fn calm() -> Scenario {
@@ -41,10 +39,8 @@ fn a_scenario_file_is_expected_to_be_ok_in_one_line() {
 
 #[test]
 fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
-    let mut scenario = load("scenarios/west-coast-partition.json");
-    scenario.without = vec!["majority-quorum".into()];
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("no-quorum.json");
-    fs::write(&path, scenario.to_json()).expect("there is room");
+    let place = Place::new();
+    let path = place.path("split.json");
     let file = path.to_str().expect("it is text");
     let message = failure_of(|| expect_ok(file, 3..=3));
     assert!(message.starts_with("Violation: "), "{message}");
@@ -213,4 +209,9 @@ impl Node for Deaf {
             ctx.reply(request.token, Reply::ok(self.0 as i64));
         }
     }
+}
+
+#[test]
+fn the_planted_bug_is_found_by_a_sweep_and_found_again_in_what_was_written_down() {
+    example::main();
 }

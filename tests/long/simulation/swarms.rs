@@ -14,6 +14,7 @@ use elara_simulation::world::fault::{Fault, MachineFault, ScheduledFault, Target
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::common;
+use crate::sample::saved_seed_first;
 use crate::simulation::nemesis::reread;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -91,7 +92,7 @@ fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
                  freeze slow-cpu disk clock reconfigure";
     for kind in kinds.split(' ') {
         let scenario = cheap("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
-        for seed in 1..=20 {
+        for seed in 1..=effort::sample_size(5, 20) {
             let drawn = as_run(&scenario, seed);
             let mut kinds: BTreeSet<_> =
                 drawn.faults.iter().map(|it| it.fault.kind().name()).collect();
@@ -160,17 +161,23 @@ const KINDS: &[&str] = &[
 
 #[test]
 fn many_seeds_draw_every_kind_and_each_timed_run_has_a_fault_that_takes_effect() {
+    const SEEDS_MAX: u64 = 1_200;
+
     let coasts = r#"cluster.regions={"east":["n1","n2","n3"],"west":["n4","n5"]}"#;
     let mut missing: BTreeSet<&str> = KINDS.iter().copied().collect();
-    for (system, seeds) in [("raft-kv", 1_200), ("gossip-membership", 600)] {
-        let scenario = cheap(system, &[coasts]);
-        for seed in 0..seeds {
-            if before_run(&scenario, seed).steps.is_some() {
+    let systems = ["raft-kv", "gossip-membership"].map(|system| (system, cheap(system, &[coasts])));
+    let seeds_min = effort::sample_size(50, SEEDS_MAX);
+    for seed in 0..SEEDS_MAX {
+        if seed >= seeds_min && missing.is_empty() {
+            break;
+        }
+        for (system, scenario) in &systems {
+            if before_run(scenario, seed).steps.is_some() {
                 continue;
             }
-            let run = common::run(&scenario, seed, &[]);
+            let run = common::run(scenario, seed, &[]);
             assert!(!run.faults.is_empty(), "{system}, seed {seed}: {:?}", run.overview.drawn);
-            let Scenario { faults, cluster, .. } = expand(&scenario, &run);
+            let Scenario { faults, cluster, .. } = expand(scenario, &run);
             let text: String = faults.iter().map(|it| format_fault(it, &cluster)).collect();
             let count = KINDS.iter().filter(|kind| text.contains(*kind)).count();
             assert!(count < KINDS.len() / 2, "seed {seed} leaves too little out");
@@ -207,9 +214,11 @@ fn a_swarm_can_keep_or_lose_what_is_under_way_when_a_link_is_cut() {
 
 #[test]
 fn the_schedule_that_was_played_is_valid_and_is_the_same_run() {
-    for (system, seeds) in
-        [("raft-kv", 1..150), ("gossip-membership", 150..300), ("lsm-store", 300..350)]
-    {
+    for (system, seeds) in [
+        ("raft-kv", effort::seeds(30, 150)),
+        ("gossip-membership", effort::seeds(20, 150)),
+        ("lsm-store", effort::seeds(10, 50)),
+    ] {
         let scenario = cheap(system, &[]);
         for seed in seeds {
             let played = common::run(&scenario, seed, &[]);
@@ -222,14 +231,17 @@ fn the_schedule_that_was_played_is_valid_and_is_the_same_run() {
 
 #[test]
 fn most_recovery_phases_are_short_and_each_replays() {
+    let replays = effort::sample_size(6, 20);
     for system in ["raft-kv", "paxos-kv", "txn-kv", "lsm-store", "quorum-kv"] {
         let scenario = cheap(system, &[]);
         let ends_early = |seed: &u64| {
             let played = common::run(&scenario, *seed, &[]);
             assert_eq!(played.verdict, RunVerdict::Ok, "{system}, seed {seed}: {played}");
             let listed = expand(&scenario, &played);
-            let again = common::run(&reread(&listed), *seed, &[]);
-            assert_eq!((played.digest, played.events), (again.digest, again.events));
+            if *seed <= replays {
+                let again = common::run(&reread(&listed), *seed, &[]);
+                assert_eq!((played.digest, played.events), (again.digest, again.events));
+            }
             Duration::from_nanos(played.virtual_ns) < listed.duration + 10 * SECOND
         };
         let count = (1..=20).filter(ends_early).count();
@@ -267,7 +279,8 @@ fn faults_last_longer_if_the_cluster_is_slow_to_react() {
         let timeout = format!("system.options.election-timeout={timeout}");
         let scenario =
             cheap("raft-kv", &[&timeout, "duration=60s", r#"nemesis={"swarm":["pause"]}"#]);
-        let faults = (1..=40).filter_map(|seed| as_run(&scenario, seed).faults.pop());
+        let seeds = 1..=effort::sample_size(20, 40);
+        let faults = seeds.filter_map(|seed| as_run(&scenario, seed).faults.pop());
         let mut lengths: Vec<Duration> = faults.filter_map(|it| it.lasts).collect();
         lengths.sort_unstable();
         lengths[lengths.len() / 2]
@@ -315,15 +328,16 @@ fn clients_do_not_think_between_final_reads() {
 /// Each of these needs several faults on the right nodes in the right order.
 #[test]
 fn failovers_find_the_subtle_rules_of_consensus() {
-    for (system, kinds, rule) in [
-        ("raft-kv", r#"["sides"]"#, "current-term-commit"),
-        ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus"),
-        ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable"),
-        ("paxos-kv", r#"["bridge","slower","crash"]"#, "singular-update-queue"),
+    for (system, kinds, rule, saved_seed) in [
+        ("raft-kv", r#"["sides"]"#, "current-term-commit", 148),
+        ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus", 154),
+        ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable", 19),
+        ("paxos-kv", r#"["bridge","slower","crash"]"#, "singular-update-queue", 243),
     ] {
         let scenario = cheap(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
         let fails = |seed| !common::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();
-        assert!((1..=400).any(fails), "{rule}");
+        let found = saved_seed_first(saved_seed, 400).find(|&seed| fails(seed));
+        println!("{rule}: seed {}", found.unwrap_or_else(|| panic!("no run fails without {rule}")));
     }
 }
 

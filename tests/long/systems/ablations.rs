@@ -128,10 +128,14 @@ fn every_naive_design_passes_a_calm_run() {
     }
 }
 
+/// By default a calm run is no longer than this. The slowest clients need it for 100 operations.
+const DURATION_MAX: Duration = Duration::from_secs(32);
+
 fn passes_a_calm_run(mut calm: Scenario, ablations: &[Ablation]) {
     calm.faults.clear();
     calm.coverage.clear();
     calm.watch = None;
+    calm.duration = effort::sample_size(calm.duration.min(DURATION_MAX), calm.duration);
     calm.network.link.loss = Probability::NEVER;
     for group in &mut calm.workload.clients {
         // A follower that lags by the width of a continent answers from the past without any fault.

@@ -14,11 +14,9 @@ use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, ScheduledFa
 
 use crate::common;
 
-const SEEDS: u64 = 5;
-
 /// The total power failure at 8 s, while the syncs of these nodes lie from 4 s to 10 s.
 fn lying(nodes: &[u32]) -> Scenario {
-    let mut scenario = common::short_power_failure();
+    let mut scenario = common::load(common::POWER_FAILURE);
     let target = Target::List(nodes.iter().map(|&node| Target::Node(NodeId(node))).collect());
     let effect = DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() };
     let at = Instant::ZERO + Duration::from_secs(4);
@@ -28,7 +26,7 @@ fn lying(nodes: &[u32]) -> Scenario {
 }
 
 fn runs(scenario: &Scenario) -> impl Iterator<Item = RunReport> + '_ {
-    (1..=SEEDS).map(|seed| common::run(scenario, seed, &[]))
+    (1..=effort::sample_size(1, 5)).map(|seed| common::run(scenario, seed, &[]))
 }
 
 #[test]
@@ -38,7 +36,7 @@ fn lost_writes_on_lying_disks_are_reported_but_prove_nothing() {
         for report in runs(&lying(nodes)) {
             let shown = common::shown(common::POWER_FAILURE, &report);
             assert!(report.verdict == RunVerdict::Unknown && !report.as_expected, "{shown}");
-            assert!(report.unknown_because[0].starts_with("assumption broken: "), "{shown}");
+            assert!(report.overview.has_broken_assumption, "{shown}");
             runs_with_loss += usize::from(!report.violations.is_empty());
         }
     }
@@ -131,7 +129,7 @@ fn disks_that_lie_harm_nobody_while_the_power_is_on() {
 /// could look at what is there is not ok, even if the only judge has nothing against it.
 #[test]
 fn final_reads_that_fail_leave_a_doubt() {
-    let mut scenario = common::short_power_failure();
+    let mut scenario = common::load(common::POWER_FAILURE);
     scenario.checks = Checks::Only(vec!["linearizability".to_owned()]);
     let report = common::run(&scenario, 1, &["heartbeat".to_owned()]);
     let shown = common::shown(common::POWER_FAILURE, &report);

@@ -106,7 +106,8 @@ impl Checker for OneLeader {
 #[test]
 fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
-    for (nodes, seeds) in [(5, 5), (50, 5), (200, 1)] {
+    let sizes = effort::sample_size([(5, 5), (50, 1), (100, 1)], [(5, 5), (50, 5), (200, 1)]);
+    for (nodes, seeds) in sizes {
         for seed in 1..=seeds {
             let cut = Partition {
                 shape: PartitionShape::Isolate(Target::Node(NodeId(0))), // it founds the cluster
@@ -150,7 +151,9 @@ fn crash(nodes: usize, seed: u64) -> Outcome {
 
 #[test]
 fn the_crash_of_one_node_is_known_to_all_in_time_and_nobody_else_is_suspected() {
-    for (nodes, seeds) in [(10, 30), (100, 5), (1_000, 1)] {
+    let sizes =
+        effort::sample_size([(10, 10), (100, 1), (300, 1)], [(10, 30), (100, 5), (1_000, 1)]);
+    for (nodes, seeds) in sizes {
         for seed in 1..=seeds {
             assert_eq!(crash(nodes, seed).violations, [], "{nodes} nodes, seed {seed}");
         }

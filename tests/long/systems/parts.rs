@@ -168,7 +168,7 @@ fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
         "duration": "15s", "checks": "default" }"#;
     let scenario =
         Scenario::parse_with(&[&HUB], "hub.json", file.as_bytes(), &[]).expect("a scenario");
-    for seed in 1..=8 {
+    for seed in 1..=effort::sample_size(2, 8) {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
         let report = run_on(&system, &scenario, &options).expect("it can be run");
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");

@@ -8,11 +8,9 @@ use proptest::test_runner::{Config, RngSeed};
 
 use crate::common::{failure_of, saved_file};
 
-/// The same cases each time, so that the gate judges a change and not its luck.
-fn config() -> Config {
+fn config(cases: u32) -> Config {
     Config {
-        cases: 100,
-        rng_seed: RngSeed::Fixed(1),
+        cases,
         failure_persistence: None,
         // In milliseconds. How far a failure shrinks must not depend on the load of the machine.
         max_shrink_time: 600_000,
@@ -21,7 +19,7 @@ fn config() -> Config {
 }
 
 proptest! {
-    #![proptest_config(config())]
+    #![proptest_config(config(effort::sample_size(25, 500)))]
 
     #[test]
     fn raft_is_safe(nodes in 3..=5, case in cases("scenarios/raft-kv/swarm.json")) {
@@ -31,8 +29,10 @@ proptest! {
 
 #[test]
 fn without_a_majority_quorum_the_property_fails_and_shrinks() {
+    // The same cases each time, because some failures need more faults than others.
+    let config = Config { rng_seed: RngSeed::Fixed(1), ..config(100) };
     let message = failure_of(|| {
-        proptest!(config(), |(case in cases("scenarios/raft-kv/swarm.json"))| {
+        proptest!(config, |(case in cases("scenarios/raft-kv/swarm.json"))| {
             case.without("majority-quorum").check(system("raft-kv"))?;
         });
     });

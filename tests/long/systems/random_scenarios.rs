@@ -1,5 +1,5 @@
 //! No correct system is accused in a random valid scenario, and few such runs are unknown without
-//! a warning. `ELARA_SCENARIOS` sets the size of the sample.
+//! a warning.
 
 use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, RunVerdict};
@@ -9,7 +9,7 @@ use proptest::option::weighted;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::sample::{SYSTEMS, command, sample, sample_size, swarm};
+use crate::sample::{SYSTEMS, command, sample, swarm};
 
 /// Each line has a key and its values. A scenario changes about a quarter of these keys.
 const SETTINGS: &str = concat!(
@@ -77,7 +77,7 @@ fn settings() -> impl Strategy<Value = Vec<String>> {
 
 #[test]
 fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
-    let size = sample_size("ELARA_SCENARIOS", 40);
+    let size = effort::sample_size(40, 500);
     let (mut accused, mut unknown, mut idle, mut warned) = (0, 0, 0, 0);
     let valid = sample((select(&SYSTEMS[..]), settings(), 1..1_000_000_u64)).filter_map(
         |(system, set, seed)| Some((swarm(system, &set).ok()?, command(system, &set, seed), seed)),

@@ -2,6 +2,9 @@
 //! right after the k-th disk operation of its recovery, for every k. Nothing that was acknowledged
 //! may be missing, whatever k is.
 
+use std::time::Duration;
+
+use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
 use elara_run::report::RunVerdict;
 use elara_simulation::world::fault::Fault;
@@ -10,11 +13,16 @@ use crate::common;
 
 #[test]
 fn recovery_may_be_interrupted_after_each_of_its_disk_operations() {
-    let mut scenario = common::short_power_failure();
+    let mut scenario = common::load(common::POWER_FAILURE);
+    // Load after the recovery would add no crash point.
+    scenario.duration = Duration::from_secs(11);
+
     let mut interrupted = 0;
     for k in 1.. {
         for fault in &mut scenario.faults {
             if let Fault::PowerFailure(failure) = &mut fault.fault {
+                failure.restart =
+                    Some(Distribution::Uniform(Duration::ZERO, Duration::from_secs(1)));
                 failure.again = Probability::NEVER;
                 failure.again_after_operations = Some(k);
             }

@@ -7,25 +7,32 @@ use elara_run::report::RunVerdict;
 
 use crate::common;
 
-/// Enough to reach every coverage point. `elara sweep` looks at many more.
-const SEEDS: u64 = 12;
+/// Some coverage points are rare, but each must be reached within this many seeds.
+const SEEDS_MAX: u64 = 50;
 
 fn holds(file: &str, coverage_points: &[&str]) {
     let scenario = common::load(file);
-    let mut reached: BTreeSet<String> = BTreeSet::new();
-    for seed in 1..=SEEDS {
+    let seeds_min = effort::sample_size(4, SEEDS_MAX);
+    let mut missing: BTreeSet<&str> = coverage_points.iter().copied().collect();
+
+    for seed in 1..=SEEDS_MAX {
         let report = common::run(&scenario, seed, &[]);
         assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
-        reached.extend(report.coverage.into_keys());
+        if seed == 1 {
+            assert_eq!(common::run(&scenario, seed, &[]).digest, report.digest, "{file}");
+        }
+
+        missing.retain(|point| !report.coverage.contains_key(*point));
+        if missing.is_empty() && seed >= seeds_min {
+            return;
+        }
     }
-    let missing: Vec<_> =
-        coverage_points.iter().filter(|point| !reached.contains(**point)).collect();
-    assert!(missing.is_empty(), "{file}: no run of {SEEDS} reached {missing:?}");
+    panic!("{file}: no run of {SEEDS_MAX} reached {missing:?}");
 }
 
 #[test]
 fn the_west_waits_and_nothing_is_lost() {
-    let coverage_points = ["raft.elected", "client.rejected-no-leader"];
+    let coverage_points = ["raft.elected", "raft.pre-vote-refused", "client.rejected-no-leader"];
     holds("scenarios/west-coast-partition.json", &coverage_points);
 }
 
@@ -34,6 +41,7 @@ fn after_a_total_power_failure_every_node_replays_its_log() {
     let coverage_points = [
         "raft.elected",
         "wal.torn-tail-cut",
+        "wal.unsynced-survived",
         "recovery.log-behind-snapshot-replayed",
         "recovery.interrupted",
         "client.duplicate-suppressed",

@@ -24,7 +24,7 @@ impl Node for Store {
 fn no_stuck_node_passes() {
     let text = br#"{ "elara": 1, "name": "stuck", "system": { "kind": "own" },
         "cluster": { "nodes": 1 }, "network": { "delay": "1ms" } }"#;
-    assert_none_passes(500, |case| {
+    assert_none_passes(effort::sample_size(200, 1_000), |case| {
         let defect = case.defect;
         let system = OwnSystem::new(move |_| Store::new(defect));
         let set = [&case.set[..], &[Store::CHECKS.to_owned()]].concat();

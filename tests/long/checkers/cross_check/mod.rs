@@ -1,8 +1,6 @@
 //! Compares the checker of every workload and level with brute force, on small random histories
 //! with failed operations and unknown outcomes. The oracles share no code with the checkers, not
 //! even the models. A level without an oracle fails the test.
-//!
-//! `ELARA_HISTORIES` is the number of histories for each level.
 
 mod objects;
 mod oracles;
@@ -26,6 +24,9 @@ use super::transactions::levels;
 /// The time in the name of a level, in lines.
 const BOUND: usize = 5;
 
+/// A small sample may by chance have too few violations. It is then extended, up to this size.
+const EXTENDED_CASES_MAX: u32 = 10_000;
+
 /// Runs a comparison, which returns whether the level holds if the checker has decided that. Both
 /// answers must be frequent.
 pub(super) fn sample<S: Strategy>(
@@ -35,16 +36,26 @@ pub(super) fn sample<S: Strategy>(
 ) -> Result<(), String> {
     let counts = [Cell::new(0), Cell::new(0)];
     let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let run = TestRunner::new(config).run(inputs, |input| {
-        if let Some(holds) = compare(input)? {
-            counts[usize::from(holds)].update(|count| count + 1);
+    let mut seeder = TestRunner::new(config.clone());
+    let mut total = 0;
+    loop {
+        let mut runner = TestRunner::new_with_rng(config.clone(), seeder.new_rng());
+        let run = runner.run(inputs, |input| {
+            if let Some(holds) = compare(input)? {
+                counts[usize::from(holds)].update(|count| count + 1);
+            }
+            Ok(())
+        });
+        run.map_err(|error| error.to_string())?;
+        total += cases;
+
+        let [violated, ok] = counts.each_ref().map(Cell::get);
+        if violated > total / 100 && ok > total / 20 {
+            return Ok(());
         }
-        Ok(())
-    });
-    run.map_err(|error| error.to_string())?;
-    match counts.map(Cell::into_inner) {
-        [violated, ok] if violated > cases / 100 && ok > cases / 20 => Ok(()),
-        [violated, ok] => Err(format!("{violated} violations and {ok} ok in {cases} histories")),
+        if total >= EXTENDED_CASES_MAX {
+            return Err(format!("{violated} violations and {ok} ok in {total} histories"));
+        }
     }
 }
 
@@ -87,7 +98,7 @@ fn holds_online(level: Level, lines: &[HistoryEvent], segment_max: usize) -> boo
 
 #[test]
 fn every_level_of_every_workload_agrees_with_brute_force() {
-    let cases = crate::sample::sample_size("ELARA_HISTORIES", 1_000) as u32;
+    let cases = effort::sample_size(300, 20_000);
     let mut failures = Vec::new();
     for workload in WORKLOADS {
         for level in (workload.levels)() {

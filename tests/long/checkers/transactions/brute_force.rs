@@ -250,17 +250,21 @@ const SERIALIZABLE: [(&str, Keeps); 3] = [
     ("strict-serializable", Keeps::RealTime),
 ];
 
+fn cases() -> u32 {
+    effort::sample_size(1_500, 5_000)
+}
+
 /// Runs the checker on many small histories. How often it accepted and refused what is right, and
 /// accepted and refused what is wrong.
 fn compare(
     workload: DataType,
-    (cases, transactions): (u32, u64),
+    transactions: u64,
     level: &str,
     truth: impl Fn(&[TransactionEvent]) -> bool,
     judge: impl Fn(&[TransactionEvent], bool, bool) -> bool,
 ) -> [[u32; 2]; 2] {
     let counts = Cell::new([[0; 2]; 2]);
-    let run = runner(cases).run(&histories(workload, transactions, &BUGS), |history| {
+    let run = runner(cases()).run(&histories(workload, transactions, &BUGS), |history| {
         let expected = truth(&history);
         let found = accepted(&history, workload, level);
         let mut sum = counts.get();
@@ -279,12 +283,9 @@ fn list_append_agrees_with_brute_force_on_serializability() {
         let truth = |history: &[TransactionEvent]| {
             serializable(&placed(history), &State::new(), DataType::ListAppend, keeps)
         };
-        let size = (5_000, 5);
         let [[right, _], [_, wrong]] =
-            compare(DataType::ListAppend, size, level, truth, |_, expected, found| {
-                expected == found
-            });
-        assert!(right > 500 && wrong > 500, "{level}: {right} and {wrong}");
+            compare(DataType::ListAppend, 5, level, truth, |_, expected, found| expected == found);
+        assert!(right.min(wrong) > cases() / 10, "{level}: {right} and {wrong}");
     }
 }
 
@@ -318,11 +319,10 @@ fn list_append_agrees_with_brute_force_on_snapshot_isolation() {
     let judge = |history: &[TransactionEvent], expected, found| {
         expected == found || (found && has_unread_writes(history))
     };
-    let size = (4_000, 4);
     let [[right, refused], [missed, wrong]] =
-        compare(DataType::ListAppend, size, "snapshot-isolation", truth, judge);
+        compare(DataType::ListAppend, 4, "snapshot-isolation", truth, judge);
     assert_eq!(refused, 0);
-    assert!(right > 500 && wrong > 500 && missed < wrong / 20, "{right}, {missed} and {wrong}");
+    assert!(right.min(wrong) > cases() / 8 && missed < wrong / 20, "{right}, {missed} and {wrong}");
 }
 
 #[test]
@@ -332,10 +332,8 @@ fn rw_register_agrees_with_brute_force_on_serializability() {
             serializable(&placed(history), &State::new(), DataType::RwRegister, keeps)
         };
         let [[right, _], [_, wrong]] =
-            compare(DataType::RwRegister, (5_000, 5), level, truth, |_, expected, found| {
-                expected == found
-            });
-        assert!(right > 500 && wrong > 500, "{level}: {right} and {wrong}");
+            compare(DataType::RwRegister, 5, level, truth, |_, expected, found| expected == found);
+        assert!(right.min(wrong) > cases() / 10, "{level}: {right} and {wrong}");
     }
 }
 
@@ -344,12 +342,9 @@ fn rw_register_agrees_with_brute_force_on_snapshot_isolation() {
     let truth = |history: &[TransactionEvent]| {
         snapshot_isolated(&placed(history), &[], &State::new(), DataType::RwRegister)
     };
-    let [[right, _], [_, wrong]] = compare(
-        DataType::RwRegister,
-        (4_000, 4),
-        "snapshot-isolation",
-        truth,
-        |_, expected, found| expected == found,
-    );
-    assert!(right > 500 && wrong > 500, "{right} and {wrong}");
+    let [[right, _], [_, wrong]] =
+        compare(DataType::RwRegister, 4, "snapshot-isolation", truth, |_, expected, found| {
+            expected == found
+        });
+    assert!(right.min(wrong) > cases() / 8, "{right} and {wrong}");
 }

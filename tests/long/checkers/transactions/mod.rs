@@ -12,7 +12,9 @@ use elara_checkers::transactions::{
 };
 use store::{Bug, Load, run};
 
-const SEEDS: u64 = 20;
+fn seed_count() -> u64 {
+    effort::sample_size(4, 20)
+}
 
 fn judged(history: &[TransactionEvent], workload: DataType, level: &str) -> TransactionsVerdict {
     let level = Consistency::named(level).expect("the level is known");
@@ -121,7 +123,7 @@ const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
 fn each_planted_bug_is_caught_by_its_name() {
     for (bug, name, forbidden_by, allowed_by, workloads) in PLANTED {
         for &workload in workloads {
-            for seed in 0..SEEDS {
+            for seed in 0..seed_count() {
                 let load = Load { updates_only: true, ..Load::new(workload, 600) };
                 let history = run(bug, load, seed);
                 let found = names(&judged(&history, workload, forbidden_by));
@@ -155,7 +157,7 @@ fn only_what_is_there_is_reported() {
     ];
     for (bug, absent) in absent {
         for workload in [DataType::ListAppend, DataType::RwRegister] {
-            for seed in 0..SEEDS {
+            for seed in 0..seed_count() {
                 let load =
                     Load { updates_only: bug != Bug::DirtyWrite, ..Load::new(workload, 600) };
                 let found = names(&judged(&run(bug, load, seed), workload, "serializable"));
@@ -170,8 +172,10 @@ fn only_what_is_there_is_reported() {
 #[test]
 fn correct_histories_of_all_sizes_are_clean() {
     for workload in [DataType::ListAppend, DataType::RwRegister] {
-        for transactions in [1, 2, 3, 5, 10, 100, 1_000, 10_000, 100_000] {
-            let seeds = if transactions <= 1_000 { SEEDS } else { 1 };
+        for transactions in
+            [1, 2, 3, 5, 10, 100, 1_000, 10_000, effort::sample_size(20_000, 100_000)]
+        {
+            let seeds = if transactions <= 1_000 { seed_count() } else { 1 };
             for seed in 0..seeds {
                 let history = run(Bug::None, Load::new(workload, transactions), seed);
                 let verdict = judged(&history, workload, "strict-serializable");
