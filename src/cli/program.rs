@@ -298,18 +298,19 @@ pub fn command(name: &'static str, shipped: &Shipped<'_>) -> Command {
         command = command.version(concat!("on elara ", env!("CARGO_PKG_VERSION")));
     }
 
-    let adapt = |command| with_short_help(adapt_examples(command, name, shipped));
+    // Looking up a scenario parses it, so we do that once for all examples.
+    let mut unavailable = BOOK_NAMES.to_vec();
+    unavailable
+        .retain(|word| !has_ablation(&shipped.systems, word) && shipped.text(word).is_none());
+
+    let adapt = |command| with_short_help(adapt_examples(command, name, &unavailable));
     adapt(command).mut_subcommands(adapt)
 }
 
 /// Keeps the examples that the program can run, with its name in them. `-h` shows only a few.
-fn adapt_examples(command: Command, name: &str, shipped: &Shipped<'_>) -> Command {
+fn adapt_examples(command: Command, name: &str, unavailable: &[&str]) -> Command {
     let Some(text) = command.get_before_help().map(ToString::to_string) else { return command };
-    let is_unavailable = |word: &str| {
-        BOOK_NAMES.contains(&word)
-            && shipped.text(word).is_none()
-            && !has_ablation(&shipped.systems, word)
-    };
+    let is_unavailable = |word: &str| unavailable.contains(&word);
     let runnable = text.lines().filter(|line| !line.split(' ').any(is_unavailable));
     let lines: Vec<String> = runnable.map(|line| line.replace(ELARA, name)).collect();
 
