@@ -7,8 +7,9 @@ use std::collections::VecDeque;
 
 use elara_base::primitives::sorted::SortedMap;
 
-/// The maximum number of entries in a checker's map or queue.
-pub(super) const CAPACITY: usize = 1 << 16;
+/// The maximum number of entries in a checker's map or queue. The unit tests of eviction have to
+/// fill one, so theirs are smaller.
+pub(super) const CAPACITY: usize = if cfg!(test) { 1 << 12 } else { 1 << 16 };
 
 /// A map of the [`CAPACITY`] keys that were inserted last.
 #[derive(Debug)]

@@ -153,14 +153,15 @@ fn outcome(report: &AblationReport, colors: ColorMode) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect_file;
+
     use super::*;
     use crate::sample;
 
     #[test]
     fn each_row_has_the_violation_and_the_command_that_repeats_it() {
-        let expected = include_str!("golden/ablate.txt");
         let text = render(&sample::ablation(), Style::default());
-        assert_eq!(text, expected, "\n{text}");
+        expect_file!["golden/ablate.txt"].assert_eq(&text);
     }
 
     #[test]

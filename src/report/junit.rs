@@ -285,16 +285,18 @@ fn time_attribute(wall_ns: Option<u64>) -> String {
 mod tests {
     use elara_base::primitives::sorted::SortedSet;
     use elara_explore::summary::UnknownReason;
+    use expect_test::expect_file;
 
     use super::*;
     use crate::sample;
 
     #[test]
     fn a_violation_is_a_failure_and_carries_its_replay() {
-        let expected = include_str!("golden/junit.xml");
         let mut good = sample::split_brain();
         good.as_expected = true;
-        assert_eq!(render(&[(sample::split_brain(), None), (good, None)]), expected);
+        let xml = render(&[(sample::split_brain(), None), (good, None)]);
+        assert_eq!(xml.matches("<failure ").count(), 1, "{xml}");
+        expect_file!["golden/junit.xml"].assert_eq(&xml);
     }
 
     #[test]

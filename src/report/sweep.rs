@@ -364,15 +364,15 @@ fn reservation(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<St
 #[cfg(test)]
 mod tests {
     use elara_explore::failure_text::FailureText;
+    use expect_test::expect_file;
 
     use super::*;
     use crate::sample;
 
     #[test]
     fn the_report_summarises_all_runs() {
-        let expected = include_str!("golden/sweep.txt");
         let text = render(&sample::sweep(), Style::default());
-        assert_eq!(text, expected, "\n{text}");
+        expect_file!["golden/sweep.txt"].assert_eq(&text);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use elara_explanation::{ExplanationStep, Relevance};
 use elara_run::report::{Violation, Words};
+use expect_test::expect_file;
 
 use super::*;
 use crate::sample;
@@ -38,11 +39,11 @@ fn explanation(steps: u64) -> Explanation {
 #[test]
 fn the_report_has_its_parts_in_order() {
     for (style, expected) in [
-        (Style::default(), include_str!("../golden/split_brain.txt")),
-        (verbose(), include_str!("../golden/split_brain_verbose.txt")),
+        (Style::default(), expect_file!["../golden/split_brain.txt"]),
+        (verbose(), expect_file!["../golden/split_brain_verbose.txt"]),
     ] {
         let text = render(&sample::split_brain(), Some(&explanation(3)), NEXT, style);
-        assert_eq!(text, expected, "\n{text}");
+        expected.assert_eq(&text);
     }
 }
 

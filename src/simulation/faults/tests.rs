@@ -14,7 +14,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Absence, CommandEnd, FaultKind, Health, LinkSet};
+use elara_base::trace::{Absence, CommandEnd, FaultKind, Health, LinkSet, LossReason};
 use elara_checkers::Checkers;
 use proptest::collection::vec;
 use proptest::option::weighted;
@@ -31,7 +31,7 @@ use crate::world::fault::{
     ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
 use crate::world::nemesis::HealScope;
-use crate::world::network::{ArrivalFate, Envelope, Fate, Frame};
+use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, Network};
 
 const NODES: u32 = 5;
 
@@ -211,10 +211,15 @@ fn target() -> impl Strategy<Value = Target> {
     prop_oneof![2 => node, 1 => select(vec![Target::All, Target::Minority, Target::Majority])]
 }
 
-fn scheduled_fault() -> impl Strategy<Value = ScheduledFault> {
+fn any_kind() -> impl Strategy<Value = FaultKind> {
     // The faults that change `Health` most get half of the weight.
     let usual = &KINDS[..11];
-    let kind = prop_oneof![select(usual), select(&KINDS[..])];
+    prop_oneof![select(usual), select(&KINDS[..])]
+}
+
+fn scheduled_fault(
+    kind: impl Strategy<Value = FaultKind>,
+) -> impl Strategy<Value = ScheduledFault> {
     let parameters = (target(), target(), weighted(0.7, steps(1..6)), 0..60_usize)
         .prop_map(|(target, other, delay, variant)| Parameters { target, other, delay, variant });
     let action =
@@ -227,9 +232,12 @@ fn scheduled_fault() -> impl Strategy<Value = ScheduledFault> {
     })
 }
 
-fn options() -> impl Strategy<Value = SimulationOptions> {
+/// Runs with a fault of this kind, and up to six others.
+fn options(kind: FaultKind) -> impl Strategy<Value = SimulationOptions> {
+    let faults = (scheduled_fault(Just(kind)), vec(scheduled_fault(any_kind()), 0..7));
     let choices = (any::<u64>(), any::<bool>(), any::<bool>(), prop::bool::weighted(0.1));
-    (vec(scheduled_fault(), 1..8), choices).prop_map(|(faults, (seed, ordered, core, is_lossy))| {
+    (faults, choices).prop_map(|((fault, mut faults), (seed, ordered, core, is_lossy))| {
+        faults.push(fault);
         let mut options = SimulationOptions {
             seed,
             cluster: Cluster::of_size(NODES as usize),
@@ -247,6 +255,24 @@ fn options() -> impl Strategy<Value = SimulationOptions> {
     })
 }
 
+fn delivers_any(network: &mut Network, now: Instant, envelope: Envelope) -> bool {
+    const ATTEMPTS: usize = 100;
+
+    for _ in 0..ATTEMPTS {
+        let sent = network.send(now, envelope);
+        // Only random losses are worth another attempt.
+        match sent.fate {
+            Fate::Lost(LossReason::Cut) => return false,
+            Fate::Deliver { frame: Frame::Intact, .. } => {
+                let arrival = network.arrives(envelope.from, envelope.to, sent.epoch);
+                return arrival == ArrivalFate::Received;
+            }
+            _ => {}
+        }
+    }
+    false
+}
+
 impl Simulation {
     /// For each pair of nodes, whether a copy of the network delivers any of many messages.
     fn probe_links(&self) -> Vec<(NodeId, NodeId, bool)> {
@@ -255,13 +281,7 @@ impl Simulation {
         for from in self.options.cluster.nodes() {
             for to in self.options.cluster.nodes().filter(|to| *to != from) {
                 let envelope = Envelope { from: from.into(), to: to.into(), kind: "", size: 1 };
-                let passes = (0..100).any(|_| {
-                    let sent = network.send(self.now, envelope);
-                    matches!(sent.fate, Fate::Deliver { frame: Frame::Intact, .. })
-                        && network.arrives(from.into(), to.into(), sent.epoch)
-                            == ArrivalFate::Received
-                });
-                links.push((from, to, passes));
+                links.push((from, to, delivers_any(&mut network, self.now, envelope)));
             }
         }
         links
@@ -325,28 +345,32 @@ impl Simulation {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+#[test]
+fn health_agrees_with_the_machines_and_the_network_after_every_event() {
+    let cases = effort::sample_size(2, 100);
+    let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
+    for kind in KINDS {
+        proptest!(config.clone(), |(options in options(kind))| compare_health(options));
+    }
+}
 
-    #[test]
-    fn health_agrees_with_the_machines_and_the_network_after_every_event(options in options()) {
-        let host = Box::new(Nodes::new(|_| Busy).with_kernel_hooks());
-let mut simulation = Simulation::with_host(options, host, Checkers::default());
-        let mut answers = Vec::new();
-        simulation.run_to(Instant::MAX, &mut |simulation| {
-            simulation.assert_health_is_true();
+fn compare_health(options: SimulationOptions) {
+    let host = Box::new(Nodes::new(|_| Busy).with_kernel_hooks());
+    let mut simulation = Simulation::with_host(options, host, Checkers::default());
+    let mut answers = Vec::new();
+    simulation.run_to(Instant::MAX, &mut |simulation| {
+        simulation.assert_health_is_true();
 
-            // Only the last state of an instant counts.
-            answers.pop_if(|(at, _)| *at == simulation.now);
-            let health = &simulation.observer.outcome.health;
-            answers.push((simulation.now, answers_at(health, simulation.now)));
-        });
+        // Only the last state of an instant counts.
+        answers.pop_if(|(at, _)| *at == simulation.now);
+        let health = &simulation.observer.outcome.health;
+        answers.push((simulation.now, answers_at(health, simulation.now)));
+    });
 
-        // Reports ask the same questions afterwards.
-        let outcome = simulation.finish();
-        for (at, expected) in answers {
-            prop_assert_eq!(answers_at(&outcome.health, at), expected, "at {}", at);
-        }
+    // Reports ask the same questions afterwards.
+    let outcome = simulation.finish();
+    for (at, expected) in answers {
+        assert_eq!(answers_at(&outcome.health, at), expected, "at {at}");
     }
 }
 

@@ -310,7 +310,7 @@ fn busy(script: Script, clients: u64, rounds: i64, asks: fn(u64, i64) -> Operati
 #[test]
 fn operations_of_busy_clients_are_decided_and_forgotten() {
     let asks = |client: u64, round: i64| operation(WRITE, round * 10 + client as i64);
-    let script = busy(Script::new(), 4, 3_000, asks);
+    let script = busy(Script::new(), 4, effort::sample_size(600, 3_000), asks);
     let (checker, found) = runs(&script);
     assert_eq!(found, None);
     assert!(checker.operations_in_memory() < 1_000, "{}", checker.operations_in_memory());

@@ -231,7 +231,8 @@ fn a_restarted_node_resets_the_connection() {
 
 #[test]
 fn the_last_bytes_and_the_fin_of_a_killed_program_arrive_though_its_successors_are_killed_too() {
-    for seed in 0..100 {
+    // Twelve seeds combine each length with each lifetime.
+    for seed in 0..effort::sample_size(12, 100) {
         let mut pair = Pair::connected(seed, 30);
         let written = vec![1; [0, 10, 5_000, 300 << 10][seed as usize % 4]];
         pair.write(CLIENT, &written);

@@ -28,6 +28,12 @@ const LATEST: LogIndex = LogIndex(u64::MAX);
 const KEYS: u64 = 100;
 const LENGTH: u64 = 150;
 
+/// Power fails at every n-th disk operation, and at nightly effort at each one. The number shares
+/// no factor with the periods of the workload.
+fn stride() -> usize {
+    effort::sample_size(11, 1)
+}
+
 fn options() -> LsmOptions {
     LsmOptions { memtable_bytes: 700, growth: 2, ..LsmOptions::default() }
 }
@@ -224,8 +230,8 @@ fn equals(
     Ok(())
 }
 
-/// Runs the workload, with a power failure at each disk operation. Returns the number of
-/// operations.
+/// Runs the workload, with a power failure at the disk operations that [`stride`] selects. Returns
+/// the number of all operations.
 fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation> {
     let mut pair = StoreAndModel::new(parts);
     let mut stream = Stream::new(6, Purpose::User, 0, 0);
@@ -234,8 +240,11 @@ fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation>
         pair.call(&call).expect("the disk works");
         pair.compare()?;
         let recorded = pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded");
-        operations += recorded.len();
         for disk in &recorded {
+            operations += 1;
+            if operations % stride() != 0 {
+                continue;
+            }
             pair.check_crash(disk, UnsyncedFate::Lost)?;
             pair.check_crash(disk, UnsyncedFate::Survives)?;
             pair.check_crash(disk, UnsyncedFate::Random(&mut stream))?;
@@ -273,10 +282,16 @@ fn a_power_failure_at_any_disk_operation_is_harmless() {
 fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
     let mut pair = StoreAndModel::new(TestedParts::with(LsmRules::default()));
     let mut stream = Stream::new(7, Purpose::User, 0, 0);
+    let mut operations = 0;
     let mut interrupted = 0;
     for call in workload(60) {
         pair.call(&call).expect("the disk works");
         for mut disk in pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded") {
+            operations += 1;
+            if operations % stride() != 0 {
+                continue;
+            }
+
             disk.fail(UnsyncedFate::Random(&mut stream));
             let mut machine = TestMachine::new();
             machine.disk = disk;
@@ -295,7 +310,7 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
             pair.acknowledged = pair.maps.len() - 1;
         }
     }
-    assert!(interrupted > 1_000, "{interrupted} recoveries were interrupted");
+    assert!(interrupted > 1_000 / stride(), "{interrupted} recoveries were interrupted");
 }
 
 /// Each change fills the memtable, and each merge needs more steps than there are between two
@@ -306,7 +321,7 @@ fn level_0_stays_small_under_a_steady_load() {
     pair.machine.disk.recorded = None;
     let mut stream = Stream::new(8, Purpose::User, 0, 0);
     let mut most = 0;
-    for _ in 0..600 {
+    for _ in 0..effort::sample_size(200, 600) {
         let change = (key(stream.below(KEYS)), Some(vec![7; 700]));
         pair.call(&StoreCall::Write(vec![change])).expect("the disk works");
         pair.call(&StoreCall::Step).expect("the disk works");

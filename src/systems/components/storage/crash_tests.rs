@@ -280,7 +280,7 @@ fn an_interrupted_first_start_is_repeated() {
 #[test]
 fn an_interrupted_recovery_is_repeated() {
     let mut stream = Stream::new(2, Purpose::User, 0, 0);
-    for operations in 0.. {
+    for operations in (0..).step_by(effort::sample_size(5, 1)) {
         let mut machine = TestMachine::new();
         machine.disk.operations_max = Some(operations);
         let Some(allowed) = run(&mut machine) else { return };

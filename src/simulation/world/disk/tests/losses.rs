@@ -55,7 +55,7 @@ fn files(bench: &mut DiskBench) -> Vec<(&'static str, Vec<u8>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(200, 4_000)))]
 
     #[test]
     fn exactly_the_listed_bytes_are_lost(

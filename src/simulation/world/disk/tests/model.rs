@@ -118,7 +118,7 @@ fn run(bench: &mut DiskBench, steps: &[Step], (kept, later): (usize, u64)) -> (M
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(250, 10_000)))]
 
     #[test]
     fn a_lossy_power_failure_leaves_the_last_completed_sync(

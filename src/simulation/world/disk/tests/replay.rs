@@ -147,7 +147,7 @@ fn begin(is_ext4: bool) -> DiskBench {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(200, 4_000)))]
 
     #[test]
     fn a_crash_undoes_exactly_the_operations_that_had_not_begun(

@@ -38,6 +38,8 @@ fn offset() -> impl Strategy<Value = usize> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(64, 2_000)))]
+
     #[test]
     fn extents_act_as_a_vector_and_edits_are_undone_exactly(
         edits in prop::collection::vec(
