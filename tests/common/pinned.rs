@@ -1,11 +1,12 @@
-//! A small run for each kind of fault that Rust nodes support. Their digests are pinned beside
-//! those of the shipped scenarios, which use only some of the kinds.
+//! A small run for each kind of fault that Rust nodes support. Their digests are pinned because
+//! the shipped scenarios use only some of the kinds.
 
 use std::fmt::Write as _;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, run_on};
 use elara_scenario::fault::FAULTS;
+use expect_test::expect_file;
 
 use super::FAULTS_OF_SERVERS;
 
@@ -17,8 +18,9 @@ const VARIANTS: [(&str, &str); 4] = [
     ("drift", r#"{ "at": "5s", "clock": { "nodes": "n1", "drift-ppm": 900 }, "for": "5s" }"#),
 ];
 
-/// One line for each run: its digest, its number of events, and its name.
-pub fn digests_of_faults() -> String {
+/// Compares the digest and the number of events of each run with the snapshot. The fast and the
+/// long suite both call this, so debug and optimised builds must agree.
+pub fn assert_digests_of_faults() {
     let mut runs = Vec::new();
     for spec in FAULTS.iter().filter(|spec| !FAULTS_OF_SERVERS.contains(&spec.name)) {
         let run = match spec.name {
@@ -33,16 +35,18 @@ pub fn digests_of_faults() -> String {
     }
     runs.extend(VARIANTS.map(|(name, fault)| (name, run_raft(fault, "all"))));
     runs.push(("core", run_raft(r#"{ "at": "29s", "pause": "n4" }"#, "core")));
+    runs.push(("stepped", first_stepped_run()));
 
     let mut lines = String::new();
     for (name, run) in runs {
         // A fault without an effect would pin nothing, and makes the run unknown. So does
         // `restore`, which breaks an assumption of Raft.
-        let is_checked = run.unknown_because.iter().all(|it| it.starts_with("assumption broken"));
+        let is_checked =
+            run.unknown_because.iter().all(|reason| reason.starts_with("assumption broken"));
         assert!(is_checked && !run.fails(), "{}", super::shown(name, &run));
-        writeln!(lines, "{} {} fault:{name}", run.digest, run.events).expect("a string grows");
+        writeln!(lines, "{} {} {name}", run.digest, run.events).expect("a string grows");
     }
-    lines
+    expect_file!["fault_digests.txt"].assert_eq(&lines);
 }
 
 /// Runs the cluster that the examples of the faults are written for.
@@ -58,6 +62,13 @@ fn run_raft(faults: &str, tail: &str) -> RunReport {
     );
     let scenario = Scenario::parse("pinned.json", json.as_bytes(), &[]);
     super::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
+}
+
+/// The first run of Raft's swarm in which the scheduler chooses the order of events.
+fn first_stepped_run() -> RunReport {
+    let swarm = super::load("docs/examples/raft.json");
+    let mut runs = (1..=20).map(|seed| super::run(&swarm, seed, &[]));
+    runs.find(|run| run.exposure.steps > 0).expect("about half of the seeds are stepped")
 }
 
 /// Asks a fault point every 100 ms. No shipped system has one.

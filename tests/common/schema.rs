@@ -100,6 +100,8 @@ impl Checker<'_> {
                     .expect("required is a list")
                     .iter()
                     .all(|key| value.get(key.as_str().expect("keys are texts")).is_some()),
+                // One pass checks both keywords.
+                "additionalProperties" if schema.get("properties").is_some() => true,
                 "properties" | "additionalProperties" => self.properties(schema, value, path)?,
                 other => panic!("this validator does not know the keyword {other}"),
             };

@@ -11,6 +11,7 @@ use elara::prelude::*;
 use elara_checkers::Property;
 use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
 use elara_workloads::{WORKLOADS, Workload};
+use expect_test::expect_file;
 use serde_json::{Value, json};
 
 /// The files with this extension in and below a folder, with their texts.
@@ -88,7 +89,9 @@ fn every_link_leads_somewhere() {
 #[test]
 fn every_page_that_the_code_names_exists() {
     for (path, text) in [sources(), files("src", "js"), files("scenarios", "json")].concat() {
-        for word in text.split([' ', '\n', '`', '"', '(']).filter(|it| it.starts_with("docs/")) {
+        let lines = text.lines().filter(|line| line.contains("docs/"));
+        let words = lines.flat_map(|line| line.split([' ', '`', '"', '(']));
+        for word in words.filter(|word| word.starts_with("docs/")) {
             let Some((page, _)) = word.split_once(".md") else { continue };
             assert!(Path::new(page).with_extension("md").exists(), "{}: {word}", path.display());
         }
@@ -157,6 +160,7 @@ fn every_command_line_has_options_that_exist() {
                 .next()
                 .unwrap_or(line)
                 .replace(" -F cli", "")
+                .replace(" --test elara", "")
                 .replace("cargo run --release --locked", "cargo run");
             let line =
                 line.replace("cargo run --release --", "elara").replace("cargo run --", "elara");
@@ -283,11 +287,7 @@ A scenario can turn on any other checker with its key `checks`.
 }
 
 fn assert_fresh(path: &str, page: &str) {
-    if std::env::var_os("ELARA_WRITE_DOCS").is_some() {
-        fs::write(path, page).expect("there is room");
-    }
-    let written = fs::read_to_string(path).unwrap_or_default();
-    assert!(written == page, "run `ELARA_WRITE_DOCS=1 cargo test --test elara docs::`");
+    expect_file![Path::new(env!("CARGO_MANIFEST_DIR")).join(path)].assert_eq(page);
 }
 
 /// The servers that a scenario can `use` are those of the safe examples with one kind.
@@ -390,6 +390,10 @@ fn every_piece_of_rust_is_built_somewhere() {
         for (_, block) in blocks(&text).filter(|(language, _)| *language == "rust") {
             let lines = block.lines().map(str::trim).filter(|line| !line.is_empty());
             let stands_in = |(_, file): &(_, String)| {
+                // A search of the whole text rules out most files, and is much faster.
+                if !lines.clone().all(|line| file.contains(line)) {
+                    return false;
+                }
                 let mut rest = file.lines().map(str::trim);
                 lines.clone().all(|line| rest.any(|other| other == line))
             };

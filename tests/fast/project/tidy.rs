@@ -205,6 +205,26 @@ fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
     );
 }
 
+/// Crates without doctests turn them off, which saves `cargo test` a run of rustdoc for each.
+#[test]
+fn no_doctest_is_turned_off() {
+    let mut problems = Vec::new();
+    for (path, text) in sources("src").iter().filter(|(_, text)| text.contains("```")) {
+        let mut blocks = text.split(" ```").skip(1).step_by(2);
+        let is_rust = |block: &str| {
+            ["\n", "rust", "no_run", "should_panic", "compile_fail"]
+                .iter()
+                .any(|tag| block.starts_with(tag))
+        };
+        let manifest =
+            path.ancestors().find_map(|folder| fs::read_to_string(folder.join("Cargo.toml")).ok());
+        if blocks.any(is_rust) && manifest.expect("it is in a crate").contains("doctest = false") {
+            problems.push(format!("{}: remove `doctest = false` from its crate", path.display()));
+        }
+    }
+    none(&problems);
+}
+
 /// A packaged crate has only its own folder.
 #[test]
 fn crates_include_no_file_from_outside() {
@@ -600,7 +620,6 @@ fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
     none(&problems);
 }
 
-/// Code that is not test code does not unwrap: it says with `expect` why the value is there.
 /// The names of the phases, of the stops and of the kinds of faults.
 fn names_of_typed_facts() -> Vec<&'static str> {
     let phases = [Stage::Calm, Stage::Chaos, Stage::Recovery].map(Stage::name);
@@ -611,6 +630,10 @@ fn names_of_typed_facts() -> Vec<&'static str> {
 
 /// Whether a line tests a string for equality with one of these names.
 fn compares_name(line: &str, names: &[&str]) -> bool {
+    if !line.contains('"') && !line.contains(".name()") {
+        return false;
+    }
+
     let is_list_test = line.contains("].contains(") || line.contains("matches!(");
     let compares_literal = |name: &&str| {
         let literal = format!("\"{name}\"");
@@ -660,6 +683,7 @@ fn only_parsers_compare_the_names_of_phases_stops_and_faults() {
     none(&problems);
 }
 
+/// Code that is not test code does not unwrap: it says with `expect` why the value is there.
 #[test]
 fn nothing_unwraps_outside_tests() {
     let mut problems = Vec::new();

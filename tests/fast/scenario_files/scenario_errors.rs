@@ -2,6 +2,7 @@
 //! nothing whatever makes the parser panic.
 
 use elara_scenario::Scenario;
+use expect_test::expect_file;
 use proptest::prelude::*;
 
 /// A scenario that uses a little of everything.
@@ -29,10 +30,6 @@ const BASE: &str = concat!(
 }"#
 );
 
-/// One mistake in a block: `replace` and `by` change the base, or `set` is an override; `error` is
-/// the message.
-const CASES: &str = include_str!("golden/scenario_errors.txt");
-
 fn error_of(bytes: &[u8], overrides: &[&str]) -> String {
     let overrides: Vec<String> = overrides.iter().map(|text| (*text).to_owned()).collect();
     match Scenario::parse("s.json", bytes, &overrides) {
@@ -51,18 +48,18 @@ fn line<'a>(block: &'a str, name: &str) -> Option<&'a str> {
     block.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim_start)
 }
 
+/// Each block of the snapshot has one mistake: `replace` and `by` change the base, or `set` is an
+/// override. For a new case, leave the text after `error:` empty, and update the snapshots.
 #[test]
 fn each_mistake_is_reported_with_its_place_and_its_fix() {
-    let blocks: Vec<&str> = CASES.split("\n\n").collect();
+    let snapshot = expect_file!["golden/scenario_errors.txt"];
+    let cases = snapshot.data();
+    let blocks: Vec<&str> = cases.split("\n\n").collect();
     assert!(blocks.len() > 90, "all cases are read");
-    let systems = elara_scenario::book::descriptions();
-    let systems: Vec<String> = systems.iter().map(|it| format!("`{}`", it.name)).collect();
-    let (last, others) = systems.split_last().expect("there are several");
-    let systems = format!("{} or {last}", others.join(", "));
-    let checkers = elara_checkers::registry::names().len().to_string();
+
+    let mut actual = Vec::new();
     for block in blocks {
-        let expected = line(block, "error").expect("a block has an error");
-        let expected = expected.replace("<systems>", &systems).replace("<checkers>", &checkers);
+        let (mistake, _) = block.split_once("\nerror:").expect("a block has an error");
         let message = match (line(block, "replace"), line(block, "set")) {
             (Some(part), None) => {
                 assert!(BASE.contains(part), "the base has no {part}");
@@ -72,8 +69,15 @@ fn each_mistake_is_reported_with_its_place_and_its_fix() {
             (None, Some(option)) => error_of(BASE.as_bytes(), &[option]),
             _ => panic!("a block either replaces or sets: {block}"),
         };
-        assert_eq!(message, expected, "{block}");
+        // An update may change the wording, but not whether a case is accepted.
+        assert_eq!(
+            message.contains("nothing is wrong"),
+            block.contains("nothing is wrong"),
+            "{block}\n{message}"
+        );
+        actual.push(format!("{mistake}\nerror: {message}\n"));
     }
+    snapshot.assert_eq(&actual.join("\n"));
 }
 
 #[test]
@@ -204,6 +208,8 @@ fn overrides() -> impl Strategy<Value = String> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(256, 10_000)))]
+
     #[test]
     fn no_bytes_make_the_parser_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         error_of(&bytes, &[]);
@@ -213,6 +219,11 @@ proptest! {
     fn no_damage_to_a_scenario_makes_the_parser_panic(bytes in mutated()) {
         error_of(&bytes, &[]);
     }
+}
+
+// The hint for an unknown key searches the whole schema, so these cases are slower.
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(effort::sample_size(24, 2_000)))]
 
     #[test]
     fn no_value_in_a_wrong_place_makes_the_parser_panic(text in retyped()) {

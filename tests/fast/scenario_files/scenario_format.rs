@@ -12,9 +12,15 @@ use serde_json::{Value, json};
 use crate::common::schema::{self, complaint, objects, parse, schema};
 
 #[test]
-fn every_object_may_have_a_comment_that_changes_nothing() {
+fn every_shipped_scenario_is_read_and_fits_the_schema_with_and_without_comments() {
     for (name, text) in SCENARIOS {
+        let scenario = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert!(!scenario.about.is_empty(), "{name} says what it is about");
+        assert_eq!(parse(&scenario.to_json()).as_ref(), Ok(&scenario), "{name}");
+
         let mut value: Value = serde_json::from_str(text).expect("it is JSON");
+        assert_eq!(complaint(schema(), &value), None, "{name}");
+
         let mut paths = Vec::new();
         objects(&value, "", &mut paths);
         for (place, path) in paths.iter().enumerate() {
@@ -22,19 +28,8 @@ fn every_object_may_have_a_comment_that_changes_nothing() {
             let object = value.pointer_mut(path).expect("the path was found in it");
             object["$comment"] = comments[place % comments.len()].clone();
         }
-        assert_eq!(parse(&value.to_string()), parse(text), "{name}");
+        assert_eq!(parse(&value.to_string()), Ok(scenario), "{name}");
         assert_eq!(complaint(schema(), &value), None, "{name}");
-    }
-}
-
-#[test]
-fn every_shipped_scenario_is_read_and_fits_the_schema() {
-    for (name, text) in SCENARIOS {
-        let scenario = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert!(!scenario.about.is_empty(), "{name} says what it is about");
-        let value = serde_json::from_str(text).expect("it is JSON");
-        assert_eq!(complaint(schema(), &value), None, "{name}");
-        assert_eq!(parse(&scenario.to_json()), Ok(scenario), "{name}");
     }
 }
 

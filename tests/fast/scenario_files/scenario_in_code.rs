@@ -24,8 +24,6 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
-use proptest::prelude::*;
-use proptest::sample::select;
 
 fn asking(system: SystemChoice, function: &str) -> Scenario {
     Scenario {
@@ -149,26 +147,23 @@ const SLIPS: &[Slip] = &[
     }),
 ];
 
-proptest! {
-    #[test]
-    fn only_valid_scenarios_are_read_back_unchanged(
-        seed in 0..u64::MAX,
-        (slip, make) in select(SLIPS),
-    ) {
-        let read = |scenario: &Scenario| {
-            Scenario::parse("drawn.json", scenario.to_json().as_bytes(), &[])
-        };
+#[test]
+fn only_valid_scenarios_are_read_back_unchanged() {
+    let read =
+        |scenario: &Scenario| Scenario::parse("drawn.json", scenario.to_json().as_bytes(), &[]);
+    for (seed, (slip, make)) in effort::seeds(SLIPS.len() as u64, 1_000).zip(SLIPS.iter().cycle()) {
         let swarm = Scenario { seed, nemesis: Nemesis::Swarm(Vec::new()), ..base() };
         let options = RunOptions { events_max: Some(1_000), ..RunOptions::default() };
-        let run = elara_run::run(&swarm, &options)?;
-        let faults = expand(&swarm, &run).faults.into_iter().take(6).collect();
+        let report = run(&swarm, &options).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        let faults = expand(&swarm, &report).faults.into_iter().take(6).collect();
         let valid = Scenario { seed, faults, ..base() };
-        prop_assert_eq!(valid.validate(), Ok(()));
-        prop_assert_eq!(read(&valid), Ok(valid.clone()));
+        assert_eq!(valid.validate(), Ok(()), "seed {seed}");
+        assert_eq!(read(&valid), Ok(valid.clone()), "seed {seed}");
+
         let mut invalid = valid;
         make(&mut invalid);
-        prop_assert!(invalid.validate().is_err(), "{}", slip);
-        prop_assert_ne!(read(&invalid), Ok(invalid), "{}", slip);
+        assert!(invalid.validate().is_err(), "seed {seed}: {slip}");
+        assert_ne!(read(&invalid), Ok(invalid), "seed {seed}: {slip}");
     }
 }
 

@@ -4,6 +4,7 @@
 use elara::book::SCENARIOS;
 use elara_run::warnings::warnings;
 use elara_scenario::Scenario;
+use expect_test::expect_file;
 
 /// A scenario without such settings.
 const SENSIBLE: &str = r#"{
@@ -15,9 +16,6 @@ const SENSIBLE: &str = r#"{
   "faults": [{ "at": "5s", "partition": "random-sides", "for": "2s" }],
   "nemesis": [{ "crash": "any", "restart": "1s", "every": "4s" }]
 }"#;
-
-/// A setting in each block, and its warning.
-const CASES: &str = include_str!("golden/warnings.txt");
 
 /// The warnings, as a user reads them.
 fn warnings_of(set: &[&str]) -> Vec<String> {
@@ -48,18 +46,21 @@ fn a_sensible_scenario_has_no_warning() {
     assert_eq!(warnings_of(&[]), Vec::<String>::new());
 }
 
+/// Each block of the snapshot has a setting and its warnings. For a new case, add a block with only
+/// the setting, and update the snapshots.
 #[test]
 fn a_setting_that_defeats_its_purpose_is_named_with_its_effect() {
-    let cases = CASES.trim_end().split("\n\n").map(|case| {
-        let set = case.strip_prefix("set: ").expect("a case begins with what is set");
-        set.split_once("\nwarning: ").expect("and ends with the warning")
-    });
-    for (set, expected) in cases {
+    let snapshot = expect_file!["golden/warnings.txt"];
+    let mut actual = Vec::new();
+    for set in snapshot.data().lines().filter_map(|line| line.strip_prefix("set: ")) {
         let place = format!("--set {set}: ");
         let found = warnings_of(&[set]);
         let found: Vec<&str> = found.iter().filter_map(|it| it.strip_prefix(&place)).collect();
-        assert!(found.contains(&expected), "{set}: {found:#?}");
+        assert!(!found.is_empty(), "{set} has no warning");
+        actual.push(format!("set: {set}\nwarning: {}\n", found.join("\nwarning: ")));
     }
+    assert!(actual.len() > 10, "all cases are read");
+    snapshot.assert_eq(&actual.join("\n"));
 }
 
 #[test]

@@ -60,11 +60,13 @@ fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
 #[test]
 fn another_process_gives_the_same_digest() {
     let file = "scenarios/patterns/09-generation-clock.json";
-    let [here, other] = [3, 4].map(|seed| common::run(&common::load(file), seed, &[]).digest);
+    let light = "workload.think=200ms";
+    let scenario = common::load(file).set(light).expect("it is valid");
+    let [here, other] = [3, 4].map(|seed| common::run(&scenario, seed, &[]).digest);
     assert_ne!(here, other, "another seed is another run");
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(["run", file, "--seed", "3", "--format", "json"])
+        .args(["run", file, "--set", light, "--seed", "3", "--format", "json"])
         .output()
         .expect("elara runs");
     let json: serde_json::Value =
@@ -72,11 +74,7 @@ fn another_process_gives_the_same_digest() {
     assert_eq!(json["digest"], here.as_str());
 }
 
-/// The slow tests write this file, and hold an optimised build to it.
 #[test]
 fn each_kind_of_fault_gives_its_pinned_digest() {
-    let pinned =
-        include_str!("../../common/digests.txt").lines().filter(|line| line.contains(" fault:"));
-    let digests = common::pinned::digests_of_faults();
-    assert_eq!(digests.lines().collect::<Vec<_>>(), pinned.collect::<Vec<_>>());
+    common::pinned::assert_digests_of_faults();
 }
