@@ -163,40 +163,7 @@ fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use elara_run::options::RunOptions;
-    use elara_scenario::book::descriptions;
-
     use super::*;
-
-    fn first() -> Scenario {
-        let text = starting_point("first", &descriptions());
-        Scenario::parse("first.json", text.as_bytes(), &[])
-            .unwrap_or_else(|error| panic!("{error}"))
-    }
-
-    #[test]
-    fn the_starting_point_passes_with_every_seed() {
-        for seed in 1..=2 {
-            let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-            let report = elara_run::run(&first(), &options).expect("it can be run");
-            assert!(report.as_expected, "seed {seed}: {:?}", report.unknown_because);
-        }
-    }
-
-    /// The comments in the file promise it.
-    #[test]
-    fn the_starting_point_fails_without_each_pattern() {
-        let scenario = first();
-        for ablation in &scenario.ablations {
-            let caught = (1..=ablation.within_seeds).any(|seed| {
-                let without = ablation.off.clone();
-                let options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
-                let report = elara_run::run(&scenario, &options).expect("it can be run");
-                report.violations.iter().any(|found| ablation.violates.contains(&found.checker))
-            });
-            assert!(caught, "no violation without {:?}", ablation.off);
-        }
-    }
 
     /// A power failure would only show what such a system does not promise.
     #[test]

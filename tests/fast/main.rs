@@ -1,7 +1,7 @@
-//! The tests that use elara from outside and end within seconds, in one program.
+//! The tests that use elara from outside and take under about a second each, in one program.
 //!
 //! `cargo test --test elara` runs them all, `cargo test --test elara faults::` those of one file or
-//! folder. Tests that make many runs are in `tests/long/`.
+//! folder. Slower tests are in `tests/long/`.
 
 #[allow(dead_code, reason = "the long tests use the rest")]
 #[path = "../common/mod.rs"]

@@ -7,8 +7,8 @@ use std::process::{Command, Output};
 
 use crate::common::stderr;
 
-const SMALL: &str = r#"{ "elara": 1, "name": "NAME", "duration": "1s",
-    "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#;
+const SMALL: &str = r#"{ "elara": 1, "name": "NAME", "duration": "100ms",
+    "system": { "kind": "raft-kv" }, "cluster": { "nodes": 1 } }"#;
 
 fn elara(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_elara"));

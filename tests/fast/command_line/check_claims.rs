@@ -1,13 +1,22 @@
 //! The verdicts of `elara check` say what was checked, and no more; and it knows the workloads of
 //! Maelstrom.
 
+use expect_test::expect;
 use serde_json::{Value, json};
 
-use super::check_cli::{judged, sequential};
+use super::check_cli::{judged, sequential, verdicts};
 use crate::common::program::{elara_reading, out};
 
 pub fn verdict(arguments: &str, history: &str) -> Value {
     judged(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()
+}
+
+/// The summary of a history that must be a violation.
+#[track_caller]
+pub fn violation(arguments: &str, history: &str) -> String {
+    let report = judged(&arguments.split_whitespace().collect::<Vec<_>>(), history);
+    assert_eq!(report["verdict"], "violation", "{report:#}");
+    report["summary"].as_str().expect("a text").to_owned()
 }
 
 fn text(arguments: &str, history: &str) -> String {
@@ -18,7 +27,7 @@ fn text(arguments: &str, history: &str) -> String {
 }
 
 #[track_caller]
-pub fn assert_says(arguments: &str, history: &str, expected: &str) {
+fn assert_says(arguments: &str, history: &str, expected: &str) {
     let text = text(arguments, history);
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(words.join(" ").contains(expected), "{text}");
@@ -53,11 +62,8 @@ fn a_bank_must_show_each_transfer() {
     let total = "--consistency constant-total";
     assert_says(total, &lost, "-: ok: The balances in each read add up to the same total.");
     assert_says(total, &lost, "not checked: whether each transfer took effect");
-    assert_says(
-        total,
-        &bank(":ok", "{0 6, 1 10}"),
-        "violation: the balances that p0 reads add up to 16, but to 20",
-    );
+    expect!["the balances that p0 reads add up to 16, but to 20 in the first read"]
+        .assert_eq(&violation(total, &bank(":ok", "{0 6, 1 10}")));
 }
 
 #[test]
@@ -174,12 +180,12 @@ fn a_message_may_be_late_but_not_lost() {
     assert_eq!(verdict("", &(sent.clone() + &reads("[2]", "[1]"))), "violation");
     assert_eq!(verdict("", &(sent.clone() + &finals("[1]", "[1]"))), "ok");
     let deaf = sent.clone() + &finals("nil", "[1]");
-    assert_says("", &deaf, "violation: p1's read lacks 1, which was acknowledged");
+    expect!["p1's read lacks 1, which was acknowledged"].assert_eq(&violation("", &deaf));
     assert_says("", &deaf, "line 1: p0's broadcast of 1 is acknowledged");
     assert_eq!(verdict("", &(sent.replace(":ok", ":info") + &finals("[]", "[1]"))), "unknown");
     assert_says("", &(reads("[]", "[]") + &sent), "unknown: no update was acknowledged in time");
     let late = [sent, reads("[]", "[1]"), sequential(&[(0, "broadcast", "2", "2")])].concat();
-    assert_says("", &late, "not checked: 1 update too late for the final reads");
+    assert_eq!(judged(&[], &late)["not-checked"], json!(["1 update too late for the final reads"]));
 }
 
 #[test]
@@ -204,17 +210,14 @@ fn ids_are_unique_and_echoes_equal() {
     let ids =
         |second| sequential(&[(0, "generate", "nil", "[n1 1]"), (1, "generate", "nil", second)]);
     assert_eq!(verdict("", &ids("[n2 1]")), "ok");
-    assert_says("", &ids("[n1 1]"), "violation: the id [\"n1\", 1] was generated twice");
+    expect![[r#"the id ["n1", 1] was generated twice"#]].assert_eq(&violation("", &ids("[n1 1]")));
     let echo = |text: &str| {
         let body = format!("{{:type \"echo_ok\", :in_reply_to 1, :echo \"Please echo {text}\"}}");
         sequential(&[(0, "echo", "\"Please echo 35\"", &body)])
     };
     assert_eq!(verdict("", &echo("35")), "ok");
-    assert_says(
-        "",
-        &echo("36"),
-        "violation: p0 asked for \"Please echo 35\" and got \"Please echo 36\"",
-    );
+    expect![[r#"p0 asked for "Please echo 35" and got "Please echo 36""#]]
+        .assert_eq(&violation("", &echo("36")));
 }
 
 /// Three events in one log, and then the polls of one consumer; `assign`, `subscribe` and `rewind`
@@ -242,7 +245,7 @@ fn logs(polls: &[&str]) -> String {
 
 #[test]
 fn a_consumer_gets_each_event_from_its_offset_on() {
-    for (polls, expected) in [
+    let cases = [
         (&["assign", "[1 1]", "", "[2 2] [3 3]"][..], "ok"),
         (&["assign", "[2 2]"], "ok"),
         (&["assign", "[1 1]", "rewind", "no result"], "ok"),
@@ -260,16 +263,17 @@ fn a_consumer_gets_each_event_from_its_offset_on() {
         (&["assign", "[3 3] [4 4]"], "violation"),
         (&["subscribe", "[1 1]", "[3 3]", "[2 2]"], "ok"),
         (&["assign", ""], "unknown"),
-    ] {
-        assert_eq!(verdict("", &logs(polls)), expected, "{polls:?}");
+    ];
+    let found = verdicts("", &cases.map(|(polls, _)| logs(polls)));
+    for ((polls, expected), verdict) in cases.iter().zip(&found) {
+        assert_eq!(verdict, expected, "{polls:?}");
     }
     let skip = logs(&["assign", "[1 1]", "[3 3]"]);
-    assert_says("", &skip, "p1's poll of log 9 skips 2 at offset 2");
+    expect!["p1's poll of log 9 skips 2 at offset 2"].assert_eq(&violation("", &skip));
     assert_eq!(judged(&[], &skip)["anomalies"][0]["operations"], json!([2, 12]));
-    assert_says(
-        "",
-        &logs(&["assign", "[2 2]"]),
-        "not checked: 2 acknowledged events that no poll returned",
+    assert_eq!(
+        judged(&[], &logs(&["assign", "[2 2]"]))["not-checked"],
+        json!(["2 acknowledged events that no poll returned"])
     );
 }
 

@@ -3,13 +3,12 @@
 
 use std::fs;
 
+use expect_test::expect_file;
 use serde_json::Value;
 
+use crate::common::place::Place;
 use crate::common::program::{elara_reading, out};
 use crate::common::stderr;
-
-/// One broken history in a block: the arguments, the history, and the error.
-const CASES: &str = include_str!("golden/check_errors.txt");
 
 /// A history of one process and its verdict as JSON; the exit code agrees with it.
 pub fn judged(arguments: &[&str], input: &str) -> Value {
@@ -23,6 +22,21 @@ pub fn judged(arguments: &[&str], input: &str) -> Value {
     };
     assert_eq!(output.status.code(), Some(code));
     document
+}
+
+/// The verdicts on several histories, from one start of the program.
+pub fn verdicts(arguments: &str, histories: &[String]) -> Vec<String> {
+    let place = Place::new();
+    let mut words = vec![format!("check --format json {arguments}").trim().to_owned()];
+    for (index, history) in histories.iter().enumerate() {
+        let file = format!("{index}.edn");
+        place.write(&file, history);
+        words.push(file);
+    }
+
+    let (reports, _) = place.document(&words.join(" "));
+    let verdict = |index| reports[index]["verdict"].as_str().expect("a verdict").to_owned();
+    (0..histories.len()).map(verdict).collect()
 }
 
 /// Operations one after the other: a process, a function, the argument and the answer.
@@ -44,22 +58,29 @@ fn timed(history: &str) -> String {
         .collect()
 }
 
+/// Each block of the snapshot has the arguments, a broken history, and the error. For a new case,
+/// leave the text after `error:` empty, and update the snapshots.
 #[test]
 fn each_broken_history_is_refused_with_its_line_and_the_fix() {
-    let blocks: Vec<&str> = CASES.trim_end().split("\n\n").collect();
+    let snapshot = expect_file!["golden/check_errors.txt"];
+    let cases = snapshot.data();
+    let blocks: Vec<&str> = cases.trim_end().split("\n\n").collect();
     assert!(blocks.len() > 40, "all cases are read");
     // Windows has its own words for this error.
     let not_found = fs::File::open("no/such/history.edn").expect_err("it is missing").to_string();
+
+    let mut actual = Vec::new();
     for block in blocks {
-        let (head, expected) = block.split_once("error: ").expect("a block has an error");
-        let expected = expected.replace("No such file or directory (os error 2)", &not_found);
+        let (head, _) = block.split_once("error:").expect("a block has an error");
         let (arguments, history) = head.split_once('\n').expect("arguments have their line");
         let output = elara_reading(&arguments.split(' ').collect::<Vec<_>>(), history);
-        let message = stderr(&output);
-        assert_eq!(message.trim_end(), format!("error: {expected}"), "{block}");
         assert_eq!(output.status.code(), Some(2), "{block}");
         assert_eq!(out(&output), "", "{block}");
+
+        let message = stderr(&output).replace(&not_found, "No such file or directory (os error 2)");
+        actual.push(format!("{head}{message}"));
     }
+    snapshot.assert_eq(&actual.join("\n"));
 }
 
 #[test]
@@ -208,14 +229,14 @@ fn an_undecided_history_is_unknown_with_its_reason() {
     let why = vacuous["unknown-because"].to_string();
     assert!(why.contains("no operation") && why.contains("1 entries were ignored"), "{why}");
     // Writes of unknown outcome by many, and a read that none of them explains alone.
-    let adds = (0..14).map(|n| format!("{{:process {n} :type :invoke :f :add :value {}}}", 1 << n));
+    let adds = (0..10).map(|n| format!("{{:process {n} :type :invoke :f :add :value {}}}", 1 << n));
     let mut hard = adds.collect::<Vec<_>>().join("\n");
     hard += "\n";
-    hard += "{:process 99 :type :invoke :f :read}\n{:process 99 :type :ok :f :read :value 16384}\n";
+    hard += "{:process 99 :type :invoke :f :read}\n{:process 99 :type :ok :f :read :value 1024}\n";
     let spent = judged(&["--model", "counter", "--budget", "10"], &hard);
     assert!(spent["unknown-because"].to_string().contains("the budget of 10 steps is spent"));
     let timed = judged(&["--model", "counter", "--for", "1m"], &hard);
-    assert_eq!(timed["verdict"], "violation", "all of them together are 16,383");
+    assert_eq!(timed["verdict"], "violation", "all of them together are 1,023");
 }
 
 #[test]

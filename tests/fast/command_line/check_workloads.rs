@@ -1,6 +1,9 @@
 //! The edges of the checkers of queues and locks, on histories that were written by hand.
 
-use super::check_claims::{assert_says, verdict};
+use expect_test::expect;
+
+use super::check_claims::{verdict, violation};
+use super::check_cli::verdicts;
 use crate::common::program::{elara, out};
 
 /// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event
@@ -19,17 +22,22 @@ fn history(operations: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// The verdicts at these levels, by their first letters.
-fn verdicts(model: &str, levels: &[&str], operations: &str) -> String {
-    let at =
-        |level| verdict(&format!("--model {model} --consistency {level}"), &history(operations));
-    levels.iter().map(|level| at(level).as_str().unwrap()[..1].to_owned()).collect()
+/// Each case has its operations, and the first letters of its verdicts at these levels.
+#[track_caller]
+fn assert_verdicts(model: &str, levels: &[&str], cases: &[(String, &str)]) {
+    let histories: Vec<String> = cases.iter().map(|(operations, _)| history(operations)).collect();
+    for (index, level) in levels.iter().enumerate() {
+        let found = verdicts(&format!("--model {model} --consistency {level}"), &histories);
+        for ((operations, letters), verdict) in cases.iter().zip(found) {
+            assert_eq!(verdict[..1], letters[index..=index], "{level}: {operations}");
+        }
+    }
 }
 
 #[test]
 fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
     let levels = ["at-least-once", "at-most-once", "exactly-once", "fifo"];
-    for (rest, expected) in [
+    let cases = [
         ("1 drain nil ok [1,2]", "oooo"),
         ("1 drain nil ok [2]", "vovv"),
         ("1 dequeue nil ok 1; 1 dequeue nil ok nil", "vovv"),
@@ -57,12 +65,14 @@ fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
         // The first consumer may have held message 1 meanwhile, but not message 2 as well.
         ("2 dequeue nil info; 1 dequeue nil ok 2; 1 dequeue nil ok 1", "oooo"),
         ("0 enqueue 3 ok; 2 dequeue nil info; 1 dequeue nil ok 3; 1 drain nil ok [1,2]", "ooov"),
-    ] {
-        let operations = format!("0 enqueue 1 ok; 0 enqueue 2 ok; {rest}");
-        assert_eq!(verdicts("queue", &levels, &operations), expected, "{rest}");
-    }
+    ];
+    let cases =
+        cases.map(|(rest, letters)| (format!("0 enqueue 1 ok; 0 enqueue 2 ok; {rest}"), letters));
+    assert_verdicts("queue", &levels, &cases);
+
     let lost = history("0 enqueue 1 ok; 0 enqueue 2 ok; 1 drain nil ok [2]");
-    assert_says("", &lost, "message 1 was enqueued, but is not delivered in the end");
+    expect!["message 1 was enqueued, but is not delivered in the end"]
+        .assert_eq(&violation("", &lost));
 }
 
 #[test]
@@ -70,6 +80,7 @@ fn a_holder_whose_lease_has_ended_must_not_overwrite_its_successor() {
     let levels = ["exclusive", "fenced", "lease=3s", "lease=9s"];
     let overtaken = "0 acquire [1,0] ok 5; 0 read [1,5] ok nil; 1 acquire [2,0] ok 6; 1 read [2,6] \
         ok nil; 1 write [2,6] ok; 1 release [2,6] ok";
+    let mut cases = Vec::new();
     for (late_write, token, seen, expected) in [
         ("fail", 7, 2, "ooov"),
         ("ok", 7, 1, "vvov"),
@@ -82,26 +93,30 @@ fn a_holder_whose_lease_has_ended_must_not_overwrite_its_successor() {
             "{overtaken}; 0 write [1,5] {late_write}; 1 acquire [3,0] ok {token}; \
              1 read [3,{token}] ok {seen}; 1 write [3,{token}] ok"
         );
-        assert_eq!(verdicts("lock", &levels, &operations), expected, "{operations}");
+        cases.push((operations, expected));
     }
+    assert_verdicts("lock", &levels, &cases);
 }
 
 #[test]
 fn a_lock_must_be_free_again_after_the_faults() {
     let recovery = "{:process :elara :type :info :f :recovery :value 3000000000 :time 0}\n";
     let refused = history("0 acquire [1,0] ok 5; 0 release [1,5] info; 1 acquire [2,0] fail");
-    assert_says(
-        "--model lock",
-        &(recovery.to_owned() + &refused),
-        "cannot be acquired 3 s after the faults",
-    );
+    expect!["nobody holds the lock, but it cannot be acquired 3 s after the faults"]
+        .assert_eq(&violation("--model lock", &(recovery.to_owned() + &refused)));
 }
 
 #[test]
 fn a_lock_is_neither_accused_nor_passed_for_what_a_history_does_not_show() {
     let repeated = "0 acquire [1,0] info; 2 acquire [1,0] ok 5; 1 acquire [2,0] ok 6";
-    assert_eq!(verdicts("lock", &["lease=0s", "lease=4s", "lease=6s"], repeated), "uov");
-    assert_eq!(verdicts("lock", &["lease=4s"], &format!("{repeated}; 1 acquire [3,0] info")), "u");
+    let with_lease = |lease, operations| {
+        verdict(&format!("--model lock --consistency lease={lease}"), &history(operations))
+    };
+    assert_eq!(
+        ["0s", "4s", "6s"].map(|lease| with_lease(lease, repeated)),
+        ["unknown", "ok", "violation"]
+    );
+    assert_eq!(with_lease("4s", &format!("{repeated}; 1 acquire [3,0] info")), "unknown");
 }
 
 #[test]
@@ -140,7 +155,8 @@ fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
     for (arguments, history) in
         [("--model set --consistency every-read", set), ("--model lock", lock)]
     {
-        assert_says(arguments, &events(history), "1 fails, though a read has returned it");
+        let summary = violation(arguments, &events(history));
+        assert!(summary.contains("1 fails, though a read has returned it"), "{summary}");
     }
     let queue = "0:invoke:enqueue:1 0:ok:enqueue:1 0:invoke:enqueue:2 0:ok:enqueue:2 \
         1:invoke:dequeue:nil 0:invoke:dequeue:nil 0:ok:dequeue:2 0:invoke:dequeue:nil \
@@ -167,6 +183,7 @@ fn jepsen_has_the_same_violations() {
         });
         events(&each.collect::<Vec<_>>().join(" "))
     };
+    let mut cases = Vec::new();
     for (histories, expected) in [
         ("aAr0", "ok"),
         ("aAr- abr1ABr2r0r- aAbr1Br!0", "violation"),
@@ -174,24 +191,24 @@ fn jepsen_has_the_same_violations() {
         // Jepsen calls these valid. Their read overlaps the addition, so it could not have failed.
         ("ra0A raA0 ar0A arA0", "unknown"),
     ] {
-        for letters in histories.split(' ') {
-            for level in ["eventual", "every-read"] {
-                let arguments = format!("--model set --consistency {level}");
-                assert_eq!(verdict(&arguments, &of_set(letters)), expected, "{letters} {level}");
-            }
+        cases.extend(histories.split(' ').map(|letters| (letters, expected)));
+    }
+    let histories: Vec<String> = cases.iter().map(|(letters, _)| of_set(letters)).collect();
+    for level in ["eventual", "every-read"] {
+        let found = verdicts(&format!("--model set --consistency {level}"), &histories);
+        for ((letters, expected), verdict) in cases.iter().zip(&found) {
+            assert_eq!(verdict, expected, "{letters} {level}");
         }
     }
+
     let arguments = "--model queue --consistency at-least-once";
     let begun = "1:invoke:enqueue:1 2:invoke:enqueue:2 2:ok:enqueue:2";
     let sane = "3:invoke:dequeue:1 3:ok:dequeue:1 3:invoke:dequeue:2 3:ok:dequeue:2";
     assert_eq!(verdict(arguments, &events(&format!("{begun} {sane}"))), "ok");
     let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil \
         5:ok:dequeue:9 6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
-    assert_says(
-        arguments,
-        &events(&format!("{begun} {broken}")),
-        "violation: message 9 is delivered",
-    );
+    expect!["message 9 is delivered, but no enqueue of it can have taken effect"]
+        .assert_eq(&violation(arguments, &events(&format!("{begun} {broken}"))));
 }
 
 #[test]

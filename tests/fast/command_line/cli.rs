@@ -116,36 +116,15 @@ fn only_a_recorded_failure_is_replayed() {
 
 #[test]
 fn a_replay_that_is_another_run_says_that_something_has_changed() {
-    let failure =
-        r#"{ "checker": "panic", "digest": "0123456789abcdef", "elara": "0.0.7", "command": "" }"#;
-    let record = SMALL.replace("\"elara\": 1", &format!("\"elara\": 1, \"failure\": {failure}"));
-    let changed = elara_reading(&["replay", "-"], &record);
+    let record = fs::read_to_string("scenarios/without/write-ahead-log.json").expect("it is there");
+    let mut record: serde_json::Value = record.parse().expect("it is JSON");
+    record["failure"]["digest"] = "0123456789abcdef".into();
+    record["failure"]["elara"] = "0.0.7".into();
+
+    let changed = elara_reading(&["replay", "-"], &record.to_string());
     assert_ne!(changed.status.code(), Some(4), "that is only for unchanged inputs");
     let message = stderr(&changed);
     assert!(message.contains("it was recorded by elara 0.0.7, and this is "), "{message}");
-}
-
-#[test]
-fn a_new_scenario_runs_and_is_never_written_over() {
-    let folder = temp_dir::TempDir::new().expect("there is room");
-    // Windows forbids double quotes in file names.
-    let title = if cfg!(windows) { "my first" } else { "my \"first\"" };
-    let name = folder.path().join(title);
-    let file = folder.path().join(format!("{title}.json"));
-    let (name, file) = (name.to_str().expect("it is text"), file.to_str().expect("it is text"));
-    let made = elara(&["new", name]);
-    assert_eq!(made.status.code(), Some(0), "{}", stderr(&made));
-    assert!(out(&made).contains(&format!("elara run '{file}'\n")), "{}", out(&made));
-    let run = elara(&["run", file, "-q"]);
-    assert_eq!(run.status.code(), Some(0), "{}", out(&run));
-    assert!(out(&run).starts_with(&format!("{title} seed 1: ok")), "{}", out(&run));
-    refused(&elara(&["run", name]), &format!("did you mean `{file}`?"));
-
-    fs::write(file, "mine").expect("it can be written");
-    refused(&elara(&["new", file]), "exists already; choose another name, or remove it first");
-    assert_eq!(fs::read_to_string(file).expect("it is there"), "mine");
-    refused(&elara(&["new", "no/such/folder/first"]), "cannot write no/such/folder/first.json");
-    refused(&elara(&["new", ""]), "a value is required");
 }
 
 #[test]
@@ -166,21 +145,6 @@ fn overrides_are_checked_like_the_file() {
 }
 
 #[test]
-fn lists_and_explanations_come_from_the_registries() {
-    let everything = out(&elara(&["list"]));
-    for heading in ["systems", "patterns", "checkers", "faults", "workloads", "scenarios"] {
-        assert!(everything.lines().any(|line| line == heading), "{heading}");
-        let one = out(&elara(&["list", heading]));
-        assert!(one.starts_with(heading) && everything.contains(&one), "{heading}");
-    }
-    let listed = out(&elara(&["list", "--format", "json"]));
-    let listed: serde_json::Value = serde_json::from_str(&listed).expect("it is JSON");
-    assert!(listed.as_array().is_some_and(|entries| entries.len() > 100));
-    refused(&elara(&["explain", "majority-qorum"]), "did you mean `majority-quorum`?");
-    refused(&elara(&["explain", "majority"]), "did you mean `majority-quorum`, ");
-}
-
-#[test]
 fn a_fault_is_explained_with_what_stands_inside_it() {
     let inside: [(&str, &[&str]); 3] = [
         ("partition", &["clients", "\"ring-majority\"", "isolate", "one-way", "bridge", "pairs"]),
@@ -194,23 +158,6 @@ fn a_fault_is_explained_with_what_stands_inside_it() {
         }
         assert!(page.lines().all(|line| line.len() <= 80), "{page}");
     }
-}
-
-#[test]
-fn paired_runs_show_that_a_pattern_is_needed() {
-    // The other systems have no such option, and nobody named them.
-    let set = "system.options.window=8";
-    let output = elara(&["ablate", "paxos", "--set", set, "--seeds", "1", "--format", "json"]);
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    let report: serde_json::Value = serde_json::from_str(&out(&output)).expect("it is JSON");
-    let row = &report["rows"][0];
-    assert_eq!((&row["pattern"], &row["as-expected"]), (&"paxos".into(), &true.into()));
-    // The command that it names shows what it found.
-    let replay = row["off-result"]["replay"].as_str().expect("a command line");
-    let arguments: Vec<&str> = replay.split(' ').skip(1).collect();
-    let shown = elara(&arguments);
-    assert_eq!(shown.status.code(), Some(1));
-    assert!(out(&shown).contains(row["off-result"]["checker"].as_str().expect("a name")));
 }
 
 #[test]

@@ -55,11 +55,12 @@ fn two_seeds_two_scenarios_and_a_change_make_two_runs() {
     let [one, other] = runs(&compared(&[name, "--seed", "2", "--seed", "3"]));
     assert_eq!([one, other], [run(&[name, "--seed", "2"]), run(&[name, "--seed", "3"])]);
     let [as_it_is, changed] = runs(&compared(&[name, "--set", "duration=1s"]));
-    assert_eq!([as_it_is, changed], [run(&[name]), run(&[name, "--set", "duration=1s"])]);
+    let short = run(&[name, "--set", "duration=1s"]);
+    assert_eq!([as_it_is, changed], [run(&[name]), short.clone()]);
     // With a second scenario, the change applies to both.
     let second = "patterns/18-version-vector";
     let [one, other] = runs(&compared(&[name, second, "--set", "duration=1s"]));
-    let expected = [name, second].map(|name| run(&[name, "--set", "duration=1s"]));
+    let expected = [short, run(&[second, "--set", "duration=1s"])];
     assert_eq!([one, other], expected);
 }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 const SPLIT_BRAIN: &str = r#"{
     "elara": 1, "name": "split", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
-    "workload": { "clients": [{ "count": 3 }] }, "without": ["majority-quorum"], "duration": "2s",
+    "workload": { "clients": [{ "count": 3 }], "think": "50ms", "keys": 1 },
+    "without": ["majority-quorum"], "duration": "2s",
     "faults": [{ "at": "0s", "partition": [["n1"], ["n2", "n3"]] }]
 }"#;
 

@@ -13,12 +13,7 @@ mod crash_test;
 mod first_disks;
 mod killed_shrink;
 #[cfg(target_os = "linux")]
-mod logs;
-#[cfg(target_os = "linux")]
 mod maintenance;
-#[cfg(target_os = "linux")]
-mod new_server;
-mod playground;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;

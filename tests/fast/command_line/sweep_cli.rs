@@ -9,6 +9,7 @@ use crate::common::place::{Place, SPLIT};
 #[test]
 fn a_failure_that_was_kept_is_replayed_elsewhere() {
     let place = Place::new();
+    place.write("calm.json", &place.read("calm.json").replace("20ms", "100ms"));
     let sweep = "sweep calm.json --seeds 2 --without majority-quorum --keep found --format json";
     let (document, code) = place.document(sweep);
     assert_eq!(code, Some(1));

@@ -160,7 +160,9 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
     let scenario = Scenario::parse("again", json.as_bytes(), &[]).expect("it is valid");
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
-    let run = elara_run::run(&scenario, &options).expect("it runs");
+    let run = first_failure(|seed| {
+        elara_run::run(&Scenario { seed, ..scenario.clone() }, &options).expect("it runs")
+    });
 
     let explanation = Explanation::of(&scenario, &run, &run.violations[0]);
     let steps: Vec<String> = explanation.steps.iter().map(ExplanationStep::sentence).collect();
@@ -199,6 +201,10 @@ impl Node for Retrying {
     }
 }
 
+fn first_failure(run: impl Fn(u64) -> RunReport) -> RunReport {
+    (1..=100).map(run).find(RunReport::fails).expect("some seed fails")
+}
+
 fn explanation_of_write(value: i64) -> String {
     let json = serde_json::json!({
         "elara": 1, "name": "retrying", "system": { "kind": "own" }, "cluster": { "nodes": 1 },
@@ -214,7 +220,9 @@ fn explanation_of_write(value: i64) -> String {
     let scenario = elara::scenario::parse(&system, &json.to_string()).expect("it is valid");
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
-    let run = run_on(&system, &scenario, &options).expect("it runs");
+    let run = first_failure(|seed| {
+        run_on(&system, &Scenario { seed, ..scenario.clone() }, &options).expect("it runs")
+    });
     Explanation::of_first(&scenario, &run).expect("it fails").lines().join("\n")
 }
 

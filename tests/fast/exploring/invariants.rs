@@ -160,7 +160,12 @@ fn some_seeds_wait_to_see_that_an_eventually_stays_true() {
     let failures = |holds: fn(u64) -> bool| {
         let system =
             tickers().eventually("goal", move |nodes| nodes.iter().all(|node| holds(node.0)));
-        (1..=64).filter(|seed| run(&system, &[&format!("seed={seed}")]).fails()).count()
+        let scenario = scenario(&[]);
+        let fails = |seed: &u64| {
+            let options = RunOptions { seed: Some(*seed), ..RunOptions::default() };
+            run_on(&system, &scenario, &options).expect("it can be run").fails()
+        };
+        (1..=64).filter(fails).count()
     };
     assert!((3..16).contains(&failures(|count| count < 9)));
     assert!((3..16).contains(&failures(|count| count % 7 != 0)));

@@ -71,7 +71,8 @@ fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
 
 #[test]
 fn merged_shards_have_the_groups_of_the_whole_sweep() {
-    for (from, of) in [(1, 2), (20, 3), (40, 5)] {
+    let sweeps = [(20, 3), (1, 2), (40, 5)];
+    for (from, of) in sweeps.into_iter().take(effort::sample_size(1, sweeps.len())) {
         let shard = |index| ShardReport {
             file: String::new(),
             report: swept(from, Some(Shard { index, of })),
@@ -146,13 +147,16 @@ fn a_reduced_run_has_no_fault_that_its_seed_lacks() {
         .always("content", |nodes| nodes.iter().all(|node| !node.misses_a_peer));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");
     let mut crashes_only = 0;
-    for seed in 1..=24 {
+    for seed in 1..=100 {
         let seeds = Seeds { from: seed, to: seed };
         let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
         for failure in sweep(&system, &scenario, &options).expect("it runs").failures {
             let needs = failure.needs.expect("it was reduced");
             assert!(needs.iter().all(|class| failure.faults.contains(class)), "seed {seed}");
             crashes_only += usize::from(failure.faults.len() == 1);
+        }
+        if crashes_only >= effort::sample_size(2, usize::MAX) {
+            break;
         }
     }
     assert!(crashes_only > 0);

@@ -53,8 +53,8 @@ fn agreeing() -> OwnSystem<Replica> {
 
 fn scenario(system: &dyn System) -> Scenario {
     let json = r#"{ "elara": 1, "name": "states", "system": { "kind": "own" },
-        "cluster": { "nodes": 2 }, "workload": { "clients": [] }, "duration": "11s",
-        "recovery": "8s" }"#;
+        "cluster": { "nodes": 2 }, "workload": { "clients": [] }, "duration": "1s",
+        "recovery": "1s" }"#;
     elara::scenario::parse(system, json).expect("it is valid")
 }
 

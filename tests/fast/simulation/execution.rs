@@ -301,37 +301,6 @@ fn a_timer_that_was_cancelled_while_it_waited_for_its_node_is_not_heard_of() {
     assert_eq!(heard(&outcome), list(&[(10, "Busy"), (12, "Cancel")]));
 }
 
-/// Sends itself a message whenever it has one: time stands still.
-struct Echo;
-
-impl Node for Echo {
-    type Message = Reached;
-    type Timer = ();
-
-    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        ctx.set_timer((), millis(10));
-    }
-
-    fn on_message(&mut self, from: NodeId, reached: Reached, ctx: &mut Context<'_, Self>) {
-        ctx.send(from, reached);
-    }
-
-    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
-        ctx.send(ctx.id(), Reached(1));
-    }
-}
-
-#[test]
-fn a_run_in_which_time_stands_still_ends() {
-    let outcome = SimulationBuilder::new(|_| Echo).nodes(1).duration(millis(50)).simulate();
-    assert!(outcome.cutoff.is_some());
-    assert_eq!(
-        outcome.cutoff.map(|cutoff| cutoff.cause),
-        Some(elara_simulation::outcome::StopCause::Pace)
-    );
-    assert_eq!(outcome.end, Instant::ZERO + millis(10));
-}
-
 /// Panics wherever a node can be called outside of its handlers.
 struct Hollow;
 

@@ -10,11 +10,14 @@ use elara_scenario::Scenario;
 
 use crate::common;
 
-/// The first story, with slower clients. Returns the exit code and the report.
+/// The first story, with slower clients and a cut from 3 s to 21 s. Returns the exit code and the
+/// report.
 fn west_coast(arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")))
         .args(["run", "west-coast-partition", "--set", "workload.think=300ms"])
+        .args(["--set=duration=24s", "--set=faults[0].at=3s", "--set=faults[0].for=18s"])
+        .args(["--set=watch.from=5s", "--set=watch.to=21s"])
         .args(arguments)
         .output()
         .expect("elara starts");
@@ -29,20 +32,24 @@ fn cuts_of(node: &str, report: &str) -> usize {
 
 #[test]
 fn a_flapping_partition_is_three_cuts_and_the_minority_may_work_between_them() {
-    let flapping = ["--set", "faults[0].flapping=10s"];
+    let flapping = ["--set", "faults[0].flapping=3s"];
     let (code, report) = west_coast(&flapping);
     assert_eq!(code, Some(0), "{report}");
     assert_eq!([cuts_of("e1", &report), cuts_of("w1", &report)], [0, 3], "{report}");
 
     // Without pre-vote, the West raises its generation during each cut.
-    let (code, report) = west_coast(&[&flapping[..], &["--without", "pre-vote"]].concat());
+    let (code, report) =
+        west_coast(&[&flapping[..], &["--without", "pre-vote", "--format=json"]].concat());
     assert_eq!(code, Some(1), "{report}");
-    assert!(report.contains("is cut off and moves from generation"), "{report}");
+    let report: serde_json::Value = serde_json::from_str(&report).expect("it is JSON");
+    let violation = &report["violations"][0];
+    assert_eq!(violation["checker"], "quiet-minority");
+    assert!(violation["message"].to_string().contains("moves from generation"), "{violation}");
 }
 
 #[test]
 fn links_that_lose_every_message_are_cut() {
-    let fault = r#"{"at":"10s","link":{"between":["east","west"],"loss":1.0},"for":"60s"}"#;
+    let fault = r#"{"at":"3s","link":{"between":["east","west"],"loss":1.0},"for":"18s"}"#;
     let (code, report) = west_coast(&["--set", &format!("faults=[{fault}]")]);
     assert_eq!(code, Some(0), "{report}");
     assert_eq!([cuts_of("e1", &report), cuts_of("w2", &report)], [0, 1], "{report}");

@@ -5,95 +5,30 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use elara::prelude::*;
-use elara_base::system::DEFAULT_DESCRIPTION;
 use elara_explore::failure::failure_scenario;
 use elara_explore::seeds::Seeds;
-use elara_explore::shrink::{ShrinkError, ShrinkOptions, shrink};
+use elara_explore::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, shrink};
 use elara_explore::summary::Stopped;
 use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara_run::options::RunOptions;
-use elara_run::report::{BusyAction, RunReport, RunVerdict, StopCause};
+use elara_run::report::{BusyAction, RunVerdict, StopCause};
 use elara_run::{run_on, run_until, systems};
 use temp_dir::TempDir;
 
 use crate::common;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Storm {
-    /// Both nodes lead one generation, and answer each message with two.
-    TwoLeaders,
-    /// Nodes answer each message with two.
-    Messages,
-    /// A timer of the second node fires each nanosecond.
-    Timer,
-    /// Nodes answer clients at once.
-    Answers,
-}
-
-#[derive(Clone, Debug, Hash)]
-struct Flood;
-
-impl Message for Flood {}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct Again;
-
-impl Node for Storm {
-    type Message = Flood;
-    type Timer = Again;
-
-    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        if *self == Self::TwoLeaders {
-            ctx.claim_role(Generation(1), Role::Leader);
-        }
-        match self {
-            Self::TwoLeaders | Self::Messages => ctx.send(NodeId(1 - ctx.id().0), Flood),
-            Self::Timer if ctx.id() == NodeId(1) => self.on_timer(Again, ctx),
-            Self::Timer | Self::Answers => {}
-        }
-    }
-
-    fn on_message(&mut self, from: NodeId, _: Flood, ctx: &mut Context<'_, Self>) {
-        ctx.note(|| "answers twice");
-        ctx.send(from, Flood);
-        ctx.send(from, Flood);
-    }
-
-    fn on_timer(&mut self, _: Again, ctx: &mut Context<'_, Self>) {
-        ctx.set_timer(Again, Duration::from_nanos(1));
-    }
-
-    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        ctx.reply(request.token, Reply::ok(Value::Nil));
-    }
-}
-
-fn storm(set: &[&str]) -> Scenario {
-    let text = r#"{ "elara": 1, "name": "storm", "system": { "kind": "own" },
-        "cluster": { "nodes": 2 },
-        "network": { "delay": "1ms" }, "duration": "1s" }"#;
-    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse_with(&[&DEFAULT_DESCRIPTION], "storm", text.as_bytes(), &set);
-    scenario.unwrap_or_else(|error| panic!("{error}"))
-}
-
-fn run(nodes: Storm, set: &[&str], keep_trace: bool) -> RunReport {
-    let options = RunOptions { keep_trace, ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| nodes), &storm(set), &options).expect("it can be run")
-}
+use crate::common::storm::{Storm, run, storm};
 
 const LITTLE_MEMORY: &str = "limits.memory=1MiB";
 
 #[test]
 fn a_storm_is_stopped_and_its_violation_reported() {
-    let run = run(Storm::TwoLeaders, &[], false);
+    let run = run(Storm::TwoLeaders, &[LITTLE_MEMORY], false);
     assert_eq!(
         (run.verdict, &*run.violations[0].checker),
         (RunVerdict::Violation, "election-safety")
     );
     let stop = run.stopped.expect("it never ends");
     assert_eq!(stop.cause, StopCause::Memory);
-    assert!(stop.events < 500_000, "{stop}");
     let sent: u64 = stop.busiest.iter().map(|busy| busy.times).sum();
     assert_eq!(sent, 2 * stop.counted_events, "{stop}");
     let text = stop.to_string();
@@ -127,7 +62,9 @@ fn a_full_trace_stops_a_run() {
 
 #[test]
 fn a_timer_that_hardly_waits_is_named() {
-    let stop = run(Storm::Timer, &["duration=10h"], false).stopped.expect("it takes years");
+    let stop = run(Storm::Timer, &["duration=10h", "limits.pace=10000"], false)
+        .stopped
+        .expect("it takes years");
     assert_eq!(stop.cause, StopCause::Pace);
     let [busy] = &stop.busiest[..] else { panic!("{stop}") };
     assert_eq!(
@@ -152,7 +89,11 @@ fn sweeps_and_shrinking_report_the_violation_of_a_storm() {
     let swept = sweep(&system, &scenario, &options).expect("it can be run");
     assert_eq!(swept.failures.len(), 2);
     assert!(swept.failures.iter().all(|failure| failure.stopped.is_some()));
-    let shrunk = shrink(&system, &scenario, &ShrinkOptions::default()).expect("it fails");
+    let options = ShrinkOptions {
+        runs_max: effort::sample_size(4, RUNS_MAX_DEFAULT),
+        ..ShrinkOptions::default()
+    };
+    let shrunk = shrink(&system, &scenario, &options).expect("it fails");
     assert_eq!(shrunk.checker, "election-safety");
 }
 

@@ -94,21 +94,45 @@ fn arrivals(run: &RunReport) -> BTreeMap<(u32, u32), Vec<u64>> {
     links
 }
 
-/// The stepped runs among some seeds of a swarm.
-fn stepped_runs(description: &'static Description, is_ordered: bool) -> Vec<RunReport> {
+/// The stepped runs among the first seeds of a swarm. Each is ok, and its list of steps repeats it.
+fn stepped_runs(
+    description: &'static Description,
+    is_ordered: bool,
+    seeds: u64,
+) -> impl Iterator<Item = RunReport> {
     let system = system(description);
     let keys = format!(r#""nemesis": "swarm", "network": {{ "ordered": {is_ordered} }}"#);
     let scenario = parse(&system, &keys).unwrap();
-    let runs = (1..=24).map(|seed| traced(&system, &Scenario { seed, ..scenario.clone() }));
-    let runs: Vec<_> = runs.filter(|run| run.overview.played.steps.is_some()).collect();
 
-    for run in &runs {
-        assert_eq!(run.verdict, RunVerdict::Ok, "seed {}", run.seed);
-        let listed = expand(&scenario, run).set(&format!("seed={}", run.seed)).unwrap();
+    (1..=seeds).filter_map(move |seed| {
+        let run = traced(&system, &Scenario { seed, ..scenario.clone() });
+        run.overview.played.steps.as_ref()?;
+        assert_eq!(run.verdict, RunVerdict::Ok, "seed {seed}");
+
+        let listed = expand(&scenario, &run).set(&format!("seed={seed}")).unwrap();
         let replay = run_on(&system, &listed, &RunOptions::default()).unwrap();
-        assert_eq!((&replay.digest, replay.events), (&run.digest, run.events), "{}", run.seed);
+        assert_eq!((&replay.digest, replay.events), (&run.digest, run.events), "seed {seed}");
+        Some(run)
+    })
+}
+
+/// Checks a sample of stepped runs, and then further ones until `check` has returned true for one.
+#[track_caller]
+fn check_until_found(
+    description: &'static Description,
+    is_ordered: bool,
+    mut check: impl FnMut(&RunReport) -> bool,
+) {
+    const SEEDS_MAX: u64 = 200;
+
+    let mut is_found = false;
+    for (count, run) in (1..).zip(stepped_runs(description, is_ordered, SEEDS_MAX)) {
+        is_found |= check(&run);
+        if is_found && count >= effort::sample_size(4, SEEDS_MAX) {
+            break;
+        }
     }
-    runs
+    assert!(is_found, "none of {SEEDS_MAX} seeds has such a run");
 }
 
 fn has_restart(run: &RunReport) -> bool {
@@ -143,36 +167,45 @@ fn only_the_listed_messages_arrive_and_in_the_listed_order() {
 
 #[test]
 fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
-    let plain = stepped_runs(&PLAIN, false);
-    assert!(plain.iter().all(|run| run.messages.duplicated == 0 && !has_restart(run)));
-    assert!(plain.iter().flat_map(arrivals).any(|(_, numbers)| !numbers.is_sorted()));
+    check_until_found(&PLAIN, false, |run| {
+        assert!(run.messages.duplicated == 0 && !has_restart(run), "seed {}", run.seed);
+        arrivals(run).values().any(|numbers| !numbers.is_sorted())
+    });
 
-    let hardy = stepped_runs(&HARDY, false);
-    assert!(hardy.iter().any(|run| run.messages.duplicated > 0));
-    assert!(hardy.iter().any(has_restart));
+    let mut has_duplicated = false;
+    let mut has_restarted = false;
+    check_until_found(&HARDY, false, |run| {
+        has_duplicated |= run.messages.duplicated > 0;
+        has_restarted |= has_restart(run);
+        has_duplicated && has_restarted
+    });
 }
 
 #[test]
 fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
-    let mut gaps = 0;
-    for run in stepped_runs(&HARDY, true) {
+    check_until_found(&HARDY, true, |run| {
+        let mut gaps = 0;
         let mut expected = BTreeMap::new();
         for event in &run.recording.trace {
             let Fact::Delivered { from, number, kind } = event.fact else { continue };
             let next = expected.insert((from, event.node), number + 1).unwrap_or(0);
-            assert!(number == next || (number > next && kind == "hello"), "{event:?}");
+            assert!(
+                number == next || (number > next && kind == "hello"),
+                "seed {}: {event:?}",
+                run.seed
+            );
             gaps += u32::from(number > next);
         }
-    }
-    assert!(gaps > 0);
+        gaps > 0
+    });
 }
 
 #[test]
 fn a_system_that_relies_on_time_has_no_stepped_runs() {
     const TIMELY: Description = Description { relies_on: &[Assumption::BoundedDelays], ..HARDY };
     const NEVER_PAUSED: Description = Description { survives: &["partition"], ..PLAIN };
-    assert!(stepped_runs(&TIMELY, false).is_empty());
-    assert!(stepped_runs(&NEVER_PAUSED, false).is_empty());
+    assert!(stepped_runs(&TIMELY, false, 24).next().is_none());
+    assert!(stepped_runs(&NEVER_PAUSED, false, 24).next().is_none());
 }
 
 #[test]

@@ -4,13 +4,21 @@ use elara_run::report::RunVerdict;
 
 use crate::common;
 
+#[track_caller]
+fn assert_ok_as_shipped(file: &str) {
+    let scenario = common::load(file);
+    let report = common::run(&scenario, scenario.seed, &[]);
+    assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
+}
+
 #[test]
-fn both_stories_are_ok_as_they_are_shipped() {
-    for file in ["scenarios/west-coast-partition.json", common::POWER_FAILURE] {
-        let scenario = common::load(file);
-        let report = common::run(&scenario, scenario.seed, &[]);
-        assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
-    }
+fn the_partition_is_ok_as_it_is_shipped() {
+    assert_ok_as_shipped("scenarios/west-coast-partition.json");
+}
+
+#[test]
+fn the_power_failure_is_ok_as_it_is_shipped() {
+    assert_ok_as_shipped(common::POWER_FAILURE);
 }
 
 #[test]

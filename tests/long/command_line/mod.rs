@@ -10,3 +10,15 @@ mod restored_disks;
 mod trust;
 mod cli;
 mod sweep_cli;
+#[cfg(target_os = "linux")]
+mod crash_test;
+#[cfg(target_os = "linux")]
+mod logs;
+#[cfg(target_os = "linux")]
+mod maintenance;
+#[cfg(target_os = "linux")]
+mod new_server;
+mod shipped;
+#[cfg(target_os = "linux")]
+mod trusted_files;
+mod playground;

@@ -17,3 +17,8 @@ mod sweep;
 mod trials;
 mod animations;
 mod lessons;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod stores;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod closures;
+mod losses;

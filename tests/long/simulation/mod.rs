@@ -8,3 +8,4 @@ mod equal_conditions;
 mod explicit;
 #[cfg(unix)]
 mod disk_conformance;
+mod default_limits;

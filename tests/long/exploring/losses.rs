@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::common::place::Place;
+use crate::common::program::out;
 
 const MISSING: &str = "Missing fsync of";
 
@@ -102,8 +103,9 @@ fn a_crash_test_passes_a_sound_node_and_records_the_mistake_of_another() {
     assert_eq!((code, &group["finding"]["mistake"]), (Some(1), &json!("missing-sync")));
     let replay =
         group["replay"].as_str().and_then(|it| it.strip_prefix("elara ")).expect("a command");
-    assert_eq!(place.elara(replay).status.code(), Some(1));
-    assert!(text(&place, replay).contains(MISSING));
+    let replayed = place.elara(replay);
+    assert_eq!(replayed.status.code(), Some(1));
+    assert!(out(&replayed).contains(MISSING), "{}", out(&replayed));
 
     let record = place.read(replay.strip_prefix("replay ").expect("it names the record"));
     assert!(record.contains("--until 60001us"), "{record}");

@@ -1,6 +1,7 @@
 //! The meaning of the logs of servers, their ends, the assertions of the Antithesis SDK, and
 //! `--logs`. The servers are scripts.
 
+use expect_test::expect;
 use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
@@ -76,7 +77,10 @@ fn terms_are_checked_only_on_request() {
         quiet_servers("echo leader of term 7", &json!({ "leader": r"leader of term (\d+)" }));
     assert!(folder.expect(0, RUN).contains("s2 becomes leader of term 7"));
     let checked = format!(r#"{RUN} --set 'checks=["election-safety"]'"#);
-    assert!(folder.expect(1, &checked).contains("s1 and s2 both lead term 7: split brain"));
+    let violation = &folder.document(1, &checked)["violations"][0];
+    assert_eq!(violation["checker"], "election-safety");
+    expect!["s1 and s2 both lead term 7: split brain"]
+        .assert_eq(violation["message"].as_str().expect("a text"));
     let output = quiet_servers("echo leader", &json!({ "leader": "leader" })).output(&checked);
     assert!(String::from_utf8_lossy(&output.stderr).contains("needs the term"));
 }
@@ -153,8 +157,10 @@ fn a_disk_error_or_damage_excuses_a_panic() {
     let damage = json!({ "nodes": "s1", "file": "file", "how": "zero", "offset": 0 });
     let damage = json!([{ "at": "1s", "damage": damage, "restart": "1s" }]);
     let folder = servers(script, &json!({}), &damage);
-    let report = String::from_utf8(folder.output(&format!("{RUN} --logs logs")).stdout).unwrap();
-    assert!(!report.contains("(logs)"), "{report}");
+    let output = folder.output(&format!("{RUN} --logs logs --format json"));
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let violations = report["violations"].as_array().unwrap();
+    assert!(violations.iter().all(|violation| violation["checker"] != "logs"), "{report:#}");
     assert!(folder.read("logs/s1.log").contains("| panic: damaged"));
 }
 
@@ -232,10 +238,14 @@ fn an_assertion_in_the_check_of_a_crash_test_fails_the_state() {
     let folder = CrashFolder::new();
     folder.write(
         "assert.sh",
-        &format!("sh check.sh || {}", assertion("always", "it is there", true, false)),
+        &format!("test ! -e a || test -s a || {}", assertion("always", "it is there", true, false)),
     );
-    let report = folder.expect(1, "elara crash-test --run 'sh save.sh' --check 'sh assert.sh'");
-    assert!(report.contains("failed the assertion"), "{report}");
+    let report = folder.document(1, "elara crash-test --run 'echo 1 > a' --check 'sh assert.sh'");
+    let complaint = &report["groups"][0]["finding"]["complaint"]["message"];
+    expect![[
+        r#"The check failed: it failed the assertion "it is there" at a.go:7, with {"n":1}."#
+    ]]
+    .assert_eq(complaint.as_str().expect("a text"));
 }
 
 #[test]
