@@ -60,5 +60,7 @@ pub use crate::kernel::{
 pub use crate::network::{Packet, address_of, frames_of};
 pub use crate::pipes::OutputStream;
 pub use crate::table::system_calls_page;
-pub use crate::transport::{check_machine, has_symbol_table, uncontrolled_sources};
+pub use crate::transport::{
+    check_machine, has_symbol_table, uncontrolled_sources, with_computation_limit,
+};
 pub use crate::usage::{HostUsage, TimeAccount, measure_usage};

@@ -38,6 +38,7 @@ use nix::unistd::Pid as RealPid;
 pub(crate) use self::arch::{ELF_MACHINE, MACHINE_NAME};
 pub use self::patching::uncontrolled_sources;
 pub(crate) use self::signal_frame::SignalFrame;
+pub use self::spinning::with_computation_limit;
 pub use self::start::check_machine;
 pub(crate) use self::start::{STACK_BYTES, set_limit};
 use self::stub::Stub;

@@ -16,6 +16,7 @@
 //! A thread that counts while it waits has no cycle. It looks like any computation, and ends the
 //! run at [`PROCESSOR_TIME_MAX`].
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
@@ -51,6 +52,17 @@ const SAMPLES_PER_MEMORY_CHECK: usize = 16;
 /// the addresses in registers and operands.
 const COMPARED_MAX: u64 = 2 << 20;
 
+thread_local!(static LIMIT: Cell<Duration> = const { Cell::new(PROCESSOR_TIME_MAX) });
+
+/// Executes `run`. Meanwhile, programs on this thread may compute for only this long without a
+/// system call. So elara's own tests need not wait for the real limit.
+pub fn with_computation_limit<T>(limit: Duration, run: impl FnOnce() -> T) -> T {
+    let before = LIMIT.replace(limit);
+    let result = run();
+    LIMIT.set(before);
+    result
+}
+
 /// A time in which a thread has made no system call.
 #[derive(Debug, Default)]
 pub(super) struct Computation {
@@ -83,8 +95,8 @@ impl Tracer {
         let used = processor_time(tracee.leader);
         let computation =
             computation.get_or_insert(Computation { started_at: used, ..Computation::default() });
-        if used.saturating_sub(computation.started_at) >= PROCESSOR_TIME_MAX {
-            return Ok(Some(Halt::Computes(PROCESSOR_TIME_MAX)));
+        if used.saturating_sub(computation.started_at) >= LIMIT.get() {
+            return Ok(Some(Halt::Computes(LIMIT.get())));
         }
         computation.samples += 1;
         let samples = computation.samples;
