@@ -2,7 +2,9 @@
 
 Each CAS fails. With `stale-lock`, it also waits for its old lock file to go after a restart.
 """
-import json, os, sys, time
+import os, sys, time
+
+import quick_json as json
 
 if "stale-lock" in sys.argv:
     while os.path.exists("lock"):
@@ -18,10 +20,10 @@ for line in sys.stdin:
         answer["echo"] = body["echo"]
     elif body["type"] == "write":
         with open(path, "w") as file:
-            json.dump(body["value"], file)
+            file.write(json.dumps(body["value"]))
     elif body["type"] == "read" and os.path.exists(path):
         with open(path) as file:
-            answer["value"] = json.load(file)
+            answer["value"] = json.loads(file.read())
     elif body["type"] == "read":
         answer = {"type": "error", "code": 20, "text": "the key does not exist"}
     elif body["type"] == "cas":

@@ -1,5 +1,7 @@
 """Generates ids, and syncs the last one only after it has answered."""
-import json, os, sys
+import os, sys
+
+import quick_json as json
 
 file = open("given", "a+")
 file.seek(0)

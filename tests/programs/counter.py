@@ -1,5 +1,7 @@
 """A counter: each node tells the others its own sum. With `twice`, it adds what it hears again and again."""
-import json, select, sys, time
+import select, sys, time
+
+import quick_json as json
 
 name, others, sums, next_share = "", [], {}, 0.0
 

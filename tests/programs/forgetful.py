@@ -1,5 +1,7 @@
-"""A server of registers that appends each update to a file and never syncs it. With the name of a server: its client."""
-import json, socket, sys, threading
+"""A server of registers that appends each update to a file and never syncs it. Its client is workloads_client.py."""
+import _socket
+
+import quick_json as json
 
 
 def execute(operation):
@@ -13,28 +15,15 @@ def execute(operation):
     return {}
 
 
-def serve(connection):
-    for line in connection.makefile():
-        connection.sendall(json.dumps(execute(json.loads(line))).encode() + b"\n")
-
-
-def ask(line):
-    with socket.create_connection((sys.argv[1], 7000), timeout=1) as connection:
-        connection.sendall(line.encode())
-        return json.loads(connection.makefile().readline())
-
-
-if len(sys.argv) > 1:
-    for line in sys.stdin:
-        try:
-            result = ask(line)
-        except (OSError, ValueError) as error:
-            result = {"unknown": str(error)}
-        print(json.dumps(result), flush=True)
-else:
-    journal = open("journal", "a+")
-    journal.seek(0)
-    values = dict(json.loads(line) for line in journal if line.startswith("[") and line.endswith("]\n"))
-    listener = socket.create_server(("", 7000))
-    while True:
-        threading.Thread(target=serve, args=[listener.accept()[0]]).start()
+journal = open("journal", "a+")
+journal.seek(0)
+values = dict(json.loads(line) for line in journal if line.startswith("[") and line.endswith("]\n"))
+listener = _socket.socket()
+listener.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
+listener.bind(("", 7000))
+listener.listen()
+while True:
+    connection = _socket.socket(fileno=listener._accept()[0])
+    if request := connection.recv(65536):
+        connection.sendall(json.dumps(execute(json.loads(request.decode()))).encode() + b"\n")
+    connection.close()

@@ -1,6 +1,7 @@
 """The part of Maelstrom's protocol that the test nodes share. The arguments of a node name its bugs and variants."""
-import json
 import sys
+
+import quick_json as json
 
 name, names = None, []
 

@@ -1,16 +1,16 @@
 """A counter for one node. Its argument names a way to break the protocol, or to stop answering."""
-import json
 import sys
-import threading
 import time
 
 import node
+import quick_json as json
 
 if node.has("no-flush"):
     node.print = lambda text, flush: sys.stdout.write(text + "\n")
 if node.has("no-line-break"):
     node.print = lambda text, flush: print(text, end="", flush=True)
 if node.has("thread-dies"):
+    import threading
     threading.Thread(target=time.sleep, args=(1000,)).start()
 
 if node.has("forwards-init"):

@@ -1,5 +1,7 @@
 """A set that grows. With `alone`, no node tells the others."""
-import json, select, sys, time
+import select, sys, time
+
+import quick_json as json
 
 name, others, elements, next_share = "", [], set(), 0.0
 

@@ -1,5 +1,7 @@
 """A counter in the service `seq-kv`. With `careless`, it writes the sum without looking whether another node was faster."""
-import json, sys
+import sys
+
+import quick_json as json
 
 name, number, waiting = "", 0, {}
 

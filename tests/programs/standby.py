@@ -1,5 +1,5 @@
 """standby.py NUMBER TIMEOUT: server 1 leads, and server 2 takes over when it has heard nothing for TIMEOUT seconds."""
-import socket, sys, time
+import _socket as socket, sys, time
 
 number, timeout = map(int, sys.argv[1:])
 heartbeats = socket.socket(type=socket.SOCK_DGRAM)
@@ -12,7 +12,7 @@ if number == 2:
     except TimeoutError:
         pass
 print("leads", flush=True)
-standby = socket.gethostbyname("db2"), 7000
+standby = socket.gethostbyname(b"db2"), 7000
 while True:
     heartbeats.sendto(b"!", standby)
     time.sleep(0.5)

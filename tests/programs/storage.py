@@ -1,6 +1,8 @@
 """Generates ids. The argument names the function that stores the last one."""
 
-import contextlib, ctypes, json, mmap, os, sys
+import contextlib, ctypes, mmap, os, sys
+
+import quick_json as json
 
 
 def sync_directory(name="."):

@@ -3,7 +3,9 @@
 The node collects the requests of a few milliseconds in a batch, so that the transactions of a batch are concurrent. For each key
 it keeps all values that were written: a read of a list returns them all, and a read of a register the last one.
 """
-import json, os, select, sys
+import os, select, sys
+
+import quick_json as json
 
 flags = set(sys.argv[1:])
 name, nodes, unread = "", [], b""

@@ -1,6 +1,8 @@
 """Generates ids. The first argument names where the last one is kept; the second is a real folder with `count` and `old`."""
 
-import json, mmap, os, stat, sys
+import mmap, os, stat, sys
+
+import quick_json as json
 
 place, folder = sys.argv[1:]
 

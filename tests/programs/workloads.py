@@ -4,7 +4,9 @@ HOST is `server`, which takes one request per connection on port 7000, or by def
 Maelstrom. With the bug `none` it is linearizable, and a server replays its log after a crash.
 The bug `stuck,SYMPTOM,FUNCTION,KEY,MILLISECONDS` is a `Defect` of tests/common/stuck.rs; the key -1 is all keys.
 """
-import json, sys, time
+import sys, time
+
+import quick_json as json
 
 workload, bug, host, level = sys.argv[1:] + ["none", "program", ""][len(sys.argv) - 2:]
 LEASE, START = 0.5, time.time()
@@ -155,21 +157,28 @@ if host == "program":
         body["in_reply_to"] = op["msg_id"]
         print(json.dumps({"src": message["dest"], "dest": message["src"], "body": body}), flush=True)
 else:
-    import socket
+    import _socket
     log = open("log", "a+")
     log.seek(0)
     for line in log:
         execute(*json.loads(line))
-    listener, hanging = socket.create_server(("", 7000)), []
+    listener, hanging = _socket.socket(), []
+    listener.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
+    listener.bind(("", 7000))
+    listener.listen()
     while True:
-        with listener.accept()[0] as connection:
-            try:
-                entry = json.loads(connection.makefile().readline()), time.time()
-                print(json.dumps(entry), file=log, flush=True)
-                result = execute(*entry)
-                if result is HANGS:
-                    hanging.append(connection.dup())
-                else:
-                    connection.sendall(json.dumps(result).encode() + b"\n")
-            except (OSError, ValueError):
-                pass
+        connection = _socket.socket(_socket.AF_INET, _socket.SOCK_STREAM, 0, listener._accept()[0])
+        try:
+            request = b""
+            while not request.endswith(b"\n") and (part := connection.recv(65536)):
+                request += part
+            entry = json.loads(request.decode()), time.time()
+            print(json.dumps(entry), file=log, flush=True)
+            result = execute(*entry)
+            if result is HANGS:
+                hanging.append(connection)
+                continue
+            connection.sendall(json.dumps(result).encode() + b"\n")
+        except (OSError, ValueError):
+            pass
+        connection.close()

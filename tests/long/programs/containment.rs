@@ -14,7 +14,7 @@ use std::process::{Command, Output, Stdio};
 use temp_dir::TempDir;
 
 use super::maelstrom::assert_ok;
-use super::runnable;
+use super::{runnable, verdict_only};
 use crate::common::program::out;
 use crate::common::stderr;
 use crate::common::user::ELARA;
@@ -113,7 +113,7 @@ fn under_the_default_profile_of_docker_verdicts_are_right_and_random_addresses_a
             0,
         ),
     ] {
-        let output = run_in_container("docker", node, options);
+        let output = run_in_container("docker", node, &[options, verdict_only()].concat());
         let notices = stderr(&output);
         assert_eq!(output.status.code(), Some(code), "{node}: {}{notices}", out(&output));
         assert_eq!(notices.matches("addresses of a program differ").count(), 1, "{notices}");

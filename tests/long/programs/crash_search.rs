@@ -14,7 +14,8 @@ fn folder(setup: &str, run: &str, check: &str) -> CrashFolder {
     let folder = CrashFolder::new();
     let put = "put() { dd if=$1 of=$2 bs=64K conv=notrunc status=none; }";
     for (name, script) in [("setup", setup), ("run", run), ("check", check)] {
-        folder.write(name, &format!("{put}\n{script}\n"));
+        // Each tool would load the locale, for each state.
+        folder.write(name, &format!("LANG=C\n{put}\n{script}\n"));
     }
     folder
 }
@@ -31,8 +32,8 @@ fn only_mistake(folder: &CrashFolder, options: &str) -> Value {
 
 #[test]
 fn a_log_that_is_not_synced_before_its_table_needs_two_losses() {
-    let run = "put after wal; $BARRIER; put after heap; sync heap";
-    let check = "cmp -s wal after || cmp -s heap before || cmp -s heap after";
+    let run = "echo 2 > wal; $BARRIER; put after heap; sync heap";
+    let check = "read _ < wal || cmp -s heap before || cmp -s heap after";
     let folder = folder("cp before heap; : > wal", run, check);
     folder.write("before", &"1".repeat(8192));
     folder.write("after", &"2".repeat(8192));
@@ -50,7 +51,7 @@ fn a_log_that_is_not_synced_before_its_table_needs_two_losses() {
 
 #[test]
 fn a_write_is_torn_in_its_middle_and_at_its_front() {
-    let check = "cmp -s page before || cmp -s page after || ! grep -qx \"$LOOKS_WHOLE\" page";
+    let check = "! grep -qx \"$LOOKS_WHOLE\" page || cmp -s page before || exec cmp -s page after";
     let folder = folder("cp before page", "put after page; sync page", check);
     folder.write("before", &"1".repeat(20_480));
     folder.write("after", &"2".repeat(20_480));

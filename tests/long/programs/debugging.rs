@@ -5,9 +5,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use elara_run::programs::name_frames;
 use temp_dir::TempDir;
 
 use super::maelstrom::run;
+use super::{parse, run_endless};
 use crate::common::needs;
 use crate::common::user::{ELARA, failure_file};
 
@@ -68,7 +70,17 @@ fn a_crash_shows_its_place() {
 
 #[test]
 fn a_computation_without_end_shows_its_place() {
-    assert_reported("computes", &["(stuck) was computing", "at computes (stuck.c:14)", "at main"]);
+    needs::tool("addr2line");
+    let folder = build_stuck();
+    let file = failure_file(&format!("{} computes", folder.child("stuck").display()));
+    let mut report = run_endless(&parse(&file.to_string(), &[]));
+    assert!(report.fails() && report.violations[0].checker == "exit", "{report}");
+
+    let thread = &mut report.symptoms[0].symptoms.threads[0];
+    assert!(thread.state.ends_with("(stuck) was computing"), "{thread:?}");
+    name_frames(thread.backtrace.iter_mut().collect());
+    let places = [0, 1].map(|frame| thread.backtrace[frame].source.as_deref());
+    assert_eq!(places, ["computes (stuck.c:14)", "main (stuck.c:24)"].map(Some));
 }
 
 #[test]

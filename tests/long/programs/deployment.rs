@@ -6,13 +6,12 @@ use elara_base::trace::Stage;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::{Phase, RunReport, RunVerdict};
-use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioError};
 use serde_json::{Value, json};
 
-use crate::programs::runnable;
 use crate::programs::servers::{commands, expect, folder};
+use crate::programs::{run_with, runnable};
 
 pub const IDLE: &str = "exec sleep 999";
 
@@ -30,9 +29,8 @@ pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
 #[track_caller]
 fn run_ok(keys: &Value) -> RunReport {
     let scenario = parse(keys).unwrap_or_else(|error| panic!("{error}"));
-    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
-    let run = run_on(system.unwrap(), &scenario, &options).unwrap();
+    let run = run_with(&scenario, &options);
     assert_eq!(run.verdict, RunVerdict::Ok, "{:?} {:?}", run.violations, run.unknown_because);
     run
 }
@@ -69,8 +67,9 @@ fn all_times_count_from_the_end_of_a_set_up_that_is_longer_than_the_duration() {
 #[test]
 fn a_failure_after_a_slow_set_up_shrinks_to_early_times_and_plain_names() {
     let place = folder(&json!({
-        "setup": "sleep 30", "duration": "4s", "disk": { "survival": 0 },
-        "workload": { "keys": 8 }, "roles": { "A": { "is": "any", "at": "1s" } },
+        "setup": "sleep 30", "duration": "4s", "clients": { "count": 1 },
+        "disk": { "survival": 0 },
+        "workload": { "keys": 8, "think": "200ms" }, "roles": { "A": { "is": "any", "at": "1s" } },
         "faults": [{ "at": "3s", "power-failure": "A", "restart": "50ms" }],
     }));
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
@@ -122,7 +121,9 @@ fn a_founder_that_was_not_ready_tries_again() {
 #[test]
 fn a_crash_test_finds_its_steps_after_a_slow_set_up() {
     let script = json!([{ "client": 0, "at": "10ms", "do": "write", "key": 0, "value": 1 }]);
-    let place = folder(&json!({ "setup": "sleep 9", "workload": { "script": script } }));
+    let place = folder(&json!({
+        "setup": "sleep 9", "clients": { "count": 1 }, "workload": { "script": script },
+    }));
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
     let output = place.command("crash-test s.json --trust").output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");

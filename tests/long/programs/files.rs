@@ -12,7 +12,8 @@ const POWER_FAILS: &str =
 const CRASHES: &str = r#"nemesis=[{ "crash": "any", "every": "0.7s", "restart": "0.1s" }]"#;
 
 fn run_tree(place: &str, folder: &Path, nemesis: &str) -> RunReport {
-    let set = [nemesis, "cluster.nodes=1", "disk.survival=0", "duration=4s", "workload.think=20ms"];
+    let set =
+        [nemesis, "cluster.nodes=1", "disk.survival=0", "duration=4s", "workload.think=100ms"];
     run(&format!("python3 tests/programs/tree.py {place} {}", folder.display()), "unique-ids", &set)
 }
 

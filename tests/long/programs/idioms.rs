@@ -111,7 +111,10 @@ fn each_wrong_idiom_fails_on_ext4_with_its_cause_unless_the_journal_saves_it() {
 #[test]
 fn each_wrong_idiom_fails_on_posix_with_its_cause() {
     let idioms = Idioms::build();
-    for row in WRONG_ON_BOTH {
+    // The test on ext4 has shown that each of these fails on both. Here, one stands for each cause.
+    let mut causes = WRONG_ON_BOTH.to_vec();
+    causes.dedup_by_key(|(.., conclusions)| *conclusions);
+    for row in effort::sample_size(causes, WRONG_ON_BOTH.to_vec()) {
         idioms.assert_fails(row, "--file-system posix", &["ext4", "posix"]);
     }
     for row in WRONG_ON_POSIX {
@@ -134,9 +137,12 @@ fn each_right_idiom_passes_on_both_file_systems() {
     let idioms = Idioms::build();
     let right = idioms.names("r_");
     assert_eq!(right.len(), 27);
-    for idiom in right {
-        idioms.assert_passes(&idiom, "");
-        idioms.assert_passes(&idiom, "--file-system posix");
+    for idiom in &right {
+        idioms.assert_passes(idiom, "--file-system posix");
+    }
+    // POSIX allows each state that ext4 can leave.
+    for idiom in right.iter().step_by(effort::sample_size(5, 1)) {
+        idioms.assert_passes(idiom, "");
     }
 }
 

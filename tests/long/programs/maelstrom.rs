@@ -34,17 +34,17 @@ pub fn reports(node: &str, options: &str, seeds: u64) -> Vec<Json> {
     (1..=seeds).map(report).collect()
 }
 
-/// Asserts that the runs with two seeds are ok.
+/// Asserts that the run with each seed of a sample is ok.
 pub fn assert_ok(node: &str, options: &str) {
-    for report in reports(node, options, 2) {
+    for report in reports(node, options, effort::sample_size(1, 2)) {
         assert_eq!(report["verdict"], "ok", "{node} {options}: {report:#}");
     }
 }
 
-/// Asserts that with each of ten seeds the first violation is one of this checker, and has this
+/// Asserts that with each seed of a sample the first violation is one of this checker, and has this
 /// text in its message.
 pub fn assert_found(node: &str, options: &str, checker: &str, text: &str) {
-    for report in reports(node, options, 10) {
+    for report in reports(node, options, effort::sample_size(1, 10)) {
         let first = &report["violations"][0];
         let has_text = first["message"].as_str().is_some_and(|message| message.contains(text));
         let is_found = report["verdict"] == "violation" && first["checker"] == checker && has_text;

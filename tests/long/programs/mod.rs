@@ -38,6 +38,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use elara_cli::maelstrom::Test;
+use elara_process::with_computation_limit;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::RunReport;
@@ -46,6 +47,12 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 use crate::common::needs;
+
+/// The option for a test that needs only the verdict of a run. Without room for a trace, elara
+/// neither repeats a violation nor diagnoses it, which may take 100 runs. The nightly build does.
+fn verdict_only() -> &'static str {
+    effort::sample_size(" --set limits.trace=1", "")
+}
 
 /// Fails if this machine cannot run the command as a node. Otherwise returns it, with the
 /// interpreter itself in place of `python3`. That name may be a script that chooses among versions,
@@ -79,12 +86,30 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
     };
     let text =
         test.scenario(&elara_workloads::known(&[])).expect("the workload exists").to_string();
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse_with(&known, workload, text.as_bytes(), &set);
-    let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
-    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
-    let options = RunOptions { keep_history: true, ..RunOptions::default() };
-    let report = run_on(system.expect("it is known"), &scenario, &options);
+    run_with(&parse(&text, &set), &RunOptions { keep_history: true, ..RunOptions::default() })
+}
+
+/// A valid scenario of programs or servers, with these values of `--set`.
+fn parse(text: &str, set: &[String]) -> Scenario {
+    let known: Vec<_> = programs().into_iter().map(System::description).collect();
+    let scenario = Scenario::parse_with(&known, "s.json", text.as_bytes(), set);
+    scenario.unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Makes one run on this thread. The command line would repeat one that fails, to explain it.
+fn run_with(scenario: &Scenario, options: &RunOptions) -> RunReport {
+    let system =
+        programs().into_iter().find(|system| system.description() == scenario.system.description);
+    let report = run_on(system.expect("it is known"), scenario, options);
     report.unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Runs a program that computes without end. Only the nightly build waits for elara's real limit.
+fn run_endless(scenario: &Scenario) -> RunReport {
+    let run = || run_with(scenario, &RunOptions::default());
+    match effort::sample_size(Some(Duration::from_millis(500)), None) {
+        Some(limit) => with_computation_limit(limit, run),
+        None => run(),
+    }
 }

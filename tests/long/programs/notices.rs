@@ -2,16 +2,12 @@
 
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::{Fact, Phase};
-use elara_run::run_on;
-use elara_run::systems::System;
-use elara_scenario::Scenario;
 use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
 use crate::common::judge;
-use crate::programs::runnable;
+use crate::programs::{parse, run_with, runnable};
 
 pub const RUN: &str = "ELARA_TRUST=1 elara run s.json";
 
@@ -40,12 +36,9 @@ pub fn expect(folder: &CrashFolder, code: i32, line: &str, parts: &[&str]) {
 /// The explanation of the folder's scenario with these changes. It must be true.
 #[track_caller]
 pub fn explanation(folder: &CrashFolder, set: &[String]) -> String {
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
-    let text = folder.read("s.json");
-    let scenario = Scenario::parse_with(&known, "s.json", text.as_bytes(), set).unwrap();
-    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
+    let scenario = parse(&folder.read("s.json"), set);
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_on(system.unwrap(), &scenario, &options).unwrap();
+    let run = run_with(&scenario, &options);
     let explanation = Explanation::of_first(&scenario, &run).unwrap_or_else(|| panic!("{run}"));
     // The judge follows an answer back to the message of a node, which these clients lack.
     let is_answer = |number: &u64| {

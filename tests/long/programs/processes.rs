@@ -7,7 +7,7 @@ use std::{fs, thread};
 use elara_run::report::{RunReport, RunVerdict};
 use temp_dir::TempDir;
 
-use super::{run, runnable};
+use super::{run, runnable, verdict_only};
 use crate::common::needs;
 
 fn violated(report: &RunReport) -> Vec<&str> {
@@ -54,7 +54,7 @@ fn a_program_with_many_threads_is_repeatable_too() {
 #[test]
 fn an_answer_that_is_given_before_its_sync_is_found() {
     let often = r#"nemesis=[{ "power-failure": "any", "every": "0.3s", "restart": "0.1s" }]"#;
-    let set = [often, "workload.think=1ms", "workload.limit=1000000"];
+    let set = [often, "duration=2s", "workload.think=1ms", "workload.limit=1000000"];
     let report = run("python3 tests/programs/answers_first.py", "unique-ids", &set);
     assert_eq!(violated(&report), ["unique-ids"]);
 }
@@ -65,7 +65,7 @@ fn run_storage(method: &str, more: &[&str]) -> RunReport {
         "cluster.nodes=1",
         "disk.survival=0",
         "duration=4s",
-        "workload.think=20ms",
+        effort::sample_size("workload.think=100ms", "workload.think=20ms"),
         "workload.limit=1000000",
     ];
     run(
@@ -300,6 +300,8 @@ fn first_nodes_do_what_is_printed() {
             if line.starts_with(elara) {
                 // One run is enough here.
                 line += " --seed 1";
+                line = line.replace("python3 first.py", &runnable("python3 first.py"));
+                line += verdict_only();
             }
             let ran = Command::new("sh").arg("-c").arg(line).current_dir(folder.path()).output();
             ran.expect("a shell starts").status.code()

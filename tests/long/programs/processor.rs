@@ -4,11 +4,13 @@
 
 use std::fs;
 
+use elara_run::report::RunVerdict;
 use serde_json::json;
 
 use crate::common::crash_test::{CrashFolder, field};
 use crate::common::needs;
 use crate::programs::notices::{RUN, expect, folder};
+use crate::programs::{parse, run_endless};
 
 /// A folder in which this line has built `./p` from the source.
 fn build(source: (&str, &str), line: &str) -> CrashFolder {
@@ -139,5 +141,9 @@ fn a_thread_that_starves_the_one_it_waits_for_is_not_blamed() {
         void *other(void *_) { while (!tries) sched_yield(); done = 1; return 0; }
         int main() { pthread_t t; pthread_create(&t, 0, other, 0); while (!done) tries++; }";
     let folder = build(("p.c", source), "cc -pthread -o p p.c");
-    expect(&folder, 3, RUN, &["kept computing while another one was ready"]);
+    let set = [format!("clients.run={}", folder.path("p").display())];
+    let report = run_endless(&parse(&folder.read("s.json"), &set));
+    assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
+    let reasons = report.unknown_because.concat();
+    assert!(reasons.contains("kept computing while another one was ready"), "{report}");
 }

@@ -21,8 +21,9 @@ fn report_with<const N: usize>(
         operation["at"] = at.into();
     }
     let folder = CrashFolder::new();
-    folder.write("store.py", include_str!("../../programs/unsynced_server.py"));
-    let command = runnable("python3 store.py");
+    let programs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+    let command = runnable(&format!("python3 {programs}/unsynced_server.py"));
+    let client = runnable(&format!("python3 {programs}/workloads_client.py {{server}}"));
     let loses = json!({ "store1": ["writes store.log"] });
     let scenario = json!({
         "elara": 1,
@@ -30,7 +31,7 @@ fn report_with<const N: usize>(
         "servers": {
             "store": { "run": format!("{server} {command}"), "logs": { "leader": "I lead" } }
         },
-        "clients": { "run": format!("{command} {{server}}"), "count": 1 },
+        "clients": { "run": client, "count": 1 },
         "workload": { "kind": workload, "script": script[..] },
         "faults": [{ "at": "1s", "power-failure": "store1", "restart": "100ms", "loses": loses }],
         "checks": "safety",

@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use elara_run::expand;
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::{expand, run_on};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, Target};
 use serde_json::{Value, json};
 
 use crate::programs::deployment::{IDLE, parse};
-use crate::programs::runnable;
 use crate::programs::servers::folder;
+use crate::programs::{run_with, runnable};
 
 fn swarm(mut keys: Value) -> Scenario {
     keys.as_object_mut().unwrap().entry("nemesis").or_insert("swarm".into());
@@ -21,9 +20,7 @@ fn swarm(mut keys: Value) -> Scenario {
 }
 
 fn run(scenario: &Scenario, seed: u64) -> RunReport {
-    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
-    run_on(system.unwrap(), scenario, &RunOptions { seed: Some(seed), ..RunOptions::default() })
-        .unwrap()
+    run_with(scenario, &RunOptions { seed: Some(seed), ..RunOptions::default() })
 }
 
 #[test]
@@ -59,11 +56,9 @@ fn a_server_outlives_long_outages_of_its_dependency_and_each_run_replays() {
     let scenario = swarm(with_ids(&json!({ "db": { "run": IDLE }, "app": { "run": IDLE } })));
     let (mut outlived, mut early_ends) = (0, 0);
     for seed in 1..=24 {
-        let played = run(&scenario, seed);
+        let is_replayed = seed <= effort::sample_size(4, 24);
+        let played = if is_replayed { replayed(&scenario, seed) } else { run(&scenario, seed) };
         assert_eq!(played.verdict, RunVerdict::Ok, "{played}");
-        let listed = expand(&scenario, &played);
-        let again = run(&listed, seed);
-        assert_eq!((&again.digest, again.events), (&played.digest, played.events), "seed {seed}");
         let downtimes = played.overview.health.downtimes();
         let is_long = downtimes.iter().any(|it| it.to.since(it.from) > Duration::from_secs(25));
         outlived += u32::from(is_long && downtimes.iter().all(|it| it.node == downtimes[0].node));
@@ -208,7 +203,7 @@ fn with_standby(timeout: u32) -> Value {
 #[test]
 fn a_run_goes_on_until_a_slow_cluster_has_failed_over_and_it_replays() {
     let scenario = swarm(with_standby(30));
-    for seed in 1..=12 {
+    for seed in 1..=effort::sample_size(2, 12) {
         let run = replayed(&scenario, seed);
         assert!(
             run.verdict == RunVerdict::Ok && !run.exposure.lacks_failover(),
@@ -239,14 +234,16 @@ fn a_swarm_strikes_while_its_commands_run() {
             "it needs trust"
         );
         let is_interrupted = |seed: &u64| {
-            let faults = replayed(&scenario, *seed).overview.faults;
+            let run = if *seed <= effort::sample_size(2, 16) { replayed } else { run };
+            let faults = run(&scenario, *seed).overview.faults;
             let (commands, strikes): (Vec<_>, Vec<_>) =
                 faults.iter().partition(|span| command.get(span.fault.kind().name()).is_some());
             commands
                 .iter()
                 .any(|run| strikes.iter().any(|strike| (run.from..=run.to).contains(&strike.from)))
         };
-        assert!((1..=16).filter(is_interrupted).count() >= 6, "{command}");
+        let interrupted = (1..=16).filter(is_interrupted).take(effort::sample_size(6, 16));
+        assert!(interrupted.count() >= 6, "{command}");
     }
 }
 
@@ -301,7 +298,9 @@ fn only_a_stalled_thread_lets_a_kill_lose_what_is_written_behind() {
         }))
     };
     let (kills, stalls) = (with(&["crash"]), with(&["crash", "pause-thread"]));
-    assert!((1..=5).all(|seed| run(&kills, seed).verdict == RunVerdict::Ok));
+    assert!(
+        (1..=effort::sample_size(1, 5)).all(|seed| run(&kills, seed).verdict == RunVerdict::Ok)
+    );
     let repeats_an_id =
         |run: RunReport| run.violations.iter().any(|found| found.checker == "unique-ids");
     assert!((1..=20).any(|seed| repeats_an_id(replayed(&stalls, seed))));

@@ -8,14 +8,16 @@ use crate::common::place::Place;
 /// Only the aimed power failure matters, and one write before it.
 fn place() -> Place {
     let place = Place::new();
-    let program =
-        runnable(&format!("python3 {}/tests/programs/forgetful.py", env!("CARGO_MANIFEST_DIR")));
+    let programs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+    let program = runnable(&format!("python3 {programs}/forgetful.py"));
+    let client = runnable(&format!("python3 {programs}/workloads_client.py {{server}}"));
     let scenario = json!({
-        "elara": 1, "name": "forgetful", "duration": "6s",
+        "elara": 1, "name": "forgetful", "duration": "6s", "recovery": "2s",
         "servers": {
             "db": { "run": program, "files": { "journal": "" }, "ready": { "port": 7000 } }
         },
-        "clients": { "run": format!("{program} {{server}}"), "count": 2 }, "workload": "lin-kv",
+        "clients": { "run": client, "count": 2 },
+        "workload": { "kind": "lin-kv", "think": "150ms" },
         "disk": { "survival": 0.1 },
         "faults": [
             { "at": "1s", "pause": "db1", "for": "200ms" },

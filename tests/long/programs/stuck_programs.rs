@@ -1,15 +1,11 @@
 //! Maelstrom programs and real servers that are stuck never pass.
 
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::run_on;
-use elara_run::systems::System;
-use elara_scenario::Scenario;
 use elara_workloads::WORKLOADS;
 use serde_json::json;
 
-use crate::programs::runnable;
+use crate::programs::{parse, run_with, runnable};
 use crate::stuck::{Case, Defect, assert_none_passes};
 
 fn run(host: &str, Case { workload, defect, set }: &Case) -> RunReport {
@@ -31,22 +27,17 @@ fn run(host: &str, Case { workload, defect, set }: &Case) -> RunReport {
         scenario["cluster"] = json!({ "nodes": 1 });
     }
 
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
-    let scenario =
-        Scenario::parse_with(&known, "stuck", scenario.to_string().as_bytes(), set).unwrap();
-    let system =
-        programs().into_iter().find(|system| system.description() == scenario.system.description);
-    run_on(system.unwrap(), &scenario, &RunOptions::default()).unwrap()
+    run_with(&parse(&scenario.to_string(), set), &RunOptions::default())
 }
 
 #[test]
 fn no_stuck_program_passes() {
-    assert_none_passes(23, |case| run("program", case));
+    assert_none_passes(effort::sample_size(23, 200), |case| run("program", case));
 }
 
 #[test]
 fn no_stuck_server_passes() {
-    assert_none_passes(23, |case| run("server", case));
+    assert_none_passes(effort::sample_size(8, 200), |case| run("server", case));
 }
 
 /// This server reads one connection at a time, so it waits for the FIN of a killed client.

@@ -3,7 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use elara_run::options::RunOptions;
+
 use super::maelstrom::run;
+use super::{parse, run_with, runnable};
+use crate::common::user::failure_file;
 
 const OPTIONS: &str = "-w echo --node-count 1 --time-limit 1 --rate 20";
 
@@ -34,7 +38,10 @@ fn threads_and_memory_have_limits() {
         ("start_too_many_threads", "elara had refused more than 1024 threads and processes"),
         ("use_too_much_memory", "it used more than 4 GiB of memory"),
     ] {
-        let (code, report) = run(&format!("threads.py {excess}"), &format!("{OPTIONS} --seed 1"));
-        assert!(code == 1 && report.contains(text), "{excess}: {report}");
+        let file = failure_file(&runnable(&format!("python3 tests/programs/threads.py {excess}")));
+        // The recovery phase would start the program again.
+        let options = RunOptions { stop_at: Some("exit".into()), ..RunOptions::default() };
+        let report = run_with(&parse(&file.to_string(), &[]), &options);
+        assert!(report.fails() && report.violations[0].message.contains(text), "{report}");
     }
 }

@@ -1,5 +1,5 @@
 //! Exit 0 means that everything was run and checked: a bug stays visible behind every mechanism
-//! that can excuse, limit or stop a run. `ELARA_SECOND_BUGS` is the number of random cases.
+//! that can excuse, limit or stop a run.
 
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -7,12 +7,11 @@ use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
 use crate::programs::notices::{RUN, expect, folder};
-use crate::sample::sample_size;
 
 const SWEEP: &str = "ELARA_TRUST=1 elara sweep s.json --jobs 1";
 
 fn config() -> ProptestConfig {
-    let cases = sample_size("ELARA_SECOND_BUGS", 24) as u32;
+    let cases = effort::sample_size(2, 500);
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
@@ -107,27 +106,21 @@ fn stale_reads() -> CrashFolder {
     folder
 }
 
-fn masks() -> impl Strategy<Value = Vec<Mask>> {
-    use Mask::*;
-    let all = vec![
-        KnownLine,
-        KnownCrash,
-        IgnoredLine,
-        Wipe,
-        Damage,
-        LyingDisk,
-        ClockStep,
-        ListedChecker,
-        SafetyOnly,
-        EventLimit,
-    ];
-    subsequence(all, 1..=3)
-}
+const MASKS: [Mask; 10] = [
+    Mask::KnownLine,
+    Mask::KnownCrash,
+    Mask::IgnoredLine,
+    Mask::Wipe,
+    Mask::Damage,
+    Mask::LyingDisk,
+    Mask::ClockStep,
+    Mask::ListedChecker,
+    Mask::SafetyOnly,
+    Mask::EventLimit,
+];
 
-fn bugs() -> impl Strategy<Value = Bug> {
-    use Bug::*;
-    select(vec![Panic, Segfault, ForbiddenExit, WrongAnswer, FailedCheck])
-}
+const BUGS: [Bug; 5] =
+    [Bug::Panic, Bug::Segfault, Bug::ForbiddenExit, Bug::WrongAnswer, Bug::FailedCheck];
 
 const LEVELS: [&str; 5] =
     ["linearizable", "causal", "causal-convergence", "session", "read-your-writes"];
@@ -142,35 +135,68 @@ const SETTINGS: [&str; 7] = [
     r#"coverage=["raft.pre-vote-refused"]"#,
 ];
 
+fn assert_second_bug_shows(masks: &[Mask], bug: Bug, line: &str) {
+    let output = servers_with(masks, Some(bug)).output(line);
+    let may_be_unknown = masks.iter().any(|mask| match bug {
+        _ if *mask == Mask::EventLimit => true,
+        Bug::FailedCheck => *mask == Mask::ClockStep,
+        Bug::WrongAnswer => false,
+        _ => *mask == Mask::Damage,
+    });
+    let code = output.status.code();
+    let is_shown = code == Some(1) || (code == Some(3) && may_be_unknown);
+    assert!(is_shown, "{bug:?} behind {masks:?}: {output:?}");
+}
+
+fn assert_stale_read_fails(level: &str, settings: &[&str]) {
+    let settings = settings.join("' --set '");
+    let line = format!("{SWEEP} --seeds 1 --set workload.consistency={level} --set '{settings}'");
+    stale_reads().expect(1, &line);
+}
+
+/// Each mask meets a bug that it is likely to hide.
+#[test]
+fn no_mask_hides_a_second_bug() {
+    let lines = [RUN.to_owned(), format!("{SWEEP} --seeds 1")];
+    for (mask, line) in MASKS.into_iter().zip(lines.iter().cycle()) {
+        let bug = match mask {
+            Mask::KnownLine | Mask::IgnoredLine | Mask::LyingDisk => Bug::Panic,
+            Mask::KnownCrash | Mask::ListedChecker => Bug::Segfault,
+            Mask::Wipe | Mask::ClockStep => Bug::ForbiddenExit,
+            Mask::Damage | Mask::EventLimit => Bug::WrongAnswer,
+            Mask::SafetyOnly => Bug::FailedCheck,
+        };
+        assert_second_bug_shows(&[mask], bug, line);
+    }
+}
+
+#[test]
+fn no_setting_hides_a_stale_read() {
+    for (setting, level) in SETTINGS.into_iter().zip(LEVELS.iter().rev().cycle()) {
+        assert_stale_read_fails(level, &[setting]);
+    }
+}
+
 proptest! {
     #![proptest_config(config())]
 
     #[test]
     fn a_second_bug_of_a_server_never_passes(
-        masks in masks(), bug in bugs(), seed in 1..1000, is_sweep: bool,
+        masks in subsequence(&MASKS[..], 1..=3),
+        bug in select(&BUGS[..]),
+        seed in 1..1000,
+        is_sweep: bool,
     ) {
         let line =
             if is_sweep { format!("{SWEEP} --seeds 1") } else { format!("{RUN} --seed {seed}") };
-        let output = servers_with(&masks, Some(bug)).output(&line);
-        let may_be_unknown = masks.iter().any(|mask| match bug {
-            _ if *mask == Mask::EventLimit => true,
-            Bug::FailedCheck => *mask == Mask::ClockStep,
-            Bug::WrongAnswer => false,
-            _ => *mask == Mask::Damage,
-        });
-        let code = output.status.code();
-        prop_assert!(code == Some(1) || (code == Some(3) && may_be_unknown), "{output:?}");
+        assert_second_bug_shows(&masks, bug, &line);
     }
 
     #[test]
     fn a_stale_read_fails_at_every_level_whatever_follows(
         level in select(&LEVELS[..]), settings in subsequence(&SETTINGS[..], 1..=3),
     ) {
-        let settings = settings.join("' --set '");
-        let line = format!("{SWEEP} --seeds 1 --set workload.consistency={level} --set \
-            '{settings}'");
-        let output = stale_reads().output(&line);
-        prop_assert_eq!(output.status.code(), Some(1), "{:?}", output);
+        assert_stale_read_fails(level, &settings);
     }
 }
 
@@ -252,7 +278,7 @@ fn an_interrupted_shard_and_its_merge_are_unknown_but_a_time_limit_is_not() {
         format!("elara sweep s.json -j1 --seeds 999999 --shard {index}/2 --out {index}.json")
     };
     let signal = "timeout --foreground --preserve-status 2";
-    folder.expect(0, &format!("ELARA_TRUST=1 {} --for 2s", shard(1)));
+    folder.expect(0, &format!("ELARA_TRUST=1 {} --for 1s", shard(1)));
     folder.expect(3, &format!("ELARA_TRUST=1 {signal} {}", shard(2)));
     expect(&folder, 3, "elara merge 1.json 2.json", &["Unknown, because it was interrupted"]);
     expect(&folder, 3, "elara merge 1.json 2.json --format junit", &["errors=\"1\""]);

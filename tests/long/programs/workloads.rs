@@ -2,13 +2,11 @@
 //! `elara check` agrees with the run. A new workload needs its store in
 //! `tests/programs/workloads.py`.
 
+use std::collections::BTreeSet;
+
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::run_on;
-use elara_run::systems::System;
-use elara_scenario::Scenario;
 use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use serde_json::{Value, json};
@@ -16,7 +14,7 @@ use serde_json::{Value, json};
 use crate::checkers::histories::checked;
 use crate::common::place::Place;
 use crate::common::proof;
-use crate::programs::runnable;
+use crate::programs::{parse, run_with, runnable};
 
 /// A bug of the store that this level forbids.
 fn bug(workload: &str, level: &str) -> &'static str {
@@ -65,14 +63,10 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
         scenario["system"] = json!({ "kind": host, "options": { "command": store } });
         scenario["cluster"] = json!({ "nodes": 1 });
     }
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
-    let scenario = Scenario::parse_with(&known, kind, scenario.to_string().as_bytes(), &[]);
-    let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
-    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
+    let scenario = parse(&scenario.to_string(), &[]);
     let options =
         RunOptions { keep_history: true, keep_events: bug != "none", ..RunOptions::default() };
-    let run = run_on(system.expect("it is known"), &scenario, &options);
-    let run = run.unwrap_or_else(|it| panic!("{it}"));
+    let run = run_with(&scenario, &options);
     let explanation = Explanation::of_first(&scenario, &run).filter(|_| options.keep_events);
     if let Some(problem) = explanation.and_then(|it| proof::problem(&scenario, &run, &it)) {
         panic!("{}: {problem}", run.scenario);
@@ -92,10 +86,17 @@ fn assert_requests_are_as_documented(run: &RunReport) {
     }
 }
 
+/// A server with its clients costs three times as much as a program. So only the nightly build uses
+/// one for a checker that has already judged a server, unless it is the workload's default.
 fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) {
     let mut wrong = Vec::new();
+    let mut checkers = BTreeSet::new();
     for workload in WORKLOADS {
         for level in levels(workload) {
+            let is_default = workload.default_level().is_some_and(|own| own.name == level.name);
+            let is_needed = checkers.insert(level.property.name) || is_default;
+            let host = if is_needed { host } else { effort::sample_size("program", host) };
+
             let is_correct = verdict == RunVerdict::Ok;
             let run = run(
                 host,

@@ -3,6 +3,7 @@
 
 use super::{assert_found, assert_ok, run};
 use crate::common::proof::name_without_step;
+use crate::programs::verdict_only;
 
 const LISTS: &str = "txn-list-append";
 const REGISTERS: &str = "txn-rw-register";
@@ -25,8 +26,9 @@ fn options(bug: &str, workload: &str, level: &str) -> String {
 fn assert_anomaly(bug: &str, workloads: &[&str], anomaly: &str, [allowed, forbidden]: [&str; 2]) {
     let node = format!("transactions.py {bug}");
     for workload in workloads {
-        assert_found(&node, &options(bug, workload, forbidden), forbidden, anomaly);
-        let (_, text) = run(&node, &options(bug, workload, forbidden));
+        let strict = options(bug, workload, forbidden);
+        assert_found(&node, &[&strict, verdict_only()].concat(), forbidden, anomaly);
+        let (_, text) = run(&node, &format!("{strict} --seed 1"));
         assert_eq!(name_without_step(&text), None, "{text}");
         if !allowed.is_empty() {
             assert_ok(&node, &options(bug, workload, allowed));
