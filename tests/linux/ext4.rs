@@ -3,8 +3,8 @@
 //!
 //! `ext4/real.py` performs sequences of operations on a loop device, and cuts the file system off
 //! from it. That needs root. So `ext4/recorded.txt` keeps the states of one such run, against which
-//! the model is checked everywhere. `ELARA_WRITE_EXT4=1` makes the test on real ext4 write that
-//! file.
+//! the model is checked everywhere. `UPDATE_EXPECT=1` makes the test on real ext4 write that file.
+//! It is no snapshot, because real ext4 may leave other states in each run.
 
 mod model;
 mod operations;
@@ -39,7 +39,7 @@ fn real_ext4_leaves_only_states_of_the_model() {
     };
     let lines: Vec<String> = sequences.iter().zip(states.lines()).map(line).collect();
     assert_eq!(lines.len(), sequences.len(), "each sequence has left a state");
-    if std::env::var_os("ELARA_WRITE_EXT4").is_some() {
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
         let recorded = lines[..operations::sequences(RECORDED).len()].join("\n") + "\n";
         fs::write(sources().join("ext4/recorded.txt"), recorded).expect("the sources are writable");
     }
@@ -71,7 +71,7 @@ fn real_full_ext4_refuses_the_same_calls_but_for_the_documented_ones() {
 fn recorded_states_are_states_of_the_model() {
     let lines = recorded();
     let sequences: Vec<&str> = lines.iter().map(|line| split(line).0).collect();
-    assert!(sequences == operations::sequences(RECORDED), "record them again: ELARA_WRITE_EXT4=1");
+    assert!(sequences == operations::sequences(RECORDED), "run `ext4::real` with UPDATE_EXPECT=1");
     judge(&lines);
 }
 

@@ -1,4 +1,4 @@
-//! Random system calls, from `probes/fuzzer.c`. `ELARA_FUZZ_BATCHES` asks for more of them.
+//! Random system calls, from `probes/fuzzer.c`.
 
 use std::time::Duration;
 
@@ -15,8 +15,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 fn tame_calls_give_the_results_of_linux_and_wild_ones_cause_no_panic_or_hang() {
     let lab = Lab::new();
     let program = build(&lab);
-    let batches = std::env::var_os("ELARA_FUZZ_BATCHES")
-        .map_or(2, |it| it.to_string_lossy().parse().expect("a number"));
+    let batches = effort::sample_size(2, 100);
     let firsts: Vec<String> = (0..batches).map(|batch| (batch * BATCH).to_string()).collect();
     let failures = in_parallel(&firsts, 2, |first| {
         let seeds = BATCH.to_string();

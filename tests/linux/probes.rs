@@ -3,6 +3,7 @@
 //!
 //! `probes/probe.h` says how to write one.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -58,13 +59,22 @@ fn probes_print_the_same_as_on_linux() {
 pub fn build(lab: &Lab) -> String {
     let files = fs::read_dir(sources().join("probes")).expect("the folder of the probes");
     let files = files.map(|entry| entry.expect("an entry").path());
-    let mut compiler = Command::new("cc");
-    compiler.args(["-Wall", "-Wextra", "-Werror", "-pthread", "-o", &lab.path("built")]);
-    compiler.args(files.filter(|path| path.extension().is_some_and(|it| it == "c")));
-    let built = compiler.output().expect("`cc` starts; install the packages gcc and libc6-dev");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let files: Vec<_> = files.filter(|path| path.extension() == Some("c".as_ref())).collect();
+    let objects = in_parallel(&files, WIDTH, |file| {
+        let object = lab.path(&format!("{}.o", file.file_stem().expect("a name").display()));
+        compile(&[OsStr::new("-c"), file.as_os_str()], &object);
+        object
+    });
+    compile(&objects, &lab.path("built"));
     lab.install(lab.path("built").as_ref(), "probes");
     lab.path("probes")
+}
+
+fn compile(inputs: &[impl AsRef<OsStr>], output: &str) {
+    let mut compiler = Command::new("cc");
+    compiler.args(["-Wall", "-Wextra", "-Werror", "-pthread", "-o", output]).args(inputs);
+    let built = compiler.output().expect("`cc` starts; install the packages gcc and libc6-dev");
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
 }
 
 fn has_ended(lines: &[String]) -> bool {
