@@ -26,7 +26,7 @@ const dataOf = (name) => {
 const PAGES = {
   vote: ["replay", "tests/browser/runs/durable-vote.json"],
   reads: ["replay", "tests/browser/runs/read-index.json"],
-  power: ["run", "total-power-failure"],
+  power: ["run", "total-power-failure", "--set", "duration=75s"],
   coasts: ["run", "west-coast-partition", "--without", "majority-quorum"],
   calm: ["run", "patterns/09-generation-clock"],
   groups: ["run", "patterns/21-two-phase-commit", "--set", "duration=1s", "--set", "nemesis=[]"],
