@@ -1,7 +1,7 @@
 //! A property test of a consensus protocol: `docs/guides/property-tests.md`.
 //!
-//! `cargo test --example viewstamped` runs the test. `cargo run --example viewstamped` is elara's
-//! command line for this protocol.
+//! `cargo test -p viewstamped` runs the test. `cargo run -p viewstamped` is elara's command line
+//! for this protocol.
 
 mod adapter;
 mod protocol;
@@ -14,8 +14,6 @@ fn main() -> std::process::ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use std::iter::zip;
-
     use elara_proptest::cases;
     use proptest::proptest;
 
@@ -23,12 +21,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn replicas_agree(case in cases("docs/examples/viewstamped/scenario.json")) {
+        fn replicas_agree(case in cases("scenario.json")) {
             let system = viewstamped()
                 .always("committed-logs-agree", |nodes| {
-                    nodes.pairs().all(|(a, b)| {
-                        zip(a.committed(), b.committed()).all(|(x, y)| x == y)
-                    })
+                    let logs = || nodes.iter().map(|replica| replica.committed());
+                    let longest = logs().max_by_key(|log| log.len()).unwrap_or_default();
+                    logs().all(|log| longest.starts_with(log))
                 })
                 .eventually("one-view", |nodes| nodes.pairs().all(|(a, b)| a.view == b.view))
                 .sometimes("view-change", |nodes| nodes.iter().any(|replica| replica.view > 0));
