@@ -304,6 +304,7 @@ test("space plays, also after a click on a button, and at the chosen speed", asy
 test("labels have room in each lesson, and random clicks give no error", async (context) => {
   const page = await open(context, "#west-coast");
   const names = readdirSync("../../scenarios/lessons").map((name) => name.replace(".json", ""));
+  const clickEvery = process.env.ELARA_EFFORT === "nightly" ? 3 : 12;
   let state = 1;
   const below = (limit) => (state = (state * 48271) % 2147483647) % limit;
   const anyOf = async (all) => all.nth(below(await all.count()));
@@ -316,7 +317,7 @@ test("labels have room in each lesson, and random clicks give no error", async (
     const labels = await badLabels(page);
     await lever(page).click();
     problems.push(...[...labels, ...(await badLabels(page))].map((label) => `${name}: ${label}`));
-    for (let count = index % 3 === 0 ? 1 + below(5) : 0; count > 0; count--) {
+    for (let count = index % clickEvery === 0 ? 1 + below(5) : 0; count > 0; count--) {
       await drag(page, below(101) / 100);
       await press(page, "Escape");
       await (await anyOf(page.locator(".target.node"))).click();

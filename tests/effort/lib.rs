@@ -16,7 +16,9 @@ pub fn sample_size<T>(default: T, nightly: T) -> T {
     match env::var_os("ELARA_EFFORT") {
         None => default,
         Some(effort) if effort == "nightly" => nightly,
-        Some(effort) => panic!("ELARA_EFFORT is `{}`: unset it, or use `nightly`", effort.display()),
+        Some(effort) => {
+            panic!("ELARA_EFFORT is `{}`: unset it, or use `nightly`", effort.display())
+        }
     }
 }
 

@@ -4,57 +4,53 @@ use std::env;
 use std::process::Command;
 use std::thread;
 
-use elara::run::{RunOptions, RunVerdict, run_on};
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_tokio::Cluster;
 
-/// Expects that runs are ok, and have the same digests in three processes. This one makes them in
-/// order; the others make them backwards, on one and on two threads. `SEEDS=200` in the environment
-/// makes it 200 runs.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "the variables only set the numbers of runs and threads"
-)]
+/// Expects that runs are ok, and have the same digests in three processes.
 pub fn expect_the_same_run_elsewhere<S: 'static>(cluster: Cluster<S>) {
-    let number =
-        |name| env::var(name).ok().map(|text| text.parse::<usize>().expect("it is a number"));
-    let mut seeds: Vec<u64> = (1..=number("SEEDS").unwrap_or(2) as u64).collect();
-    let cluster = cluster.set("duration=3s");
+    for run in runs_that_repeat(&cluster.set("duration=3s")) {
+        assert!(run.verdict == RunVerdict::Ok, "seed {} repeats, but is not ok: {run}", run.seed);
+    }
+}
+
+/// Expects that runs have the same digests in three processes, and returns them. This process makes
+/// them in order. The others make them backwards, on one and on two threads, and only print them.
+pub fn runs_that_repeat<S: 'static>(cluster: &Cluster<S>) -> Vec<RunReport> {
+    let mut seeds: Vec<u64> = effort::seeds(2, 200).collect();
     let scenario = cluster.scenario();
     let run = |seed| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
-        let summary = format!("seed {seed} is {:?} with the digest {}", run.verdict, run.digest);
-        (summary, run)
+        run_on(cluster, &scenario, &options).expect("the scenario is valid")
     };
 
-    if let Some(jobs) = number("JOBS_ELSEWHERE") {
+    if let Some(jobs) = env::var_os("JOBS_ELSEWHERE") {
+        let jobs = jobs.to_string_lossy().parse().expect("it is a number");
         seeds.reverse();
-        return thread::scope(|scope| {
+        thread::scope(|scope| {
             for share in seeds.chunks(seeds.len().div_ceil(jobs)) {
                 scope.spawn(move || {
                     for &seed in share {
-                        let (summary, _) = run(seed);
-                        println!("{summary}");
+                        println!("{}", summary(&run(seed)));
                     }
                 });
             }
         });
+        return Vec::new();
     }
 
     let outputs = ["1", "2"].map(run_this_test_elsewhere);
-    let mut failures = Vec::new();
-    for seed in seeds {
-        let (summary, run) = run(seed);
+    let runs: Vec<RunReport> = seeds.into_iter().map(run).collect();
+    for summary in runs.iter().map(summary) {
         for output in &outputs {
             assert!(output.contains(&summary), "{summary}, but another process printed\n{output}");
         }
-        if run.verdict != RunVerdict::Ok {
-            failures.push(format!("{summary}\n{run}"));
-        }
     }
+    runs
+}
 
-    // This comes last, so that a bug of the service cannot hide a run that does not repeat.
-    assert!(failures.is_empty(), "all runs repeat, but these are not ok:\n{}", failures.join("\n"));
+fn summary(run: &RunReport) -> String {
+    format!("seed {} is {:?} with the digest {}", run.seed, run.verdict, run.digest)
 }
 
 fn run_this_test_elsewhere(jobs: &str) -> String {

@@ -210,10 +210,8 @@ mod tests {
 
     #[test]
     fn no_twin_is_accused() {
-        let seeds =
-            std::env::var_os("SEEDS").map_or(100, |text| text.to_string_lossy().parse().unwrap());
         for system in all() {
-            elara::testing::expect_ok_on(&*system, &swarm_of(&*system), 1..=seeds);
+            elara::testing::expect_ok_on(&*system, &swarm_of(&*system), effort::seeds(30, 5_000));
         }
     }
 }

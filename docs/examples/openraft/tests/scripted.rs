@@ -1,7 +1,7 @@
 //! Scripted tests of Raft, after the cases of the labs of MIT's course 6.5840.
 //!
 //! A command is a write of a number to the key of that number, so the keys of a server are the
-//! commands that it has applied. `SEEDS=100` in the environment runs more seeds.
+//! commands that it has applied.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -192,7 +192,6 @@ fn figure_8() {
 
 /// Runs a script against this many servers, which must never apply different entries.
 fn test(nodes: u32, script: impl AsyncFn(Sim) + Send + Sync + 'static) {
-    let seeds = std::env::var_os("SEEDS").map_or(4, |text| text.to_string_lossy().parse().unwrap());
     let mut applied = BTreeMap::new();
     elara_tokio::service(start)
         .nodes(nodes)
@@ -208,7 +207,7 @@ fn test(nodes: u32, script: impl AsyncFn(Sim) + Send + Sync + 'static) {
         .set(r#"network.delay={ "uniform": ["3ms", "6ms"] }"#)
         .set("disk.survival=0")
         .set("duration=15s")
-        .expect_ok(1..=seeds);
+        .expect_ok(effort::seeds(2, 100));
 }
 
 async fn start(host: HostContext) -> Result<Server> {
