@@ -8,9 +8,9 @@ use async_raft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, ClientWriteRequest, InstallSnapshotRequest,
     InstallSnapshotResponse, VoteRequest, VoteResponse,
 };
-use async_raft::{Config, RaftNetwork};
+use async_raft::{Config, RaftMetrics, RaftNetwork};
 use async_trait::async_trait;
-use elara::run::{RunOptions, run_on};
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara::system::Description;
 use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Cluster, DEFAULTS, HostContext};
@@ -21,9 +21,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
 
 type Raft = async_raft::Raft<ClientRequest, ClientResponse, Tcp, MemStore>;
-type Metrics = Receiver<async_raft::RaftMetrics>;
+type Metrics = Receiver<RaftMetrics>;
 
 const LONGER_THAN_A_RUN: Duration = Duration::from_secs(3_600);
+/// The state in which the bug of docs/findings.md leaves the cluster.
+const HUNG_WRITE: &str = "all follow one leader, and its last entry is on no follower";
 
 #[derive(Serialize, Deserialize)]
 enum Call {
@@ -107,27 +109,70 @@ async fn start(host: HostContext, write_timeout: Duration) -> elara_tokio::Resul
 fn cluster(write_timeout: Duration) -> Cluster<Metrics> {
     elara_tokio::service(async move |host| start(host, write_timeout).await)
         .described(&Description { survives: &["partition", "pause", "link"], ..DEFAULTS })
+        .set("duration=3s")
         .eventually("entries-are-applied", |nodes| {
-            nodes.iter().any(|metrics| metrics.borrow().last_applied > 5)
+            let nodes: Vec<_> = nodes.iter().map(|metrics| metrics.borrow().clone()).collect();
+            entries_are_applied(&nodes).map_err(str::to_owned)
         })
 }
 
-#[test]
-fn async_raft_replicates_and_repeats() {
-    crate::repeated::expect_the_same_run_elsewhere(cluster(LONGER_THAN_A_RUN));
+fn entries_are_applied(nodes: &[RaftMetrics]) -> Result<(), &'static str> {
+    if nodes.iter().any(|node| node.last_applied > 5) {
+        return Ok(());
+    }
+
+    let leader = nodes.iter().find(|node| node.state.is_leader()).ok_or("there is no leader")?;
+    for follower in nodes.iter().filter(|node| node.id != leader.id) {
+        if follower.current_leader != Some(leader.id) {
+            return Err("a node does not follow the leader");
+        }
+        if follower.last_log_index >= leader.last_log_index {
+            return Err("a follower's log is as long as the leader's");
+        }
+    }
+    Err(HUNG_WRITE)
 }
 
-/// docs/findings.md describes this bug of async-raft.
+fn run_seed(cluster: &Cluster<Metrics>, seed: u64) -> RunReport {
+    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+    run_on(cluster, &cluster.scenario(), &options).expect("the scenario is valid")
+}
+
+/// The signature of the known bug: the run's only violation is the hung write, and the same seed is
+/// ok if the client gives up on that write and sends the next one.
+fn is_the_known_bug(run: &RunReport) -> bool {
+    let [violation] = &run.violations[..] else { return false };
+    violation.message.contains(HUNG_WRITE)
+        && run_seed(&cluster(Duration::from_secs(10)), run.seed).verdict == RunVerdict::Ok
+}
+
+#[test]
+fn async_raft_repeats_and_fails_only_with_its_known_bug() {
+    for run in crate::repeated::runs_that_repeat(&cluster(LONGER_THAN_A_RUN)) {
+        let is_expected = run.verdict == RunVerdict::Ok || is_the_known_bug(&run);
+        assert!(is_expected, "seed {}: {run}", run.seed);
+    }
+}
+
 #[test]
 fn async_raft_can_leave_a_write_uncommitted_until_the_next_one() {
-    let is_stuck = |write_timeout, seed| {
-        let cluster = cluster(write_timeout).set("duration=3s");
-        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-        let run = run_on(&cluster, &cluster.scenario(), &options).expect("the scenario is valid");
-        run.violations.iter().any(|found| found.checker == "entries-are-applied")
-    };
+    let cluster = cluster(LONGER_THAN_A_RUN);
+    let failure = (1..=2_000).map(|seed| run_seed(&cluster, seed)).find(RunReport::fails);
+    let failure = failure.expect("some run is stuck");
+    assert!(is_the_known_bug(&failure), "seed {}: {failure}", failure.seed);
 
-    let seed = (1..=2_000).find(|&seed| is_stuck(LONGER_THAN_A_RUN, seed));
-    let seed = seed.expect("some run is stuck");
-    assert!(!is_stuck(Duration::from_secs(10), seed), "the next write frees seed {seed}");
+    // A second violation in that run is not excused.
+    let failure = run_seed(&cluster.eventually("never", |_| false), failure.seed);
+    assert!(failure.fails() && !is_the_known_bug(&failure), "{failure}");
+}
+
+#[test]
+fn a_cluster_that_is_stuck_for_another_reason_does_not_have_the_known_bug() {
+    // Every election times out before its votes arrive.
+    let cluster = cluster(LONGER_THAN_A_RUN).set("nemesis=[]").set("network.delay=500ms");
+    let run = run_seed(&cluster, 1);
+
+    let checkers: Vec<_> = run.violations.iter().map(|violation| &violation.checker).collect();
+    assert_eq!(checkers, ["entries-are-applied"], "{run}");
+    assert!(!is_the_known_bug(&run), "{run}");
 }
