@@ -22,6 +22,10 @@ defaults:
 
 jobs:
   gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [readme, lint, browser, programs, simulator, examples]
     runs-on: ubuntu-24.04
     container:
       # The scripts install Debian 12 packages. Rust is pinned, here and in nightly.yml, because a
@@ -29,7 +33,7 @@ jobs:
       image: rust:1.95-bookworm
       # The tests trace programs, and turn off their address randomisation.
       options: --init --cap-add SYS_PTRACE --security-opt seccomp=unconfined
-    timeout-minutes: 120
+    timeout-minutes: 70
     steps:
       - uses: actions/checkout@v6
         with:
@@ -44,18 +48,22 @@ jobs:
           echo "deb [signed-by=$key] $url/node_20.x nodistro main" >> /etc/apt/sources.list
           apt-get -qq update
           apt-get -qq install --yes nodejs
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest@0.9.143
       - uses: Swatinem/rust-cache@v2
-      - run: .ci/run
-        # A step that times out fails, so its logs are still uploaded.
-        timeout-minutes: 90
+        with:
+          key: ${{ matrix.job }}
+      - run: .ci/run ${{ matrix.job }}
+        # A step that times out fails, so its failures are still uploaded.
+        timeout-minutes: 40
       - run: tests/release/package
-        if: github.ref_type == 'tag'
+        if: github.ref_type == 'tag' && matrix.job == 'lint'
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: failures-linux
+          name: failures-${{ matrix.job }}
           path: |
-            target/*.log
             **/target/elara
             **/proptest-regressions
             **/*.proptest-regressions

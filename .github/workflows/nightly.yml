@@ -16,6 +16,10 @@ defaults:
 
 jobs:
   nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [properties, protocols, async, kernel, storage, servers, findings, benchmark, docs, release]
     runs-on: ubuntu-24.04
     container:
       # The same image as in ci.yml. The instruction counts depend on the Rust version too.
@@ -25,7 +29,7 @@ jobs:
       volumes:
         - /usr/local/lib/android:/unused/android
         - /usr/share/dotnet:/unused/dotnet
-    timeout-minutes: 360
+    timeout-minutes: 100
     steps:
       # GitHub promises only 14 GB, which the builds and the servers must share.
       - name: Free the disk space of the runner's Android and .NET SDKs
@@ -53,22 +57,20 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest@0.9.143
       - uses: Swatinem/rust-cache@v2
         with:
           # The action prunes target before it saves it, which would break the servers in there.
           cache-targets: false
-      - run: .ci/nightly
-        # This leaves time to upload the logs.
-        timeout-minutes: 340
-      - uses: actions/upload-artifact@v7
-        if: always()
-        with:
-          name: logs
-          path: target/nightly/*.log
+      - run: .ci/nightly ${{ matrix.job }}
+        # This leaves time to upload the failures.
+        timeout-minutes: 90
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: failures
+          name: failures-${{ matrix.job }}
           path: |
             target/elara
             docs/**/target/elara
@@ -90,5 +92,5 @@ jobs:
       - run: rustup toolchain install stable --component clippy,rustfmt --no-self-update
       - run: cargo test --locked --no-fail-fast
       - run: cargo clippy --workspace --all-targets --locked -- -D warnings
-      - run: cargo clippy --workspace --test linux --test long --locked -- -D warnings
+      - run: cargo clippy --workspace --test '*' --locked -- -D warnings
       - run: cargo fmt --check
