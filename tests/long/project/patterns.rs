@@ -1,7 +1,7 @@
 //! `docs/patterns.md`, the pages in `docs/patterns/`, their runs (a small scenario that fails
 //! without each pattern), and the pictures in `docs/pictures/`. All are generated:
-//! `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes them. Only a
-//! run that does not fail any more is cut down again, so you may improve a run by hand.
+//! `tests/update` writes them. Only a run that does not fail any more is cut down again, so you may
+//! improve a run by hand.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,11 +26,12 @@ use elara_run::run;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
+use expect_test::expect_file;
 
 use super::pages::documentation;
 use crate::common;
 
-const CURE: &str = "run the tests `patterns::` with ELARA_WRITE_PATTERNS=1";
+const CURE: &str = "run `tests/update`";
 /// An explanation is for people who have a minute.
 const SENTENCES_MAX: usize = 18;
 /// How many operations a run may have that is written down operation by operation.
@@ -42,7 +43,7 @@ const RUNS_MAX: u64 = 10_000;
 
 #[test]
 fn the_text_without_each_pattern_agrees_with_its_run() {
-    let writes = std::env::var_os("ELARA_WRITE_PATTERNS").is_some();
+    let writes = std::env::var_os("UPDATE_EXPECT").is_some();
     let mut problems = Vec::new();
     for pattern in PATTERNS {
         let paired = paired(pattern.name);
@@ -132,13 +133,7 @@ fn the_first_guide_has_the_timeline_of_the_first_run() {
 
 /// Sees that a generated file is as it would be written now, or writes it.
 fn keep_fresh(file: &str, text: &str) {
-    let place = path(file);
-    if std::env::var_os("ELARA_WRITE_PATTERNS").is_some() {
-        fs::create_dir_all(place.parent().expect("it is in a folder")).expect("there is room");
-        fs::write(&place, text).expect("there is room");
-    }
-    let is_fresh = fs::read_to_string(&place).is_ok_and(|written| written == text);
-    assert!(is_fresh, "{file} is stale: {CURE}");
+    expect_file![path(file)].assert_eq(text);
 }
 
 /// The scenarios as they are now: the program has those of its last build.
