@@ -9,8 +9,10 @@ use std::{fs, io};
 /// The folder of the copy in the new crate.
 pub const VENDOR: &str = "vendor/elara";
 
-/// All that a dependent crate needs of a clone, besides the manifest.
-const PARTS: [&str; 5] = ["LICENSE-APACHE", "LICENSE-MIT", "README.md", "scenarios", "src"];
+/// All that a dependent crate needs of a clone, besides the manifest. `tests/effort` is never built
+/// there, but `cargo fmt --all` reads the manifests of dev-dependencies too.
+const PARTS: [&str; 6] =
+    ["LICENSE-APACHE", "LICENSE-MIT", "README.md", "scenarios", "src", "tests/effort"];
 
 /// The clone of elara from which this program was built, if it is still there.
 pub fn clone_root() -> Option<&'static Path> {
@@ -57,7 +59,7 @@ fn copy(from: &Path, to: &Path, new_crate: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    fs::create_dir(to)?;
+    fs::create_dir_all(to)?;
     fs::read_dir(from)?.try_for_each(|entry| {
         let name = entry?.file_name();
         copy(&from.join(&name), &to.join(&name), new_crate)

@@ -44,6 +44,8 @@ impl Own {
         // The versions that these tests were built with, which are there without a network.
         let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../Cargo.lock");
         fs::copy(lock, folder.join("Cargo.lock")).expect("there is room");
+        // `cargo fmt --all` loads the vendored workspace like this.
+        cargo(&folder.join("vendor/elara"), &["metadata", "--no-deps", "--format-version=1"]);
         let crates = cargo(&folder, &["tree", "--offline", "--prefix=none"]);
         let mut local = crates.lines().filter(|line| line.starts_with("elara"));
         assert!(local.all(|line| line.contains("moved")), "it needs no clone: {crates}");
