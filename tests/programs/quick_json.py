@@ -13,7 +13,9 @@ encode = _json.make_encoder(None, None, _json.encode_basestring_ascii, None, ": 
 
 def loads(text):
     try:
-        return scan(text, 0)[0]
+        value, end = scan(text, 0)
+        assert not text[end:].strip()
+        return value
     except Exception:
         # Only the whole module raises the usual errors, and accepts bytes.
         import json

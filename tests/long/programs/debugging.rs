@@ -81,6 +81,13 @@ fn a_computation_without_end_shows_its_place() {
     name_frames(thread.backtrace.iter_mut().collect());
     let places = [0, 1].map(|frame| thread.backtrace[frame].source.as_deref());
     assert_eq!(places, ["computes (stuck.c:14)", "main (stuck.c:24)"].map(Some));
+
+    // The command line always has the real limit.
+    let waits_for_real_limit = effort::sample_size(false, true);
+    if waits_for_real_limit {
+        let parts = ["(stuck) was computing", "at computes (stuck.c:14)", "at main"];
+        assert_reported("computes", &parts);
+    }
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn no_stuck_program_passes() {
 
 #[test]
 fn no_stuck_server_passes() {
-    assert_none_passes(effort::sample_size(8, 200), |case| run("server", case));
+    assert_none_passes(effort::sample_size(23, 200), |case| run("server", case));
 }
 
 /// This server reads one connection at a time, so it waits for the FIN of a killed client.
