@@ -87,7 +87,12 @@ jobs:
           persist-credentials: false
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked --no-fail-fast
-        timeout-minutes: 50
+        timeout-minutes: 35
+      - name: The slower tests of sockets, files and paths
+        run: >
+          cargo test --locked --test long --
+          command_line::playground:: command_line::shipped:: exploring::losses::
+        timeout-minutes: 15
       - uses: actions/upload-artifact@v7
         if: failure()
         with:

@@ -75,6 +75,8 @@ jobs:
             target/elara
             docs/**/target/elara
             docs/**/*proptest-regressions
+            src/**/target/elara
+            src/**/*proptest-regressions
             tests/**/target/elara
             tests/**/*proptest-regressions
 

@@ -15,8 +15,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 fn tame_calls_give_the_results_of_linux_and_wild_ones_cause_no_panic_or_hang() {
     let lab = Lab::new();
     let program = build(&lab);
-    let batches = effort::sample_size(2, 100);
-    let firsts: Vec<String> = (0..batches).map(|batch| (batch * BATCH).to_string()).collect();
+    let batches = effort::seeds(2, 100);
+    let firsts: Vec<String> = batches.map(|batch| (batch * BATCH as u64).to_string()).collect();
     let failures = in_parallel(&firsts, 2, |first| {
         let seeds = BATCH.to_string();
         let simulated =

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the metrics of random runs with those that follow from their `--history`.
 
-Usage: ELARA=target/release/elara tests/long/metrics.py [RUNS]
+Usage: ELARA=target/release/elara tests/long/metrics.py FIRST_SEED LAST_SEED
 
 It uses the plainest definitions: an outage is the gap between two successes, and a percentile is an
 element of a sorted list. From a report it takes only the time at which the load ends.
@@ -160,7 +160,7 @@ def check(scenario, folder):
         raise
 
 
-runs = int(sys.argv[1]) if sys.argv[1:] else 500
+seeds = range(int(sys.argv[1]), int(sys.argv[2]) + 1)
 with tempfile.TemporaryDirectory() as temporary:
-    worst = max(check(random_scenario(seed), Path(temporary)) for seed in range(runs))
-print(f"{runs} runs: equal windows, counts, outages, throughput and availability, and percentiles within {worst:.2%}")
+    worst = max(check(random_scenario(seed), Path(temporary)) for seed in seeds)
+print(f"{len(seeds)} runs: equal windows, counts, outages, throughput and availability, and percentiles within {worst:.2%}")

@@ -18,9 +18,11 @@ fn number(value: &Value) -> f64 {
 #[test]
 fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
     needs::tool("python3");
-    let runs = effort::sample_size("25", "500");
+    let seeds = effort::seeds(25, 500);
+    let runs = seeds.clone().count();
     let mut script = Command::new("python3");
-    script.args(["tests/long/metrics.py", runs]).env("ELARA", env!("CARGO_BIN_EXE_elara"));
+    script.arg("tests/long/metrics.py").args([seeds.start(), seeds.end()].map(u64::to_string));
+    script.env("ELARA", env!("CARGO_BIN_EXE_elara"));
     let output = script.output().expect("Python starts");
     assert!(output.status.success(), "{}", stderr(&output));
     assert!(out(&output).starts_with(&format!("{runs} runs: equal")), "{}", out(&output));
