@@ -124,11 +124,13 @@ fn check_until_found(
     mut check: impl FnMut(&RunReport) -> bool,
 ) {
     const SEEDS_MAX: u64 = 200;
+    // Only some seeds turn on each fault, so a few runs cannot show that it never happens.
+    let seeds_min = effort::sample_size(24, SEEDS_MAX);
 
     let mut is_found = false;
-    for (count, run) in (1..).zip(stepped_runs(description, is_ordered, SEEDS_MAX)) {
+    for run in stepped_runs(description, is_ordered, SEEDS_MAX) {
         is_found |= check(&run);
-        if is_found && count >= effort::sample_size(4, SEEDS_MAX) {
+        if is_found && run.seed >= seeds_min {
             break;
         }
     }
@@ -171,7 +173,10 @@ fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
         assert!(run.messages.duplicated == 0 && !has_restart(run), "seed {}", run.seed);
         arrivals(run).values().any(|numbers| !numbers.is_sorted())
     });
+}
 
+#[test]
+fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
     let mut has_duplicated = false;
     let mut has_restarted = false;
     check_until_found(&HARDY, false, |run| {
