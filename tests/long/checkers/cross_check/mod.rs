@@ -98,7 +98,7 @@ fn holds_online(level: Level, lines: &[HistoryEvent], segment_max: usize) -> boo
 
 #[test]
 fn every_level_of_every_workload_agrees_with_brute_force() {
-    let cases = effort::sample_size(300, 20_000);
+    let cases = effort::sample_size(1_000, 20_000);
     let mut failures = Vec::new();
     for workload in WORKLOADS {
         for level in (workload.levels)() {
