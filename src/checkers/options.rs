@@ -19,9 +19,6 @@ pub struct CheckerOptions {
     pub staleness_bound: Duration,
     /// The bound of `clock-bounds`: how far a hybrid clock's physical part may be from true time.
     pub clock_bound: Duration,
-    /// Whether the network loses no message while no fault is active. Then `atomic-commitment`
-    /// assumes that every message arrives.
-    pub lossless: bool,
     /// The nodes and the period that `quiet-minority` and `stability` check.
     pub watch: Option<PartitionedMinority>,
     /// The promise that `service-level` checks.
@@ -31,8 +28,8 @@ pub struct CheckerOptions {
 }
 
 impl CheckerOptions {
-    /// All nodes vote, bounded reads are at most 500 ms old, the network is lossless, and nothing
-    /// is watched. Clocks are within 500 ms, the default of some databases with hybrid clocks.
+    /// All nodes vote, bounded reads are at most 500 ms old, and nothing is watched. Clocks are
+    /// within 500 ms, the default of some databases with hybrid clocks.
     #[must_use]
     pub const fn new(nodes: usize) -> Self {
         Self {
@@ -41,7 +38,6 @@ impl CheckerOptions {
             corrects_clocks: false,
             staleness_bound: Duration::from_millis(500),
             clock_bound: Duration::from_millis(500),
-            lossless: true,
             watch: None,
             service_level: None,
             availability: None,

@@ -15,8 +15,6 @@ pub(super) struct RunState {
     pub options: CheckerOptions,
     pub recovery: RecoveryPhase,
     pub meter: Meter,
-    /// Whether the network is lossless, and no fault, stop or pause has happened.
-    pub is_fault_free: bool,
     /// Each replication group has its own log. A node may belong to several groups.
     logs: Vec<(GroupId, ReplicatedLog)>,
     /// The index in `logs` of the group whose claim the checkers observe.
@@ -29,7 +27,6 @@ impl RunState {
         Self {
             recovery: RecoveryPhase::default(),
             meter: Meter::default(),
-            is_fault_free: options.lossless,
             options,
             logs,
             group: 0,
@@ -56,8 +53,6 @@ impl RunState {
             self.logs[self.group].1.observe(event);
         } else {
             self.recovery.observe(event);
-            self.is_fault_free &=
-                !matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Paused);
             self.logs.iter_mut().for_each(|(_, log)| log.observe(event));
         }
     }

@@ -16,7 +16,7 @@ use elara_checkers::{
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
 use elara_scenario::{Scenario, name_hint};
-use elara_simulation::client::step::Steps;
+use elara_simulation::client::step::{SCHEDULED_TIME_MAX, Steps};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, FaultRole, MachineFault, Target};
@@ -27,7 +27,6 @@ use elara_workloads::level::{Level, Method};
 use crate::RunError;
 use crate::report::RunReport;
 use crate::systems::System;
-use crate::warnings::why_times_cannot_work;
 
 /// The [`repair_time`] of nodes whose state is as small as a simulation makes it.
 const REPAIR_TIME: Duration = Duration::from_secs(10);
@@ -252,15 +251,16 @@ pub(super) fn options(
             .iter()
             .any(|fault| fault.fault.traits().role == FaultRole::MembershipChange);
 
+    // The time of the steps counts twice, because it is added to the limit `recovery`.
+    let duration = if steps.is_some() { 2 * SCHEDULED_TIME_MAX } else { scenario.duration };
+
     CheckerOptions {
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
         corrects_clocks: scenario.host().is_supervised,
         // A timestamp may come from the upper end of a clock's uncertainty interval.
         clock_bound: CheckerOptions::new(cluster.size()).clock_bound
-            + 2 * clock_error_max(scenario, scenario.duration + scenario.recovery),
-        // To a node whose time limits are too short, a late message is a lost one.
-        lossless: is_lossless(scenario) && why_times_cannot_work(scenario, config).is_none(),
+            + 2 * clock_error_max(scenario, duration + scenario.recovery),
         staleness_bound: staleness(scenario, config),
         service_level: scenario.service_level,
         availability: scenario.availability,

@@ -1,17 +1,15 @@
 //! **Atomic commitment**: a transaction takes effect everywhere or nowhere.
 //!
 //! AC1: all nodes that decide a transaction make the same decision. AC2: no node reverses its
-//! decision. AC3: commit is decided only if all participants voted yes. AC4: if all voted yes and
-//! nothing failed, the decision is commit. AC5: once the faults are over and the coordinator is
-//! back, each participant that voted yes decides. Source: Bernstein,
+//! decision. AC3: commit is decided only if all participants voted yes. AC5: once the faults are
+//! over and the coordinator is back, each participant that voted yes decides. Source: Bernstein,
 //! Hadzilacos and Goodman, *Concurrency Control and Recovery in Database Systems*, 1987, section
 //! 7.3; Skeen 1981 for blocking.
 //!
 //! Input: `Began`, `Voted` and `Decided`. AC3 counts the votes only if `Began` stated their number.
-//! AC4 is checked only before the first fault or stop, and only if the scenario declares the
-//! network lossless. If a coordinator aborts before that because of a timeout, its timeout is too
-//! short. Not covered: the effect of a decision on the data (see `snapshot-read` and the checkers
-//! of transactions).
+//! Not covered: the effect of a decision on the data (see `snapshot-read` and the checkers of
+//! transactions), and AC4, which forbids an abort without a failure. A coordinator cannot tell a
+//! late vote from a lost one, so it may always abort; `progress` finds one that never commits.
 
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
@@ -80,14 +78,9 @@ impl TwoPhaseTransaction {
         let needed = self.participants? as usize;
         (voted < needed).then(|| format!("only {voted} of {needed} participants have voted"))
     }
-
-    /// Whether all participants are known to have voted yes.
-    fn all_voted_yes(&self) -> bool {
-        self.participants.is_some() && self.reason_against_commit().is_none()
-    }
 }
 
-/// Checks AC1 to AC5.
+/// Checks AC1 to AC3, and AC5.
 #[derive(Debug, Default)]
 struct AtomicCommitment {
     transactions: Recent<u64, TwoPhaseTransaction>,
@@ -121,7 +114,6 @@ impl AtomicCommitment {
         id: u64,
         decider: u64,
         claim: Claimed<Decision>,
-        run: &RunState,
     ) -> Result<(), Violation> {
         self.has_decided = true;
         let transaction = self.transactions.entry(id);
@@ -153,14 +145,6 @@ impl AtomicCommitment {
                 let message = format!("transaction {id:#018x} is committed although {reason}");
                 let violation = Violation::new(claim.at, message)
                     .blaming(claim.at)
-                    .because(decision_evidence(id, decider, &claim));
-                Err(transaction.add_votes(id, violation))
-            }
-            Decision::Abort if run.is_fault_free && transaction.all_voted_yes() => {
-                let message = format!(
-                    "transaction {id:#018x} is aborted although all voted Yes and nothing failed"
-                );
-                let violation = Violation::new(claim.at, message)
                     .because(decision_evidence(id, decider, &claim));
                 Err(transaction.add_votes(id, violation))
             }
@@ -198,7 +182,7 @@ fn decision_evidence(transaction: u64, participant: u64, claim: &Claimed<Decisio
 }
 
 impl BuiltInChecker for AtomicCommitment {
-    fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+    fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
         let at = event.moment();
         match claim {
@@ -213,7 +197,7 @@ impl BuiltInChecker for AtomicCommitment {
             }
             Agreement::Decided { transaction, participant, decision } => {
                 let claim = Claimed { value: decision, node, at };
-                self.on_decision(transaction, participant, claim, run)
+                self.on_decision(transaction, participant, claim)
             }
             Agreement::Proposed { .. }
             | Agreement::Accepted { .. }
@@ -242,7 +226,6 @@ mod tests {
     use Decision::{Abort, Commit};
 
     use super::*;
-    use crate::CheckerOptions;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
     use elara_base::trace::FaultKind;
 
@@ -341,18 +324,8 @@ mod tests {
     }
 
     #[test]
-    fn an_abort_without_a_no_vote_or_a_fault_is_a_violation() {
-        let verdict = check(&prepared().decides(7, 0, Abort));
-        assert_violation(&verdict, "aborted although all voted Yes and nothing failed");
-        assert_violation(&verdict, "node#2 votes yes");
-        for failed in [prepared().fault(FaultKind::Crash), prepared().stop(2), prepared().pause(1)]
-        {
-            assert_ok(&check(&failed.decides(7, 0, Abort)));
-        }
-        let lossy = CheckerOptions { lossless: false, ..crate::CheckerOptions::new(3) };
-        assert_ok(&prepared().decides(7, 0, Abort).check_with(NAME, &lossy));
-        let unknown = Script::new().votes(7, 1, Yes).decides(7, 0, Abort);
-        assert_ok(&check(&unknown));
+    fn a_coordinator_may_abort_although_all_have_voted_yes() {
+        assert_ok(&check(&prepared().decides(7, 0, Abort)));
     }
 
     #[test]

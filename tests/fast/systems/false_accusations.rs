@@ -1,7 +1,12 @@
 //! A correct system is not accused because of its scenario: of its clocks, its time limits, its
 //! workload or its administrators.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
 use elara_base::history::{Phase, functions};
+use elara_base::trace::Event;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
@@ -189,4 +194,49 @@ fn a_backlog_hides_no_system_that_never_recovers() {
         {"at":"0.95s","crash":"leader"}]"#;
     let (_, run) = run("raft-kv", &[faults, r#"without=["heartbeat"]"#]);
     assert!(run.conclusive_violations().any(|found| found.checker == "progress"), "{run}");
+}
+
+/// The number of aborts that were decided after all participants had voted yes.
+fn aborts_despite_all_votes(scenario: &Scenario) -> usize {
+    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let run = elara_run::run(scenario, &options).expect("it can be run");
+    assert!(run.violations.is_empty(), "{run}");
+
+    let mut needed = BTreeMap::new();
+    let mut votes: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
+    let mut aborts = 0;
+    for (_, claim) in run.recording.trace.iter().filter_map(Event::claim) {
+        let Claim::Agreement(agreement) = *claim else { continue };
+        match agreement {
+            Agreement::Began { transaction, participants } => {
+                needed.insert(transaction, participants as usize);
+            }
+            Agreement::Voted { transaction, participant, vote: CommitVote::Yes } => {
+                votes.entry(transaction).or_default().insert(participant);
+            }
+            Agreement::Decided { transaction, decision: Decision::Abort, .. } => {
+                let count = votes.entry(transaction).or_default().len();
+                aborts += usize::from(needed.get(&transaction) == Some(&count));
+            }
+            _ => {}
+        }
+    }
+    aborts
+}
+
+#[test]
+fn a_coordinator_may_abort_when_a_vote_is_late() {
+    let slow_tail = r#"network={"delay":{"pareto":"5ms"},"ordered":true}"#;
+    let set = [slow_tail, r#"workload.operations={"txn":1}"#, "workload.think=1ms", "duration=5s"];
+    let scenario = parse("txn-kv", &set).unwrap();
+    let mut seeded = (1..=40).map(|seed| Scenario { seed, ..scenario.clone() });
+    assert!(seeded.any(|scenario| aborts_despite_all_votes(&scenario) > 0));
+}
+
+#[test]
+fn txn_kv_does_not_abort_when_all_votes_are_in_time() {
+    for name in ["prepare-just-before-the-deadline", "votes-wait-behind-a-timer"] {
+        let scenario = crate::common::load(&format!("scenarios/regressions/{name}.json"));
+        assert_eq!(aborts_despite_all_votes(&scenario), 0, "{name}");
+    }
 }

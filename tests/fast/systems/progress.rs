@@ -101,14 +101,13 @@ fn a_service_that_drops_one_request_for_good_makes_no_progress() {
 /// The counters have no sessions: they would count a repeated request twice.
 #[test]
 fn a_service_is_blamed_neither_for_lost_messages_nor_for_repeated_requests() {
-    let lossy = CheckerOptions { lossless: false, ..CheckerOptions::new(1) };
     for seed in 1..=5 {
         let outcome = counting(|_, _, _| false)
             .seed(seed)
             .loss(Probability::per_million(10_000))
             .checkers(
                 &["progress", "linearizability"].map(|name| entry(name).unwrap()),
-                lossy.clone(),
+                CheckerOptions::new(1),
             )
             .simulate();
         assert!(
