@@ -64,11 +64,16 @@ impl View {
         self.members.contains(&member)
     }
 
-    /// Whether a member with this view accepts `other`: it must be newer, and published by a member
-    /// of this view.
+    /// Whether a member with this view accepts `other`: it must be newer, published by a member of
+    /// this view, and either keep or remove its leader.
+    ///
+    /// A view that lists the leader as a younger member is no successor of this one. It belongs to
+    /// a second cluster, which was formed from the same nodes at the same time.
     #[must_use]
     pub fn accepts(&self, other: &Self) -> bool {
-        other.number > self.number && self.contains(other.publisher)
+        other.number > self.number
+            && self.contains(other.publisher)
+            && (other.leader() == self.leader() || !other.contains(self.leader()))
     }
 
     // The pattern:
@@ -188,6 +193,8 @@ mod tests {
         assert!(!ours.accepts(&view(1, &[member(1, 1)])));
         assert!(!ours.accepts(&view(3, &[member(2, 1)])));
         assert!(!ours.accepts(&view(3, &[member(1, 2)])), "it rejoined as another member");
+        assert!(ours.accepts(&view(3, &[member(1, 1), member(0, 2)])));
+        assert!(!ours.accepts(&view(3, &[member(1, 1), member(0, 1)])), "the leader has not left");
     }
 
     #[test]

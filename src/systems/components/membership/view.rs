@@ -39,7 +39,9 @@ impl Membership {
         let old_leader = self.leader.replace(leader).filter(|&old_leader| old_leader != leader);
         if let Some(old_leader) = old_leader {
             ctx.cover("membership.leader-replaced");
-            if !view.contains(old_leader) {
+            // A node that has left has discarded its whole view. Its new cluster may be another
+            // one, in which the old leader is a younger member.
+            if !view.contains(old_leader) || self.announcement().view.is_none() {
                 ctx.claim(Claims::Left { member: old_leader.node });
             }
         }
@@ -77,7 +79,9 @@ impl Membership {
     pub(super) fn shares_view(&self, node: NodeId) -> bool {
         let view = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
         let (Some(remote), Some(local)) = (view(node), view(self.me().node)) else { return false };
-        remote.number == local.number || remote.accepts(local)
+        // A node that has left or restarted may use one of its view numbers again.
+        let is_same = remote.number == local.number && remote.publisher == local.publisher;
+        is_same || remote.accepts(local)
     }
 
     fn unreachable_nodes(&self, ctx: &Ctx<'_>) -> Vec<NodeId> {
