@@ -72,14 +72,16 @@ pub struct Description {
     /// The options that a scenario can set.
     pub options: &'static [OptionSchema],
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a
-    /// scenario may use any name.
+    /// scenario may use any name. The names of built-in functions, such as `append`, `transfer` and
+    /// `send`, are rejected.
     pub functions: &'static [&'static str],
     /// The minimum and the maximum argument of its own functions, unless the scenario states
     /// others. The argument of `cas` is the value that a client expects if it has seen none;
     /// without one, it expects nil.
     pub arguments: &'static [(&'static str, (i64, i64))],
     /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`;
-    /// by default all. A scenario that calls another one is rejected.
+    /// by default all but those of the workloads `bank` and `kafka`. A scenario that calls another
+    /// one is rejected.
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
     pub workloads: &'static [&'static dyn OwnWorkload],

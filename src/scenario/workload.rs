@@ -6,7 +6,7 @@ use elara_base::history::{Fails, Function, functions};
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
-use elara_workloads::{Workload, resolve};
+use elara_workloads::{WORKLOADS, Workload, resolve};
 use serde_json::json;
 
 use crate::codec::{
@@ -239,8 +239,8 @@ pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
 pub(super) enum Functions {
     /// The functions of the workload that the scenario names.
     Of(Workload),
-    /// The standard functions, and these custom ones.
-    Listed(&'static [&'static str]),
+    /// The standard functions, and those that this system lists.
+    Listed(&'static Description),
     /// Any function, because the system is not built in and lists none.
     Any,
 }
@@ -248,9 +248,9 @@ pub(super) enum Functions {
 impl Functions {
     /// The functions that a scenario of this system may call if it names no workload. A user's
     /// system that lists none accepts any name, because elara cannot know them.
-    pub fn of(system: &Description) -> Self {
+    pub fn of(system: &'static Description) -> Self {
         let is_listed = is_built_in(system) || !system.functions.is_empty();
-        if is_listed { Self::Listed(system.functions) } else { Self::Any }
+        if is_listed { Self::Listed(system) } else { Self::Any }
     }
 
     /// Checks that clients may call the function `name`, such as `read`, and returns its canonical
@@ -263,7 +263,12 @@ impl Functions {
             Self::Of(kind) => {
                 (Some(kind), kind.drawn_functions().map(|function| function.name).collect())
             }
-            Self::Listed(custom) => (None, functions_with(custom)),
+            Self::Listed(system) => {
+                let mut known = functions_with(system.functions);
+                let listed = system.standard_functions.iter();
+                known.extend(listed.filter(|name| !functions::STANDARD.contains(name)));
+                (None, known)
+            }
             Self::Any => (None, functions::OF_KEYS.to_vec()),
         };
 
@@ -357,6 +362,7 @@ fn is_served(name: &str, context: &Context<'_>) -> bool {
 /// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to
 /// the value or key with this id.
 pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
+    check_name_is_free(id, name, context)?;
     if is_served(name, context) {
         return Ok(());
     }
@@ -368,6 +374,43 @@ pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decode
     }
     let served: Vec<&str> = served_by(system).collect();
     Err(Problem::at_id(id, problem).hint(format!("use {}", suggest::one_of(&served))))
+}
+
+/// Rejects a user's function that has the name of a built-in one. Clients and checkers would give
+/// it the built-in meaning, and accuse a correct system.
+fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
+    const RESERVED: [&str; 3] = [functions::OPEN_SESSION, functions::RECONFIGURE, functions::RUN];
+
+    let system = context.system.get();
+    let is_shipped = context.workload.is_some_and(|kind| WORKLOADS.contains(&&kind));
+    if is_built_in(system) || is_shipped {
+        return Ok(());
+    }
+
+    let taken = |alternative: &str| {
+        let problem = format!("the name `{name}` belongs to a built-in function");
+        Err(Problem::at_id(id, problem).hint(format!("rename your function{alternative}")))
+    };
+    if RESERVED.contains(&name) {
+        return taken("");
+    }
+    // A workload defines the meaning of its own functions.
+    if context.workload.is_some() {
+        return Ok(());
+    }
+
+    if functions::STANDARD.contains(&name) || system.standard_functions.contains(&name) {
+        if system.functions.contains(&name) {
+            return taken(", or remove it from `functions` to use the built-in one");
+        }
+        return Ok(());
+    }
+
+    let (Workload { name: kind, .. }, function) = resolve(None, name);
+    if function.is_defined() {
+        return taken(&format!(", or set `workload.kind` to \"{kind}\" to use the built-in one"));
+    }
+    if name == functions::ITEMS { taken("") } else { Ok(()) }
 }
 
 fn count_clients(groups: &[ClientGroup]) -> u64 {

@@ -357,3 +357,46 @@ fn a_fault_that_breaks_what_the_system_relies_on_proves_nothing() {
     assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
     assert!(report.unknown_because[0].starts_with("assumption broken: a disk"), "{report}");
 }
+
+#[test]
+fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
+    static SILENT: Description = Description::new("named");
+    static LISTING: Description = Description {
+        functions: &["transfer", "send", "append", "run", "items", "hand-over"],
+        ..Description::new("named")
+    };
+    static TELLER: Description = Description {
+        functions: &["hand-over"],
+        standard_functions: &["transfer"],
+        ..Description::new("named")
+    };
+
+    let parse = |system: &'static Description, workload: &str| {
+        let text = format!(
+            r#"{{ "elara": 1, "name": "n", "system": {{ "kind": "named" }}, "duration": "1s",
+                "cluster": {{ "nodes": 1 }},
+                "workload": {{ "clients": [{{ "count": 1 }}], {workload} }} }}"#
+        );
+        Scenario::parse_with(&[system], "n.json", text.as_bytes(), &[])
+    };
+    for (system, names, is_taken) in [
+        (&LISTING, &["transfer", "send", "append", "run", "items"][..], true),
+        (&LISTING, &["hand-over", "write"], false),
+        (&SILENT, &["transfer", "balances", "poll", "reconfigure", "open-session"], true),
+        (&SILENT, &["hand-over", "append"], false),
+        (&TELLER, &["hand-over", "transfer"], false),
+    ] {
+        for name in names {
+            let call = format!(r#""client": 0, "at": "0s", "do": "{name}", "key": 1, "value": 1"#);
+            let drawn = format!(r#""operations": {{ "{name}": 1 }}"#);
+            for workload in [drawn, format!(r#""script": [{{ {call} }}]"#)] {
+                let error = parse(system, &workload).err().map(|error| error.to_string());
+                assert_eq!(error.is_some(), is_taken, "{workload}: {error:?}");
+                assert!(error.is_none_or(|error| error.contains("rename your function")));
+            }
+        }
+    }
+
+    // The fix that the error suggests.
+    parse(&LISTING, r#""kind": "bank", "operations": { "transfer": 1 }"#).unwrap();
+}
