@@ -76,7 +76,7 @@ struct CaseTally {
     required: u64,
     passed: u64,
     /// The rejected cases of which only a minority is tolerated.
-    without_update: u64,
+    unlucky: u64,
     /// Whether each coverage point was reached.
     reached: BTreeMap<&'static str, bool>,
     /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
@@ -191,8 +191,8 @@ impl Case {
 
         let mut tally = self.shared.tally();
         if run.verdict == RunVerdict::Unknown {
-            tally.without_update += u64::from(run.tolerance == Tolerance::Minority);
-            if !run.tolerance.accepts(tally.without_update, tally.passed + HEAD_START) {
+            tally.unlucky += u64::from(run.tolerance == Tolerance::Minority);
+            if !run.tolerance.accepts(tally.unlucky, tally.passed + HEAD_START) {
                 let reasons = run.unknown_because.join("; ");
                 return Err(TestCaseError::fail(format!(
                     "seed {} is unknown: {reasons}",

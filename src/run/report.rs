@@ -342,7 +342,8 @@ pub enum Tolerance {
     /// Not even one.
     #[default]
     None,
-    /// Fewer than those with a verdict. By chance, faults may leave no time for any update.
+    /// Fewer than those with a verdict. By chance, a scheduled fault may miss, or faults may leave
+    /// no time for any update.
     Minority,
     /// Any number, if some run has a verdict. By chance the nemesis misses, or a known failure
     /// leaves a run partly unchecked.

@@ -12,6 +12,7 @@ mod known;
 #[cfg(test)]
 mod tests;
 
+use elara_base::node::hosted::PANICKED;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::count_of;
 use elara_checkers::{Verdict, Violation, ViolationKind, When};
@@ -185,6 +186,11 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         }
     }
 
+    let mut stops = overview.cluster.nodes().flat_map(|node| run.stops_of(node));
+    if stops.any(|stop| stop.reason.exit_reason() == Some(PANICKED)) {
+        report.caveats.push("a node panicked after a fault of its disk".to_owned());
+    }
+
     let first_level = scenario.levels().into_iter().next();
     if let Some(level) = first_level
         && scenario.checks.removes(&level.property)
@@ -198,6 +204,10 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
+    let misses = gaps::count_misses(outcome, overview);
+    if misses > 0 && misses == report.unknown_because.len() {
+        report.tolerance = Tolerance::Minority;
+    }
 
     if report.violations.is_empty() {
         doubt_vacuous_run(report, run, has_checked);

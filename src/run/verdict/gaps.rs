@@ -1,6 +1,7 @@
 //! The parts of a scenario that a finished run has not tested. Each makes it *unknown*.
 
 use elara_base::primitives::time::Instant;
+use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, format_duration};
 use elara_checkers::{Property, Verdict};
 use elara_scenario::Scenario;
@@ -53,6 +54,17 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         gaps.push(format!("{reads} never succeeded, so the final state is not known"));
     }
     gaps
+}
+
+/// The number of gaps that another seed may not have: faults that missed, and unbound roles. A
+/// command that has failed is not among them, because its failure may show a bug.
+pub fn count_misses(outcome: &Outcome, overview: &Overview) -> usize {
+    let is_failed_command = |missed: &MissedFault| {
+        matches!(missed.kind, FaultKind::Administer | FaultKind::Execute)
+            && overview.faults.iter().any(|span| span.index == missed.index)
+    };
+    let faults = outcome.missed.iter().filter(|missed| !is_failed_command(missed)).count();
+    faults + usize::from(unbound_roles(overview).is_some())
 }
 
 /// Describes the first of the scenario's `roles` for which no nodes were found, if there is one.

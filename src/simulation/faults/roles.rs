@@ -8,6 +8,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 
+use crate::faults::target::NodeChoice;
 use crate::faults::{TARGET_RETRY_INTERVAL, TARGET_RETRY_TIMEOUT, TARGET_STREAM};
 use crate::outcome::BoundRole;
 use crate::world::fault::{Target, Trigger};
@@ -73,7 +74,9 @@ impl Simulation {
 
             let id = Digest::of(role.name.as_str());
             let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, TARGET_STREAM);
-            let (_, nodes) = self.resolve_target(&target, &taken, &mut stream)?;
+            let is_up = |node: NodeId| self.machines[node.index()].is_up;
+            let choice = NodeChoice { taken: &taken, prefers: &is_up };
+            let (_, nodes) = self.resolve_target(&target, choice, &mut stream)?;
             bound.push(BoundRole { index, nodes, at: self.now });
         }
         Some(bound)

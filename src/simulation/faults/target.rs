@@ -1,4 +1,7 @@
 //! Resolves targets to nodes when a fault begins.
+//!
+//! A random target prefers the nodes that its fault can hit: a crash chooses among the running
+//! nodes. Only if there are none does it choose another node, and the fault misses.
 
 use elara_base::claim::Role;
 use elara_base::primitives::ids::{GroupId, NodeId};
@@ -10,6 +13,30 @@ use crate::Simulation;
 use crate::faults::{EFFECT_STREAM, ScheduleIndex, TARGET_STREAM};
 use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::network::shape::draw_shape;
+
+/// The limits on a random choice of nodes.
+#[derive(Clone, Copy)]
+pub(super) struct NodeChoice<'a> {
+    /// The nodes that it never chooses.
+    pub taken: &'a [NodeId],
+    /// Whether it chooses this node before the others.
+    pub prefers: &'a dyn Fn(NodeId) -> bool,
+}
+
+impl NodeChoice<'_> {
+    /// Picks one of `nodes`. It draws again only if the first draw is not preferred, so a fault of
+    /// another node does not change the choice.
+    fn pick(self, mut nodes: Vec<NodeId>, stream: &mut Stream) -> Option<NodeId> {
+        nodes.retain(|node| !self.taken.contains(node));
+        let first = *stream.pick(&nodes)?;
+        if (self.prefers)(first) {
+            return Some(first);
+        }
+
+        nodes.retain(|node| (self.prefers)(*node));
+        Some(stream.pick(&nodes).copied().unwrap_or(first))
+    }
+}
 
 impl Simulation {
     /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target
@@ -24,9 +51,12 @@ impl Simulation {
         }
 
         let mut nodes = Vec::new();
-        for target in fault.targets_mut() {
-            let (resolved, found) = self.resolve_target(target, &[], &mut stream)?;
-            *target = resolved;
+        for position in 0..fault.targets().len() {
+            let prefers = |node| self.can_hit(index, &fault, node);
+            let choice = NodeChoice { taken: &[], prefers: &prefers };
+            let (resolved, found) =
+                self.resolve_target(fault.targets()[position], choice, &mut stream)?;
+            *fault.targets_mut()[position] = resolved;
             nodes.extend(found);
         }
         if nodes.is_empty() {
@@ -41,21 +71,17 @@ impl Simulation {
                 partition.shape = draw_shape(&partition.shape, cluster, &mut stream);
             }
             Fault::Restore { age, .. } => *age = self.backup_age(index)?,
-            Fault::Upgrade(upgrade) => {
-                nodes.retain(|&node| self.new_version(node, upgrade).is_some());
-            }
-            Fault::Damage(damage) => {
-                nodes.retain(|node| self.machines[node.index()].disk.has_file_to_damage(damage));
-            }
-            Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
-                nodes.retain(|node| self.machines[node.index()].is_up);
+            Fault::Upgrade(_)
+            | Fault::Damage(_)
+            | Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
+                nodes.retain(|&node| self.can_hit(index, &fault, node));
             }
             Fault::Reconfigure { members } if cluster.other_hosts > 0 => {
                 nodes.retain(|node| node.index() < cluster.members().len());
                 *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
             }
             Fault::Administer { server, .. } => {
-                nodes = stream.pick(&nodes).copied().into_iter().collect();
+                nodes = self.pick_running(nodes, &mut stream).into_iter().collect();
                 *server = Target::of(&nodes);
             }
             _ => {}
@@ -63,13 +89,59 @@ impl Simulation {
         (!nodes.is_empty()).then_some((fault, nodes))
     }
 
+    /// Whether `fault`, the entry `index` of the schedule, would have an effect on this node now.
+    fn can_hit(&self, index: ScheduleIndex, fault: &Fault, node: NodeId) -> bool {
+        // A power failure that has waited for the unsynced data of some nodes strikes those.
+        if let Some(nodes) = self.faults.aimed.get(&index) {
+            return nodes.contains(&node);
+        }
+
+        let machine = &self.machines[node.index()];
+        let stays_up = machine.is_up && machine.stopping.is_none();
+        match fault {
+            Fault::Crash { .. }
+            | Fault::Administer { .. }
+            | Fault::Machine { effect: MachineFault::Kernel(_), .. } => machine.is_up,
+            Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => {
+                machine.is_up && machine.paused_by.is_empty()
+            }
+            Fault::Stop { .. } => stays_up,
+            Fault::Restart { .. } => !stays_up,
+            Fault::PowerFailure(_) => machine.outage.is_none(),
+            Fault::Upgrade(upgrade) => self.new_version(node, upgrade).is_some(),
+            Fault::Damage(damage) => machine.disk.has_file_to_damage(damage),
+            Fault::Partition(_) | Fault::Link(_) => !self.is_one_end(fault, node),
+            Fault::DropMessage(_) => machine.is_up && !self.is_one_end(fault, node),
+            Fault::Machine { .. }
+            | Fault::Wipe { .. }
+            | Fault::Restore { .. }
+            | Fault::Reconfigure { .. }
+            | Fault::Heal { .. } => true,
+        }
+    }
+
+    /// Whether this node alone is one end of a network fault. It has no link to itself, so it
+    /// cannot be the other end too.
+    fn is_one_end(&self, fault: &Fault, node: NodeId) -> bool {
+        fault.targets().into_iter().any(|end| match end {
+            Target::Leader => self.leader() == Some(node),
+            Target::TriggerNode => self.faults.trigger_node == Some(node),
+            _ => end.nodes(&self.options.cluster).is_some_and(|nodes| nodes == [node]),
+        })
+    }
+
+    /// Picks one of these nodes: a running one, if there is any.
+    fn pick_running(&self, nodes: Vec<NodeId>, stream: &mut Stream) -> Option<NodeId> {
+        let is_up = |node: NodeId| self.machines[node.index()].is_up;
+        NodeChoice { taken: &[], prefers: &is_up }.pick(nodes, stream)
+    }
+
     /// Replaces the parts of a target that depend on the moment, such as `leader` or `any`, by
-    /// nodes. Returns the new target and its nodes; `None` if it has none now. Random choices avoid
-    /// `taken`.
+    /// nodes. Returns the new target and its nodes; `None` if it has none now.
     pub(super) fn resolve_target(
         &self,
         target: &Target,
-        taken: &[NodeId],
+        choice: NodeChoice<'_>,
         stream: &mut Stream,
     ) -> Option<(Target, Vec<NodeId>)> {
         // A named role that is still in the target has not been bound yet.
@@ -77,25 +149,29 @@ impl Simulation {
             return None;
         }
 
-        let resolved = target.resolve_roles(&mut |role| self.resolve_role(role, taken, stream));
+        let resolved = target.resolve_roles(&mut |role| self.resolve_role(role, choice, stream));
         let nodes = resolved.nodes(&self.options.cluster).expect("roles were replaced by nodes");
         (!nodes.is_empty()).then_some((resolved, nodes))
     }
 
     /// The nodes that a target such as `leader` or `minority` stands for now; empty if none fit.
-    /// Random choices avoid the nodes in `taken`.
-    fn resolve_role(&self, role: &Target, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
+    fn resolve_role(
+        &self,
+        role: &Target,
+        choice: NodeChoice<'_>,
+        stream: &mut Stream,
+    ) -> Vec<NodeId> {
         let spared = &self.options.cluster.spared;
         let members = self.exposed_members();
         let size = members.len();
         let is_exposed = |node: &NodeId| !spared.contains(node);
 
         let mut one_of = |among: &Target, fits: &dyn Fn(NodeId) -> bool| {
-            let Some((_, mut nodes)) = self.resolve_target(among, taken, stream) else {
+            let Some((_, mut nodes)) = self.resolve_target(among, choice, stream) else {
                 return Vec::new();
             };
-            nodes.retain(|node| fits(*node) && !taken.contains(node));
-            stream.pick(&nodes).copied().into_iter().collect()
+            nodes.retain(|node| fits(*node));
+            choice.pick(nodes, stream).into_iter().collect()
         };
         let is_up = |node: NodeId| self.machines[node.index()].is_up;
 
@@ -107,12 +183,13 @@ impl Simulation {
             }),
             Target::LeaderOf(among) => one_of(among, &|node| self.leads(node)),
             Target::FollowerOf(among) => one_of(among, &|node| is_up(node) && !self.leads(node)),
-            Target::Majority => self.random_nodes(size / 2 + 1, taken, stream),
-            Target::Minority => self.random_nodes((size - 1) / 2, taken, stream),
+            Target::Majority => self.random_nodes(size / 2 + 1, choice, stream),
+            Target::Minority => self.random_nodes((size - 1) / 2, choice, stream),
             Target::Most => {
                 let majority = size / 2 + 1;
-                let extra = stream.below((size.saturating_sub(majority + taken.len()) + 1) as u64);
-                self.random_nodes(majority + extra as usize, taken, stream)
+                let spare = size.saturating_sub(majority + choice.taken.len());
+                let extra = stream.below(spare as u64 + 1);
+                self.random_nodes(majority + extra as usize, choice, stream)
             }
             Target::TriggerNode => {
                 self.faults.trigger_node.into_iter().filter(is_exposed).collect()
@@ -133,16 +210,22 @@ impl Simulation {
         cluster.members().filter(|node| !cluster.spared.contains(node)).collect()
     }
 
-    /// Picks `count` random members that faults may strike and that are not `taken`, or none if too
+    /// Picks `count` random members that faults may strike and that are not taken, or none if too
     /// few are left.
-    fn random_nodes(&self, count: usize, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
+    fn random_nodes(
+        &self,
+        count: usize,
+        choice: NodeChoice<'_>,
+        stream: &mut Stream,
+    ) -> Vec<NodeId> {
         let mut nodes = self.exposed_members();
-        nodes.retain(|node| !taken.contains(node));
+        nodes.retain(|node| !choice.taken.contains(node));
         stream.shuffle(&mut nodes);
         if nodes.len() < count {
             return Vec::new();
         }
 
+        nodes.sort_by_cached_key(|node| !(choice.prefers)(*node));
         nodes.truncate(count);
         nodes.sort_unstable();
         nodes

@@ -10,4 +10,5 @@ mod limits;
 mod maintenance;
 mod roles;
 mod steps;
+mod targets;
 mod triggers;

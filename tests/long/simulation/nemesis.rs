@@ -79,8 +79,11 @@ fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
     expanded.faults.retain(|fault| fault.fault.kind() != FaultKind::Crash);
     let (some, after) = met(&expanded);
     assert!(some.len() < all.len() && some.iter().all(|one| all.contains(one)));
-    // Whom a pause meets is drawn by its own number; it may miss a node that is down.
-    for pause in pauses(&before) {
+    // Whom a pause meets is drawn by its own number. It draws again if that node is down or paused.
+    let mut alone = pauses(&before);
+    alone.retain(|(at, _)| !before.iter().any(|span| span.from < *at && *at <= span.to));
+    assert!(alone.len() > 2, "{alone:?}");
+    for pause in alone {
         assert!(pauses(&after).contains(&pause), "{pause:?}");
     }
 }

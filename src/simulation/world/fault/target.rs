@@ -20,7 +20,7 @@ pub enum Target {
     List(Vec<Target>),
     /// Every node.
     All,
-    /// One random node.
+    /// One random node of those that the fault can hit.
     Any,
     /// The running node that last claimed to lead the highest generation.
     Leader,
