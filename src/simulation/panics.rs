@@ -11,8 +11,11 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind};
 use std::sync::Once;
 
+use elara_base::node::effects::Effect;
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::ids::NodeId;
+
+use crate::Simulation;
 
 thread_local! {
     /// The node whose code is running.
@@ -31,6 +34,24 @@ pub(super) struct NodePanic {
     /// File, line and column, if they are known.
     pub location: Option<String>,
     pub backtrace: Option<Backtrace>,
+}
+
+impl Simulation {
+    /// Resumes the panic that `enter_or_exit` has caught in the node's latest handler, unless a
+    /// fault of its disk may be the cause.
+    #[cold]
+    pub(super) fn judge_caught_panic(&mut self, node: NodeId) {
+        let message = self.effects.caught_panic.take().expect("the handler has caught a panic");
+
+        let effects = self.effects.list.iter().map(|(_, effect)| effect);
+        let has_new_error = effects.take_while(|effect| !matches!(effect, Effect::Stop(_))).any(
+            |effect| matches!(effect, Effect::Disk { error: Some(error), .. } if error.is_fault()),
+        );
+        let has_error = has_new_error || self.machines[node.index()].has_seen_disk_error;
+        if !has_error && !self.may_lack_durable_data(node) {
+            run_node_code(node, || resume_unwind(Box::new(message)));
+        }
+    }
 }
 
 /// Runs code for whose panics this node is to blame.

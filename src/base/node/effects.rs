@@ -99,6 +99,9 @@ pub struct Effects {
     pub list: Vec<(Instant, Effect)>,
     /// The messages for the `Send` effects, in order; empty until the handler has returned.
     pub messages: Vec<MessageHandle>,
+    /// The message of a panic that `enter_or_exit` has caught. The simulation decides whether it
+    /// is a violation.
+    pub caught_panic: Option<String>,
     /// Whether notes are built and files are named: for a trace, or for a trigger that waits for an
     /// operation on a file.
     pub tracing: bool,

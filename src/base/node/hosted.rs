@@ -25,6 +25,9 @@ use crate::node::Message;
 use crate::node::context::Machine;
 use crate::primitives::digest::Digest;
 
+/// The reason with which [`Machine::enter_or_exit`] stops a node.
+pub const PANICKED: &str = "it panicked";
+
 scoped_thread_local!(static mut ENTERED: for<'a> Machine<'a>);
 
 impl<'a> ReborrowMut<'a> for Machine<'_> {
@@ -41,14 +44,22 @@ impl Machine<'_> {
         ENTERED.set(self.reborrow(), run)
     }
 
-    /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example
-    /// when its disk fails. A panic then stops the node and is not a violation; the result is
-    /// `None`.
+    /// Like [`enter`](Self::enter), for code that panics when its disk fails. After a panic, the
+    /// result is `None`, also for further calls in this handler.
+    ///
+    /// The panic only stops the node if the disk has returned an error since the node started, or
+    /// if a fault has destroyed durable data. On a healthy disk, it is a violation.
     pub fn enter_or_exit<R>(&mut self, run: impl FnOnce() -> R) -> Option<R> {
+        if self.effects.caught_panic.is_some() {
+            return None;
+        }
+
         let result = self.enter(|| catch_unwind(AssertUnwindSafe(run)));
         if let Err(panic) = &result {
-            self.note(|| format!("it panicked: {}", panic_text(&**panic)));
-            self.stop("it panicked");
+            let message = panic_text(&**panic);
+            self.note(|| format!("{PANICKED}: {message}"));
+            self.stop(PANICKED);
+            self.effects.caught_panic = Some(message.to_owned());
         }
         result.ok()
     }

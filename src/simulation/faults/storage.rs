@@ -12,8 +12,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 
 use crate::faults::{FaultId, ScheduleIndex};
+use crate::outcome::FaultSpan;
 use crate::world::disk::DiskCopy;
-use crate::world::fault::{Fault, FileDamage};
+use crate::world::fault::{DataEffect, Fault, FileDamage};
 use crate::{QueuedEvent, Simulation};
 
 /// The copies of the disks that one `restore` may need, and the time at which they were made.
@@ -45,6 +46,22 @@ impl Simulation {
     /// The age of the copies of a `restore`; `None` if they have not been made.
     pub(super) fn backup_age(&self, index: ScheduleIndex) -> Option<Duration> {
         self.faults.backups.get(&index).map(|backup| self.now.since(backup.made_at))
+    }
+
+    /// Whether a fault has lost or corrupted durable data of this node. An empty or older disk
+    /// counts only until replication has had the time to refill it.
+    pub(crate) fn may_lack_durable_data(&self, node: NodeId) -> bool {
+        if self.faults.silent_losses.iter().any(|loss| loss.node == node) {
+            return true;
+        }
+
+        let faults = FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
+        let budget = self.options.budget.as_ref();
+        faults.iter().any(|past| {
+            past.nodes.contains(&node)
+                && past.fault.traits().data != DataEffect::Kept
+                && !budget.is_some_and(|budget| budget.is_repaired(past, &faults, self.now))
+        })
     }
 
     pub(super) fn wipe(&mut self, node: NodeId, fault_id: FaultId) {

@@ -135,8 +135,10 @@ impl Assumptions {
             }
 
             let until_now = &faults[..=index];
-            let unrepaired: Vec<&PastFault<'_>> =
-                damages.iter().filter(|damage| !self.is_repaired(damage, until_now)).collect();
+            let unrepaired: Vec<&PastFault<'_>> = damages
+                .iter()
+                .filter(|damage| !self.is_repaired(damage, until_now, current.from))
+                .collect();
             let damaged: SortedSet<NodeId> =
                 unrepaired.iter().flat_map(|damage| damage.nodes).copied().collect();
 
@@ -157,10 +159,14 @@ impl Assumptions {
         None
     }
 
-    /// Whether a replaced disk was repaired when the last of these faults began: its node had been
-    /// up for the repair time without other faults.
-    fn is_repaired(&self, damage: &PastFault<'_>, faults: &[PastFault<'_>]) -> bool {
-        let Some(now) = faults.last().map(|last| last.from) else { return false };
+    /// Whether a replaced disk is repaired at `now`: its node has been up for the repair time
+    /// without other `faults`.
+    pub(crate) fn is_repaired(
+        &self,
+        damage: &PastFault<'_>,
+        faults: &[PastFault<'_>],
+        now: Instant,
+    ) -> bool {
         if !damage.fault.traits().data.replaces_disk() || damage.to > now {
             return false;
         }

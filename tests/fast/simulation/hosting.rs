@@ -1,16 +1,19 @@
 //! A crate that owns its storage runs inside a node: its writes reach the machine of the running
-//! handler, power can fail between any two of them, and a panic of the crate can be the end of the
-//! process.
+//! handler, power can fail between any two of them, and a panic of the crate is a violation unless
+//! its disk has failed.
 
 use elara::prelude::*;
 use elara_base::node::context::Machine;
+use elara_base::node::disk::OpenMode;
 use elara_base::trace::Stop;
 use elara_kit::journal::Journal;
+use elara_run::options::RunOptions;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{DiskFault, MachineFault, Trigger};
 use elara_simulation::world::fault::{Fault, PowerFailure};
 use elara_simulation::world::options::DiskOptions;
+use serde_json::json;
 
 use crate::common::builder::SimulationBuilder;
 use crate::common::steps::{MILLI, millis, n};
@@ -111,7 +114,7 @@ fn power_can_fail_between_two_writes_of_the_crate() {
 }
 
 #[test]
-fn a_panic_of_the_crate_ends_the_process_and_is_no_violation() {
+fn a_panic_at_a_disk_error_ends_the_process_and_is_no_violation() {
     let effect = DiskFault {
         sync_failure: Some(elara_base::primitives::random::Probability::ALWAYS),
         ..DiskFault::default()
@@ -131,4 +134,67 @@ fn a_panic_of_the_crate_ends_the_process_and_is_no_violation() {
 #[should_panic(expected = "enter the crate with")]
 fn without_a_running_handler_there_is_no_machine() {
     Machine::current(|machine| machine.cover("never"));
+}
+
+/// Uses its disk every 100 ms, and ignores errors. A fault point makes its assertion fail.
+struct Asserting;
+
+impl Node for Asserting {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), millis(100));
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        _ = ctx.disk().open("missing", OpenMode::Existing);
+        _ = ctx.disk().sync_directory("");
+
+        let fails = ctx.fault_point("assertion");
+        ctx.machine().enter_or_exit(|| assert!(!fails, "a decided entry has changed"));
+        ctx.set_timer((), millis(100));
+    }
+}
+
+#[test]
+fn only_a_fault_of_the_nodes_disk_excuses_a_failed_assertion() {
+    static ASSERTING: Description =
+        Description { fault_points: &["assertion"], ..Description::new("asserting") };
+    let system = OwnSystem::described(&ASSERTING, |_, _| Asserting);
+
+    let disk = |node: &str, effect: &str, value: u32| {
+        let disk = json!({ "nodes": node, effect: value });
+        json!({ "at": "13s", "disk": disk, "for": "500ms" })
+    };
+    let outage = |at: &str, kind: &str| json!({ "at": at, kind: "n1", "restart": "10ms" });
+    for (mut faults, is_excused) in [
+        (vec![], false),
+        (vec![outage("14s", "power-failure")], false),
+        (vec![disk("n1", "slower", 2)], false),
+        (vec![disk("n1", "read-error", 1)], false),
+        (vec![disk("n2", "sync-failure", 1)], false),
+        (vec![disk("n1", "sync-failure", 1)], true),
+        (vec![disk("n1", "sync-failure", 1), outage("14s", "crash")], false),
+        (vec![disk("n1", "bit-rot", 1), outage("14s", "crash")], true),
+        (vec![outage("14s", "wipe")], true),
+        (vec![outage("1s", "wipe")], false),
+    ] {
+        let point = json!({ "nodes": "n1", "name": "assertion" });
+        faults.push(json!({ "at": "15s", "fault-point": point, "for": "200ms" }));
+        let text = json!({
+            "elara": 1, "name": "asserting", "system": { "kind": "asserting" },
+            "cluster": { "nodes": 3 }, "faults": faults, "duration": "16s",
+        })
+        .to_string();
+        let scenario = Scenario::parse_with(&[&ASSERTING], "a.json", text.as_bytes(), &[]).unwrap();
+        let run = elara_run::run_on(&system, &scenario, &RunOptions::default()).unwrap();
+
+        let panic = run.violations.iter().find(|found| found.checker == "panic");
+        assert_eq!(panic.is_none(), is_excused, "{text}: {run}");
+        assert_eq!(run.caveats.concat().contains("panicked"), is_excused, "{text}: {run}");
+        if let Some(panic) = panic {
+            assert!(panic.message.contains("has changed, at tests"), "{}", panic.message);
+        }
+    }
 }
