@@ -8,10 +8,11 @@
 //! No step is left out, and the numbers are those of the scenario's `steps`.
 
 use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::words::format_duration;
+use elara_base::words::{format_duration, join_list};
 use elara_run::report::{
-    Claim, Event, Fact, Firings, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
+    Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
 };
 use elara_run::state::changes;
 
@@ -98,6 +99,27 @@ impl<'a> Listing<'a> {
         listed
     }
 
+    /// A remark on the timers that have fired in a step before its last one; empty if none has.
+    fn earlier_firings(&self, position: usize) -> String {
+        let mut names = Vec::new();
+        for event in self.events_of(position) {
+            if matches!(event.fact, Fact::TimerFired { .. }) {
+                names.push(self.renderer.words.sentence(event).subject);
+            }
+        }
+        let Some(last) = names.last().cloned() else { return String::new() };
+
+        let count = names.iter().filter(|name| **name == last).count();
+        let mut named = SortedSet::new();
+        names.retain(|name| *name != last && named.insert(name.clone()));
+        match (count, names.is_empty()) {
+            (1, true) => String::new(),
+            (1, false) => format!(" (after {})", join_list(names)),
+            (_, true) => format!(" ({count} times in a row until now)"),
+            (_, false) => format!(" ({count} times until now, besides {})", join_list(names)),
+        }
+    }
+
     /// Describes the input of a step, without its effects. `main` is the event of that input, such
     /// as the arrival of the message or the firing of the timer.
     fn action(&self, position: usize, main: Option<&Event>) -> String {
@@ -110,10 +132,7 @@ impl<'a> Listing<'a> {
                 Some(origin) => format!("{sentence} ({origin})"),
                 None => sentence,
             },
-            Step::Timer { times: Firings::Count(count @ 2..), .. } => {
-                format!("{sentence} ({count} times in a row until now)")
-            }
-            Step::Timer { .. } => sentence,
+            Step::Timer { .. } => sentence + &self.earlier_firings(position),
             Step::Request { to, .. } | Step::Reconfigure { to, .. } => {
                 match self.events_of(position).iter().find(|event| is_invocation(event)) {
                     Some(begin) => format!("{} at {}", words.sentence(begin), words.node(to)),

@@ -43,8 +43,13 @@ pub(super) struct RunContext<'a> {
 }
 
 /// Judges a finished simulation, and gathers all its data in a report.
-pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
+pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
+    if scenario.steps.is_some() {
+        let length = outcome.end.since(Instant::ZERO);
+        context.assumptions.clocks_understate = scenario.clock.may_exceed_bound(length);
+    }
+
     let mut overview = overview(&context, &mut outcome);
     let broken = broken_assumption(&context.assumptions, &overview, &outcome);
     overview.has_broken_assumption = broken.is_some();

@@ -29,6 +29,10 @@ use crate::world::network::NetworkStatistics;
 
 /// The number of steps into which the timeline divides the `duration` of a run.
 const TIMELINE_STEPS: u32 = 72;
+/// The length of a stepped run is not known in advance, so its timeline begins with this step.
+const FIRST_TIMELINE_STEP: Duration = Duration::from_millis(100);
+/// A timeline that would need more steps doubles their length.
+const TIMELINE_STEPS_MAX: u32 = 4_096;
 
 /// A run that stops at a wrong answer lacks the verdicts of its other checkers. That pays only if
 /// this part of its `duration` is left: with slow events, and with fast ones.
@@ -37,7 +41,7 @@ const FAST_SAVING_MIN: Duration = Duration::from_secs(100);
 
 /// The time before which a wrong answer ends the run.
 pub(super) fn early_stop_until(options: &SimulationOptions) -> Instant {
-    if !options.stops_at_wrong_answer {
+    if !options.stops_at_wrong_answer || options.steps.is_some() {
         return Instant::ZERO;
     }
     let saving = if options.host.has_slow_events() { SLOW_SAVING_MIN } else { FAST_SAVING_MIN };
@@ -45,6 +49,9 @@ pub(super) fn early_stop_until(options: &SimulationOptions) -> Instant {
 }
 
 pub(super) fn timeline_step(options: &SimulationOptions) -> Duration {
+    if options.steps.is_some() {
+        return FIRST_TIMELINE_STEP;
+    }
     (options.duration / TIMELINE_STEPS).max(Duration::from_millis(1))
 }
 
@@ -267,6 +274,9 @@ impl Observer {
             return;
         }
 
+        while event.at.since(Instant::ZERO) >= self.outcome.step * TIMELINE_STEPS_MAX {
+            self.coarsen_timeline();
+        }
         let step_ns = elara_base::primitives::time::nanos(self.outcome.step);
         let first = (self.invoked_at[client].as_nanos() / step_ns) as usize;
         let last = (event.at.as_nanos() / step_ns) as usize;
@@ -289,6 +299,14 @@ impl Observer {
         }
         if self.outcome.first_update.is_none() && event.is_served() && !event.operation.is_read() {
             self.outcome.first_update = Some(event.at);
+        }
+    }
+
+    /// Joins the steps of the timeline in pairs.
+    fn coarsen_timeline(&mut self) {
+        self.outcome.step *= 2;
+        for steps in &mut self.outcome.timeline {
+            *steps = steps.chunks(2).map(TimelineStep::joined).collect();
         }
     }
 

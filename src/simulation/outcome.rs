@@ -323,6 +323,19 @@ pub struct TimelineStep {
     pub has_waited: bool,
 }
 
+impl TimelineStep {
+    /// One step in place of several that follow each other.
+    pub(super) fn joined(steps: &[Self]) -> Self {
+        let mut ended = OperationCounts::default();
+        for step in steps {
+            ended.ok += step.ended.ok;
+            ended.fail += step.ended.fail;
+            ended.info += step.ended.info;
+        }
+        Self { ended, has_waited: steps.iter().all(|step| step.has_waited) }
+    }
+}
+
 /// One phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunPhase {

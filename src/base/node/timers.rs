@@ -165,16 +165,22 @@ impl Timers {
         self.entries[key as usize].queued = Instant::MAX;
     }
 
-    /// Unsets a timer that is due, for a scheduler that fires timers itself and not through the
-    /// event queue. Returns whether it was set and due, in which case the caller fires it.
-    pub fn expire(&mut self, key: TimerKey, now: Instant) -> bool {
-        match self.entries.get_mut(key as usize) {
-            Some(entry) if entry.deadline <= now => {
-                entry.deadline = Instant::MAX;
-                true
+    /// Gives the timers their events again, except those whose deadlines have passed.
+    pub fn restore_events(&mut self, now: Instant) {
+        for (key, entry) in (0..).zip(&mut self.entries) {
+            if (now..entry.queued).contains(&entry.deadline) {
+                entry.queued = entry.deadline;
+                self.pending.push((entry.deadline, key));
             }
-            _ => false,
         }
+    }
+
+    /// Unsets a timer that is due, for a scheduler that fires timers itself and not through the
+    /// event queue.
+    pub fn expire(&mut self, key: TimerKey, now: Instant) {
+        let entry = &mut self.entries[key as usize];
+        assert!(entry.deadline <= now, "a timer is never early");
+        entry.deadline = Instant::MAX;
     }
 
     /// The digest of a timer, and the event whose handler set it.
@@ -190,6 +196,12 @@ impl Timers {
         all.filter(|(_, deadline)| *deadline != Instant::MAX)
     }
 
+    /// The timer that is next, with its deadline.
+    #[must_use]
+    pub fn earliest(&self) -> Option<(TimerKey, Instant)> {
+        self.deadlines().min_by_key(|&(_, deadline)| deadline)
+    }
+
     /// Records that the timer fired while the node was busy.
     pub fn wait(&mut self, key: TimerKey) {
         let entry = &mut self.entries[key as usize];
@@ -202,7 +214,9 @@ impl Timers {
     pub fn take_waiting(&mut self, key: TimerKey) -> bool {
         let entry = &mut self.entries[key as usize];
         entry.inputs -= 1;
-        std::mem::take(&mut entry.is_waiting)
+
+        // If it has fired again, its turn comes with its last input.
+        entry.inputs == 0 && std::mem::take(&mut entry.is_waiting)
     }
 
     /// The next event to put into the queue.
@@ -273,6 +287,19 @@ mod tests {
         assert!(!timers.take_waiting(moved));
         assert!(timers.take_waiting(kept));
         assert!(timers.fires(moved, at(20)));
+    }
+
+    #[test]
+    fn a_timer_that_fires_twice_while_its_node_is_busy_takes_its_second_place() {
+        let mut timers = Timers::default();
+        let timer = timers.add(1);
+        for deadline in [at(10), at(20)] {
+            timers.set(timer, deadline);
+            assert!(timers.fires(timer, deadline));
+            timers.wait(timer);
+        }
+        assert!(!timers.take_waiting(timer));
+        assert!(timers.take_waiting(timer));
     }
 
     #[test]

@@ -212,7 +212,10 @@ impl LinearClock {
         if self.rate == RATE_TRUE {
             return local;
         }
-        Duration::from_nanos(scale(nanos(local), RATE_TRUE, self.rate))
+
+        // Rounded up, so that a timer is never early by this clock.
+        let span = (u128::from(nanos(local)) * u128::from(RATE_TRUE)).div_ceil(self.rate.into());
+        Duration::from_nanos(span.try_into().unwrap_or(u64::MAX))
     }
 }
 

@@ -28,6 +28,9 @@ use crate::trials::{StopRequest, TrialBudget, Trials};
 /// A longer list would take longer to shrink than its faults.
 const STEPS_MAX: usize = 10_000;
 
+/// Steps can skip hours at no cost, but a timed run would have to simulate them.
+const TIMED_LENGTH_MAX: Duration = Duration::from_secs(600);
+
 /// This many timers do not hide the other steps, however few those are.
 const FEW_TIMERS: usize = 10;
 
@@ -48,6 +51,7 @@ pub(super) fn better_form(
         || found.property.is_liveness();
     if scenario.steps.is_some()
         && prefers_times
+        && length_of(run) <= TIMED_LENGTH_MAX
         && let Some(timed) = with_failure(system, timed_twin(scenario, run), found, stop)?
     {
         return Ok(Some(timed));

@@ -9,6 +9,10 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::world::nemesis::swarm::theme::Theme;
 
+/// The most virtual time that the scheduler lets pass for timers. Waiting costs nothing, but a node
+/// that backs off meanwhile may need as long again to recover.
+pub const SCHEDULED_TIME_MAX: Duration = Duration::from_secs(600);
+
 /// The source of the steps of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Steps {
@@ -23,7 +27,7 @@ pub enum Steps {
 pub enum Step {
     /// A message arrives.
     Deliver(MessageName),
-    /// A timer fires.
+    /// A timer fires, after the timers of its node that have earlier deadlines.
     Timer {
         /// The node that has set it.
         node: NodeId,

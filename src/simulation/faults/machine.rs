@@ -151,10 +151,8 @@ impl Simulation {
         let before = *self.clocks.line(node);
         change(&mut self.clocks, at);
         let after = *self.clocks.line(node);
-        if before.rate == after.rate {
-            return;
-        }
 
+        // Even at the same rate, the new line of a drifting clock rounds differently.
         machine.timers.reschedule_all(|deadline| {
             if deadline <= at {
                 return deadline;

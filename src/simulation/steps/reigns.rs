@@ -24,31 +24,31 @@
 //! The candidate is usually the last leader but one, and its voters are those that know least of
 //! the last leader. So two rival logs grow, and each gets the chance to overwrite the other.
 //!
-//! The scheduler knows no protocol. It sees the kinds of messages, the lengths of timers, the roles
-//! and the replies. If nodes claim no roles, it takes a node that broadcasts for the leader.
+//! The scheduler knows no protocol. It sees the kinds of messages, the roles and the replies. If
+//! nodes claim no roles, it takes a node that broadcasts for the leader.
 //!
-//! `traffic` delivers messages, `inputs` fires timers and sends requests, and `restarts` interrupts
-//! handlers. The [`Theme`] of the seed says how much of each a run has.
+//! `traffic` delivers messages, `time` fires timers, `inputs` sends requests, and `restarts`
+//! interrupts handlers. The [`Theme`] of the seed says how much of each a run has.
 //!
 //! Sources: Bano et al. 2021 (*Twins*), for a new partition in each round; Drăgoi et al. 2020
 //! (*Testing consensus implementations using communication closure*).
 
 mod inputs;
 mod restarts;
+mod time;
 mod traffic;
-
-use std::time::Duration;
 
 use elara_base::claim::Role;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
-use elara_base::primitives::time::Instant;
 
 use crate::client::step::Step;
 use crate::steps::messages::MessageId;
 use crate::steps::reigns::restarts::HandlerCounts;
+use crate::steps::reigns::time::{Advance, FREE_TICKS};
 use crate::steps::reigns::traffic::Traffic;
 use crate::steps::stepper::Stepper;
+use crate::steps::timers::SILENT_TICKS_MAX;
 use crate::world::nemesis::swarm::stream_of;
 use crate::world::nemesis::swarm::theme::{Percent, Theme};
 
@@ -65,9 +65,6 @@ const REQUEST: Percent = 65;
 /// The chance that an input which bypasses the leader goes to the former leader.
 const TO_FORMER_LEADER: Percent = 50;
 
-/// The chance that a node which still leads during an election gets a heartbeat, not a timeout.
-const STALE_HEARTBEAT: Percent = 50;
-
 /// The chance that the voters are drawn from the members that the candidate last asked for.
 const CHANGED_MEMBERS: Percent = 75;
 
@@ -83,7 +80,6 @@ const CALM_STEPS_MAX: u64 = 12_000;
 /// probabilities of the choices. After the first third, the cluster may work undisturbed until an
 /// update succeeds.
 pub(super) fn play(stepper: &mut Stepper<'_>, theme: Theme) {
-    let time = stepper.simulation.options.duration;
     let mut scheduler = Scheduler::new(stepper, theme);
     scheduler.collect_sent();
 
@@ -92,9 +88,9 @@ pub(super) fn play(stepper: &mut Stepper<'_>, theme: Theme) {
         scheduler.cut_around(scheduler.leader);
     }
 
-    scheduler.play_reigns(STEPS / 3, time / 4);
-    scheduler.await_first_update(time / 4);
-    scheduler.play_reigns(STEPS * 2 / 3, time / 2);
+    scheduler.play_reigns(STEPS / 3);
+    scheduler.await_first_update();
+    scheduler.play_reigns(STEPS * 2 / 3);
 }
 
 struct Scheduler<'a, 'b> {
@@ -103,7 +99,10 @@ struct Scheduler<'a, 'b> {
     random: Stream,
     /// The budget of the current part of the run.
     steps_left: u64,
-    end: Instant,
+    /// The most silent ticks after which a node has reacted.
+    longest_silence: u32,
+    /// The silent ticks that still cost no step.
+    free_ticks: u32,
     /// The nodes that take part.
     cast: Vec<NodeId>,
     /// The nodes that hear each other now.
@@ -130,6 +129,18 @@ struct NodeView {
     changed_role: MessageId,
     /// The members of the last change that it has begun.
     members: Vec<NodeId>,
+    /// The silent ticks in a row after which the scheduler stops waiting for it.
+    ticks_max: u32,
+}
+
+/// The result of a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reaction {
+    /// The step could not happen.
+    Impossible,
+    /// A timer has fired, and neither the other nodes nor the clients can tell.
+    Silent,
+    Visible,
 }
 
 impl<'a, 'b> Scheduler<'a, 'b> {
@@ -141,13 +152,19 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             cast.pop();
         }
 
-        let view = NodeView { heard_leader: 0, changed_role: 0, members: cast.clone() };
+        let view = NodeView {
+            heard_leader: 0,
+            changed_role: 0,
+            members: cast.clone(),
+            ticks_max: SILENT_TICKS_MAX,
+        };
         let leader = stepper.simulation.leader().unwrap_or(cast[0]);
         Self {
             theme,
             random: stream_of(options.seed, "the reigns"),
             steps_left: 0,
-            end: Instant::ZERO,
+            longest_silence: 0,
+            free_ticks: FREE_TICKS,
             group: cast.clone(),
             leader,
             former_leader: leader,
@@ -163,10 +180,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// Lets a leader work briefly and then forces an election, over and over, until `steps` steps
-    /// or the time are spent.
-    fn play_reigns(&mut self, steps: u64, time: Duration) {
+    /// are spent.
+    fn play_reigns(&mut self, steps: u64) {
         self.steps_left = steps;
-        self.end = self.stepper.simulation.now + time;
 
         // A turn counts as a step, because nodes may have nothing left to do.
         while self.spend_step() {
@@ -184,7 +200,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             if self.chance(REQUEST) {
                 self.request(node);
             } else {
-                self.heartbeat(node);
+                self.advance(node, Advance::ToNextTimer);
             }
 
             self.maybe_deliver_old(node);
@@ -218,8 +234,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         if !self.sees_roles {
             self.crown(candidate);
         }
-        if self.theme.lets_leases_expire {
-            self.wait_for_a_timeout(candidate);
+        if self.theme.skips_time {
+            self.skip_time();
         }
         self.deliver_within_group();
 
@@ -230,12 +246,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
             // In many protocols, a node votes only if it has given up on the leader too.
             let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
-            if self.leads(node) && self.chance(STALE_HEARTBEAT) {
-                // The answers tell a deposed leader that it is one.
-                self.heartbeat(node);
-            } else {
-                self.time_out(node);
-            }
+            self.time_out(node);
             if !self.chance(self.theme.rival) {
                 self.deliver_within_group();
             }
@@ -277,25 +288,39 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         voters
     }
 
+    /// Plays a step at this node, if the budget has one left.
+    fn step(&mut self, node: NodeId, step: Step) {
+        if self.spend_step() {
+            self.play_step(node, step);
+        }
+    }
+
     /// Plays a step that calls a handler of this node. Then it may partition the network or restart
     /// the node, above all if the node has just won an election or a client's operation has
     /// succeeded.
-    fn step(&mut self, node: NodeId, step: Step) {
+    fn play_step(&mut self, node: NodeId, step: Step) -> Reaction {
         let role_before = self.stepper.role(node);
         let sent_before = self.messages_sent();
         let successes_before = self.successes();
         let kind = if let Step::Deliver(delivery) = &step { Some(delivery.kind) } else { None };
+        let is_timer = matches!(step, Step::Timer { .. });
 
-        if !self.spend_step() || !self.stepper.begin(step) {
-            return;
+        if !self.stepper.begin(step) {
+            return Reaction::Impossible;
         }
         let was_interrupted = self.maybe_interrupt(node, kind);
         self.collect_sent();
         if was_interrupted {
-            return;
+            return Reaction::Visible;
         }
 
         let has_new_role = self.stepper.role(node) != role_before;
+        let has_sent = self.messages_sent() > sent_before;
+        let has_served = self.successes() > successes_before;
+        if is_timer && !has_new_role && !has_sent && !has_served {
+            return Reaction::Silent;
+        }
+
         self.sees_roles |= has_new_role;
         let has_broadcast = self.messages_sent() - sent_before >= self.cast.len() - 1;
         if has_new_role || (has_broadcast && !self.sees_roles) {
@@ -312,7 +337,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             self.crown(node);
             // Without roles, several phases of a protocol look like a victory.
             if self.sees_roles { self.theme.cut_at_victory } else { self.theme.cut_at_victory / 2 }
-        } else if self.successes() > successes_before {
+        } else if has_served {
             self.theme.cut_at_commit
         } else {
             self.theme.cut_at_any_step
@@ -322,6 +347,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             self.cut_around(node);
         }
         self.maybe_restart(node, has_new_role);
+        Reaction::Visible
     }
 
     /// Takes this node for the leader from now on.
@@ -352,11 +378,10 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// Lets the whole cluster work until an update succeeds. Reigns over empty logs test little.
-    fn await_first_update(&mut self, time: Duration) {
+    fn await_first_update(&mut self) {
         let calm = self.theme.calm();
         let theme = std::mem::replace(&mut self.theme, calm);
         self.steps_left = CALM_STEPS_MAX;
-        self.end = self.stepper.simulation.now + time;
 
         while self.lacks_update() && self.spend_step() {
             self.regroup(self.stepper.simulation.options.cluster.nodes().collect());
@@ -386,7 +411,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     fn has_budget(&self) -> bool {
-        self.steps_left > 0 && self.stepper.simulation.now < self.end && !self.stepper.is_over()
+        self.steps_left > 0 && !self.stepper.is_over()
     }
 
     /// Takes a step from the budget. Returns false if there is none left.

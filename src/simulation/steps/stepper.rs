@@ -4,12 +4,14 @@
 //! timers and the clients queue their events as always, and it takes them out again.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::claim::Role;
 use elara_base::node::effects::Effect;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 
@@ -17,7 +19,6 @@ use crate::client::Client;
 use crate::client::step::{PlayedStep, Step};
 use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
-use crate::steps::timers::HeldTimers;
 use crate::world::fault::{Fault, PowerFailure, Target};
 use crate::{QueuedEvent, Simulation};
 
@@ -34,7 +35,8 @@ pub(crate) type EventHook<'a> = &'a mut dyn FnMut(&mut Simulation) -> ControlFlo
 pub(super) struct Stepper<'a> {
     pub simulation: &'a mut Simulation,
     pub messages: HeldMessages,
-    pub timers: HeldTimers,
+    /// The names of timers, by their digests.
+    pub timer_names: SortedMap<u64, Arc<str>>,
     /// The wake-ups of clients and the timeouts of connections. They wait for the recovery phase.
     deferred: Vec<(Instant, QueuedEvent)>,
     /// A buffer for the events that are taken out of the queue.
@@ -50,7 +52,7 @@ impl<'a> Stepper<'a> {
         simulation.observer.outcome.played.steps = Some(Vec::new());
 
         let mut stepper = Self {
-            timers: HeldTimers::new(simulation.machines.len()),
+            timer_names: SortedMap::new(),
             simulation,
             messages: HeldMessages::default(),
             deferred: Vec::new(),
@@ -165,10 +167,13 @@ impl<'a> Stepper<'a> {
 
         let now = self.simulation.now;
         self.simulation.options.duration = now.since(Instant::ZERO);
+        // All steps may have been one outage, in which a node has doubled its timeout each time.
+        self.simulation.options.recovery += self.simulation.options.duration;
         self.simulation.plan_recovery();
 
-        self.release_messages();
+        // Timers are first, so that no handler can set a new one that overtakes an overdue one.
         self.release_timers();
+        self.release_messages();
         for (at, event) in self.deferred {
             self.simulation.queue.push(at.max(now), event);
         }

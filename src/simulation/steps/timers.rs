@@ -1,42 +1,30 @@
 //! The timers of a stepped run. A timer stays set, also beyond its deadline, until a step fires it
 //! or its node cancels it.
+//!
+//! **Invariant:** a node's timers fire in the order of their deadlines. A step that names a later
+//! timer lets the time pass until that one is due, and the earlier ones fire first, as after a
+//! pause.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 
 use crate::client::step::{Firings, Step};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
+use crate::{QueuedEvent, Simulation};
 
 /// A timer that has fired this often without a message is not expected to send one.
-const SILENT_TICKS_MAX: u32 = 1_000;
+pub(super) const SILENT_TICKS_MAX: u32 = 1_000;
 
 /// A timer that is set.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct HeldTimer {
     pub node: NodeId,
     pub key: TimerKey,
     pub deadline: Instant,
-    /// The delay with which it was set.
-    pub length: Duration,
-}
-
-pub(super) struct HeldTimers {
-    /// When each timer was last set, by node and key.
-    set_at: Vec<Vec<Instant>>,
-    /// The names of timers, by their digests.
-    names: SortedMap<u64, Arc<str>>,
-}
-
-impl HeldTimers {
-    pub fn new(nodes: usize) -> Self {
-        Self { set_at: vec![Vec::new(); nodes], names: SortedMap::new() }
-    }
 }
 
 /// The name of a timer without its data, such as `Retry` of `Retry(7)`.
@@ -48,25 +36,14 @@ impl Stepper<'_> {
     /// Notes that a timer has been set, and that its event is no longer in the queue.
     pub fn hold_timer(&mut self, node: NodeId, incarnation: u32, key: TimerKey) {
         let machine = &mut self.simulation.machines[node.index()];
-        if !machine.is_running(incarnation) {
-            return;
+        if machine.is_running(incarnation) {
+            machine.timers.forget_event(key);
         }
-        machine.timers.forget_event(key);
-
-        let set_at = &mut self.timers.set_at[node.index()];
-        set_at.resize(set_at.len().max(key as usize + 1), Instant::ZERO);
-        set_at[key as usize] = self.simulation.now;
     }
 
     pub fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
-        let set_at = &self.timers.set_at[node.index()];
         let deadlines = self.simulation.machines[node.index()].timers.deadlines();
-        deadlines.map(move |(key, deadline)| HeldTimer {
-            node,
-            key,
-            deadline,
-            length: deadline.since(set_at[key as usize]),
-        })
+        deadlines.map(move |(key, deadline)| HeldTimer { node, key, deadline })
     }
 
     /// The `Debug` text of a timer, by which a step names it.
@@ -79,7 +56,7 @@ impl Stepper<'_> {
                 run_node_code(node, || self.simulation.host.describe_timer(node, key, &mut name));
             name.into()
         };
-        Arc::clone(self.timers.names.entry(digest).or_insert_with(describe))
+        Arc::clone(self.timer_names.entry(digest).or_insert_with(describe))
     }
 
     /// Fires a timer up to this often. Returns whether it has fired at all.
@@ -105,8 +82,8 @@ impl Stepper<'_> {
         true
     }
 
-    /// Advances the clock to the deadline of the named timer, and fires it. Returns false if the
-    /// node has no such timer, or if the run must stop.
+    /// Advances the clock to the deadline of the named timer, and fires it after the node's earlier
+    /// timers. Returns false if the node has no such timer, or if the run must stop.
     fn fire_once(&mut self, node: NodeId, name: &str) -> bool {
         let Some(timer) = self.find_timer(node, name) else { return false };
         let name = self.name_of(timer);
@@ -116,9 +93,17 @@ impl Stepper<'_> {
         }
         self.fold_ticks();
 
-        // A node that is still busy with the last step may have cancelled it meanwhile.
-        if self.simulation.machines[node.index()].timers.expire(timer.key, self.simulation.now) {
-            self.simulation.fire_timer(node, timer.key);
+        while self.simulation.fire_timer_before(node, timer.deadline) {
+            self.hold_choices();
+            self.settle();
+            if !self.count_event() {
+                return true;
+            }
+        }
+
+        // Another handler may have cancelled or postponed it meanwhile.
+        if self.timers_of(node).any(|set| set == timer) {
+            self.simulation.fire_held_timer(node, timer.key);
         }
         true
     }
@@ -157,8 +142,27 @@ impl Stepper<'_> {
     pub fn release_timers(&mut self) {
         let now = self.simulation.now;
         for node in self.simulation.options.cluster.nodes() {
-            self.simulation.machines[node.index()].timers.reschedule_all(|at| at.max(now));
+            self.simulation.queue.push(now, QueuedEvent::OverdueTimers(node));
+            self.simulation.machines[node.index()].timers.restore_events(now);
             self.simulation.queue_timers(node);
         }
+    }
+}
+
+impl Simulation {
+    /// Fires the node's next timer, if its deadline is before `time`. Returns whether it is.
+    pub(crate) fn fire_timer_before(&mut self, node: NodeId, time: Instant) -> bool {
+        match self.machines[node.index()].timers.earliest() {
+            Some((key, deadline)) if deadline < time && !self.is_over() => {
+                self.fire_held_timer(node, key);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    fn fire_held_timer(&mut self, node: NodeId, key: TimerKey) {
+        self.machines[node.index()].timers.expire(key, self.now);
+        self.fire_timer(node, key);
     }
 }

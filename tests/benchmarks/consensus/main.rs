@@ -145,7 +145,7 @@ mod tests {
         for (name, bug, seed, steps_max) in [
             ("raft", "current-term-commit", 4, 25),
             // Its primaries take turns, so the nodes must be renumbered.
-            ("vr", "last-normal-view", 4, 20),
+            ("vr", "last-normal-view", 81, 20),
             // Its timeouts are random numbers of ticks.
             ("raft-snapshots", "commit-before-read", 7, 12),
         ] {

@@ -242,7 +242,8 @@ fn most_recovery_phases_are_short_and_each_replays() {
                 let again = common::run(&reread(&listed), *seed, &[]);
                 assert_eq!((played.digest, played.events), (again.digest, again.events));
             }
-            Duration::from_nanos(played.virtual_ns) < listed.duration + 10 * SECOND
+            let recovery = played.overview.phases.last().expect("it has phases");
+            recovery.to.since(recovery.from) < 10 * SECOND
         };
         let count = (1..=20).filter(ends_early).count();
         assert!((12..20).contains(&count), "{system}: {count}");
@@ -330,7 +331,7 @@ fn clients_do_not_think_between_final_reads() {
 fn failovers_find_the_subtle_rules_of_consensus() {
     for (system, kinds, rule, saved_seed) in [
         ("raft-kv", r#"["sides"]"#, "current-term-commit", 148),
-        ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus", 154),
+        ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus", 1146),
         ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable", 19),
         ("paxos-kv", r#"["bridge","slower","crash"]"#, "singular-update-queue", 243),
     ] {

@@ -35,8 +35,8 @@ pub struct Theme {
     pub(crate) comeback: Percent,
     /// The candidate's voters are the nodes that have not heard a leader for the longest time.
     pub(crate) stale_voters: Percent,
-    /// Whether a whole timeout passes before each election.
-    pub(crate) lets_leases_expire: bool,
+    /// Whether time jumps ahead in elections, as after a pause, so that leases expire.
+    pub(crate) skips_time: bool,
     /// A new group is drawn when a node begins to lead.
     pub(crate) cut_at_victory: Percent,
     /// A new group is drawn when a client gets a result.
@@ -94,7 +94,7 @@ impl Theme {
             allowed,
             comeback: random.one_of(&[30, 90, 90]),
             stale_voters: random.one_of(&[50, 100, 100]),
-            lets_leases_expire: random.one_in(2),
+            skips_time: random.one_in(2),
             cut_at_victory: random.one_of(&[50, 100, 100]),
             cut_at_commit: random.one_of(&[0, 50]),
             minority: random.one_of(&[50, 80, 90]),

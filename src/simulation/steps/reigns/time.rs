@@ -1,0 +1,115 @@
+//! Chooses whose time advances.
+//!
+//! The scheduler does not know what a timer is for. It lets the time of one node pass until that
+//! node reacts: a leader then sends a heartbeat, and a follower starts an election. This costs one
+//! step of the budget. Silent ticks are free, up to a limit that only endless backoff reaches.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+
+use crate::client::step::{Firings, SCHEDULED_TIME_MAX, Step};
+use crate::steps::reigns::{Reaction, Scheduler};
+use crate::steps::timers::{HeldTimer, SILENT_TICKS_MAX};
+
+/// The ticks that a node always gets to react. The `raft` crate counts up to 20.
+const TICKS_MIN: u32 = 32;
+
+/// The silent ticks of a run that cost no step. A run of the `raft` crate has a few thousand.
+pub(super) const FREE_TICKS: u32 = 20_000;
+
+/// One wait takes at most the remaining time divided by this, so that a few long timers cannot use
+/// up the time of all others.
+const WAIT_DIVISOR: u32 = 3;
+
+/// How far the time of a node advances in one step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Advance {
+    ToNextTimer,
+    /// As in a pause. So a node gets to a timeout, even if a frequent timer sends all the time.
+    ToAnyTimer,
+}
+
+impl Scheduler<'_, '_> {
+    /// Tries to make the node start an election.
+    pub(super) fn time_out(&mut self, node: NodeId) {
+        if self.timers_of(node).next().is_none() {
+            // In a protocol without a leader, it is a request that starts a ballot.
+            self.request(node);
+        } else if self.theme.skips_time {
+            self.advance(node, Advance::ToAnyTimer);
+        } else {
+            self.advance(node, Advance::ToNextTimer);
+        }
+    }
+
+    /// Fires the node's timers until it reacts.
+    pub(super) fn advance(&mut self, node: NodeId, advance: Advance) {
+        if !self.spend_step() {
+            return;
+        }
+
+        let ticks_max = self.views[node.index()].ticks_max.max(2 * self.longest_silence);
+        for ticks in 0..ticks_max.min(SILENT_TICKS_MAX) {
+            let timer = match advance {
+                Advance::ToNextTimer => self.timers_of(node).min_by_key(|timer| timer.deadline),
+                Advance::ToAnyTimer => {
+                    let timers: Vec<HeldTimer> = self.timers_of(node).collect();
+                    self.random.pick(&timers).copied()
+                }
+            };
+            let Some(timer) = timer else { return };
+
+            if self.fire(timer) != Reaction::Silent {
+                self.longest_silence = self.longest_silence.max(ticks);
+                return;
+            }
+
+            if self.free_ticks > 0 {
+                self.free_ticks -= 1;
+            } else if !self.spend_step() {
+                return;
+            }
+        }
+
+        // A learner may tick in silence for ever. From now on it gets about what others needed.
+        self.views[node.index()].ticks_max = TICKS_MIN;
+    }
+
+    /// Lets time pass for all nodes, until some timer of the group is due. Leases may then have
+    /// expired, although no timer has fired.
+    pub(super) fn skip_time(&mut self) {
+        let now = self.stepper.simulation.now;
+        let mut timers: Vec<HeldTimer> = self.timers_of_group().collect();
+        timers.retain(|timer| timer.deadline > now);
+
+        if let Some(timer) = self.random.pick(&timers)
+            && self.spend_step()
+        {
+            self.stepper.begin(Step::Wait(timer.deadline.since(now)));
+        }
+    }
+
+    /// Fires the next timer of the whole group, as a timed run would.
+    pub(super) fn fire_earliest_timer(&mut self) {
+        if let Some(earliest) = self.timers_of_group().min_by_key(|timer| timer.deadline) {
+            self.fire(earliest);
+        }
+    }
+
+    fn fire(&mut self, timer: HeldTimer) -> Reaction {
+        let name = self.stepper.name_of(timer);
+        self.play_step(timer.node, Step::Timer { node: timer.node, name, times: Firings::ONCE })
+    }
+
+    fn timers_of_group(&self) -> impl Iterator<Item = HeldTimer> {
+        self.group.iter().flat_map(|&node| self.timers_of(node))
+    }
+
+    /// The timers of a node for which the run has time.
+    fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
+        let now = self.stepper.simulation.now;
+        let remaining = SCHEDULED_TIME_MAX.saturating_sub(now.since(Instant::ZERO));
+        let latest = now + remaining / WAIT_DIVISOR;
+        self.stepper.timers_of(node).filter(move |timer| timer.deadline <= latest)
+    }
+}
