@@ -110,7 +110,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         }
         result = result.and(ran);
         if output.format != Format::Text {
-            print_cause_notices(&report, program);
+            print_notices(&report, program);
         }
 
         // A scenario is printed when its last setting has run.
@@ -388,9 +388,14 @@ pub fn print_text(
     })
 }
 
-/// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
-fn print_cause_notices(report: &SweepReport, program: &Program<'_>) {
+/// Prints the searches that were off and the worst causes as notices, because JSON and XML output
+/// usually goes to a file.
+fn print_notices(report: &SweepReport, program: &Program<'_>) {
     let scenario = report.title();
+    for sentence in &report.searches_off {
+        program.terminal.notice(&format!("in {scenario}, {sentence}"));
+    }
+
     for cause in report.causes.iter().take(NOTICES_MAX) {
         let seed = cause.example.seed;
         let commands = cause.replay_lines().join("\n  ");

@@ -35,6 +35,9 @@ pub struct SweepReport {
     pub system: String,
     /// The patterns that were off.
     pub without: Vec<String>,
+    /// A sentence for each setting that has ruled out a kind of search.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub searches_off: Vec<String>,
     /// The values of `--vary` with which it ran, each as `PATH=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]

@@ -300,6 +300,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         scenario_digest: format!("{:016x}", Digest::of(&scenario.to_json())),
         system: scenario.subject().to_owned(),
         without: scenario.patterns_off_with(&options.without),
+        searches_off: elara_run::searches_off(scenario),
         seeds: options.seeds,
         shard: options.shard,
         checkers: declared.collect(),

@@ -8,8 +8,11 @@
 mod counterexample;
 mod regressions;
 
+use std::collections::BTreeSet;
+use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
+use std::sync::{Mutex, PoisonError};
 use std::{env, fs};
 
 use elara_base::system::Description;
@@ -20,7 +23,7 @@ use elara_run::repeat::{Repeater, difference_notice};
 pub use elara_run::report::Tolerance;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
-use elara_run::{run_explained, run_on};
+use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
@@ -103,6 +106,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     let scenario = &expecting_ok(scenario);
+    print_searches_off(scenario);
     let options = SweepOptions {
         seeds: Seeds { from, to },
         repeats_first: true,
@@ -151,6 +155,7 @@ pub fn check_case(
 ) -> Result<RunReport, String> {
     let record = chosen_record().map(|file| load_for(system, &file));
     let scenario = &expecting_ok(record.as_ref().unwrap_or(scenario));
+    print_searches_off(scenario);
     let options = &RunOptions::default();
     let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
 
@@ -169,6 +174,19 @@ pub fn check_case(
         (true, _) => Err(counterexample::report(system, scenario, run, budget)),
         (_, Some(difference)) => Err(not_deterministic(system, run.seed, difference)),
         (_, None) => Ok(run),
+    }
+}
+
+/// Says which searches the scenario rules out, once in each process.
+fn print_searches_off(scenario: &Scenario) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    for sentence in searches_off(scenario) {
+        let line = format!("notice: in {}, {sentence}\n", scenario.name);
+        if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
+            // The test harness would hide `eprintln!` if the test passes.
+            let _ = io::stderr().write_all(line.as_bytes());
+        }
     }
 }
 

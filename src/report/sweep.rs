@@ -5,7 +5,7 @@
 mod brief;
 pub(crate) mod distributions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
 use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
@@ -29,6 +29,9 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     let mut page = Page { text: String::new(), colors: style.colors, width: style.width };
     if style.detail == Detail::Quiet {
         page.text = format!("{} seeds {}: {}\n", sweep.title(), sweep.seeds, outcome(sweep, style));
+        for sentence in &sweep.searches_off {
+            page.text += &format!("  {sentence}\n");
+        }
         if let Some(worst) = sweep.causes.first() {
             page.text += &format!("  {}\n", worst.replay_lines().join("\n  "));
         }
@@ -36,6 +39,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     }
     page.text = format!("{}\n", outcome(sweep, style));
     title(&sweep.title(), sweep, &mut page);
+    searches_off([sweep], &mut page);
     if style.detail != Detail::Verbose {
         brief::render(sweep, &mut page);
         return page.text;
@@ -94,6 +98,7 @@ pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style)
     let mut page = Page { text, colors: style.colors, width: style.width };
     title(&first.scenario, first, &mut page);
     page.wrapped_field("Varied", &distributions::varied_paths(first));
+    searches_off(sweeps, &mut page);
     page.text += &format!("\n{}", distributions::settings_table(sweeps, columns, style.width));
     if style.detail == Detail::Verbose {
         return page.text + &each(Detail::Verbose);
@@ -113,6 +118,14 @@ pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style)
         page.wrapped_field("Next", "-v shows all metrics, and --csv FILE writes those of each run");
     }
     page.text
+}
+
+/// Says which kinds of search the settings have ruled out in any of these sweeps.
+fn searches_off<'a>(sweeps: impl IntoIterator<Item = &'a SweepReport>, page: &mut Page) {
+    let all = sweeps.into_iter().flat_map(|sweep| &sweep.searches_off);
+    for sentence in all.collect::<BTreeSet<_>>() {
+        page.wrapped_field("Search", sentence);
+    }
 }
 
 fn title(name: &str, sweep: &SweepReport, page: &mut Page) {

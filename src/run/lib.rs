@@ -54,6 +54,7 @@ use elara_simulation::world::assumptions::{Assumptions, Budget};
 
 pub use crate::checker_selection::broken_rules;
 use crate::nemesis::Experiment;
+pub use crate::nemesis::ruled_out::searches_off;
 pub use crate::nemesis::{expand, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
@@ -392,7 +393,9 @@ fn simulate<T>(
         voters: checker_selection::voters(scenario, &config),
         repair: checker_selection::repair_time(scenario),
         relies_on: scenario.system.description.relies_on,
-        clocks_understate: scenario.clock.may_exceed_bound(scenario.duration + scenario.recovery),
+        // For a stepped run, this is decided at its end, when its length is known.
+        clocks_understate: steps.is_none()
+            && scenario.clock.may_exceed_bound(scenario.duration + scenario.recovery),
     };
     let mut simulation = simulation_options(system, scenario, options);
     simulation.swarm = swarm;
@@ -472,6 +475,7 @@ fn simulation_options(
         faults: scenario.faults.clone(),
         duration: scenario.duration,
         recovery: scenario.recovery,
+        repair: scenario.repair,
         sessions: description.sessions,
         tail: scenario.tail.unwrap_or_default(),
         recording,

@@ -3,6 +3,7 @@
 
 mod size;
 mod environment;
+pub mod ruled_out;
 
 use std::time::Duration;
 
@@ -21,12 +22,6 @@ use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, Swar
 use crate::RunError;
 use crate::notices::has_patient_clients;
 use crate::report::RunReport;
-
-/// A stepped run may last this multiple of `duration`, within the limits below. That costs nothing,
-/// because only steps are events.
-const STEPPED_DURATION_FACTOR: u32 = 4;
-const STEPPED_DURATION_MIN: Duration = Duration::from_secs(240);
-const STEPPED_DURATION_MAX: Duration = Duration::from_secs(3_600);
 
 /// The scenario keys that bad weather and stepped runs override.
 const LINK_KEYS: [&str; 5] =
@@ -190,21 +185,18 @@ pub fn survives_steps(scenario: &Scenario) -> bool {
 }
 
 /// Adapts a scenario to a stepped run, in which a scheduler picks each message and timer. The
-/// network loses its own randomness, and the run gets time for many elections.
+/// network loses its own randomness.
 fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
     let delay = scenario.network.link.delay.tenth_percentile();
     scenario.network = scenario.network.without_randomness(delay);
-    if !scenario.is_fixed("duration") {
-        scenario.duration = (scenario.duration * STEPPED_DURATION_FACTOR)
-            .clamp(STEPPED_DURATION_MIN, STEPPED_DURATION_MAX);
-    }
 
     // A step can come only between disk operations that take time.
-    let needs_time = theme.interrupts_handlers()
-        && !scenario.is_fixed("disk.access")
-        && !scenario.is_fixed("disk.sync");
-    for time in [&mut scenario.disk.access, &mut scenario.disk.sync] {
-        if needs_time && time.upper_bound().is_zero() {
+    let is_access_fixed = scenario.is_fixed("disk.access");
+    let is_sync_fixed = scenario.is_fixed("disk.sync");
+    let times =
+        [(is_access_fixed, &mut scenario.disk.access), (is_sync_fixed, &mut scenario.disk.sync)];
+    for (is_fixed, time) in times {
+        if theme.interrupts_handlers() && !is_fixed && time.upper_bound().is_zero() {
             *time = Distribution::Constant(Duration::from_micros(10));
         }
     }

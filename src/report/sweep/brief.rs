@@ -62,7 +62,7 @@ fn evidence(sweep: &SweepReport, page: &mut Page) {
     }
 
     if sweep.as_expected() && sweep.violations == 0 {
-        let more = sweep.seeds.to.saturating_mul(10);
+        let more = sweep.runs.saturating_mul(10);
         page.wrapped_field("Next", &format!("rarer bugs need more runs: try --seeds {more}"));
     }
 }

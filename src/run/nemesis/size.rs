@@ -107,14 +107,22 @@ pub(super) fn is_whole(scenario: &Scenario, seed: u64) -> bool {
 
 /// Whether the scenario names times, clients or rates that a smaller run may not have.
 pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
-    !scenario.faults.is_empty()
-        || !scenario.network.fates.is_empty()
-        || scenario.workload.script.is_some()
-        || !scenario.cluster.roles.is_empty()
-        || scenario.workload.rate.is_some()
-        || scenario.watch.is_some()
-        || scenario.service_level.is_some()
-        || scenario.availability.is_some()
+    key_that_needs_full_size(scenario).is_some()
+}
+
+/// The first key with such times, clients or rates.
+pub(super) fn key_that_needs_full_size(scenario: &Scenario) -> Option<&'static str> {
+    let keys = [
+        ("faults", !scenario.faults.is_empty()),
+        ("network.messages", !scenario.network.fates.is_empty()),
+        ("workload.script", scenario.workload.script.is_some()),
+        ("roles", !scenario.cluster.roles.is_empty()),
+        ("workload.rate", scenario.workload.rate.is_some()),
+        ("watch", scenario.watch.is_some()),
+        ("service-level", scenario.service_level.is_some()),
+        ("availability", scenario.availability.is_some()),
+    ];
+    keys.into_iter().find(|&(_, is_stated)| is_stated).map(|(key, _)| key)
 }
 
 /// Halves `whole` a random number of times, from 0 to `halvings`, but not below `min`. `None` if

@@ -213,6 +213,96 @@ fn a_system_that_relies_on_time_has_no_stepped_runs() {
     assert!(stepped_runs(&NEVER_PAUSED, false, 24).next().is_none());
 }
 
+/// Doubles its timeout without a limit, until a peer answers.
+#[derive(Debug)]
+struct Retrier {
+    timeout: Duration,
+    is_answered: bool,
+}
+
+impl Node for Retrier {
+    type Message = Announcement;
+    type Timer = Tick;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer(Tick, self.timeout);
+    }
+
+    fn on_timer(&mut self, _: Tick, ctx: &mut Context<'_, Self>) {
+        ctx.broadcast(&Announcement(0));
+        self.timeout *= 2;
+        ctx.set_timer(Tick, self.timeout);
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Announcement, ctx: &mut Context<'_, Self>) {
+        if message.0 == 0 {
+            ctx.send(from, Announcement(1));
+        } else {
+            self.is_answered = true;
+            ctx.cancel_timer(Tick);
+        }
+    }
+}
+
+#[test]
+fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
+    let retrier = |_, _: &SystemConfig| Retrier { timeout: PERIOD, is_answered: false };
+    let system = OwnSystem::described(&PLAIN, retrier)
+        .eventually("answered", |nodes| nodes.iter().all(|node| node.is_answered));
+
+    // The next retry is 205 s away, and the default of `recovery` is 120 s.
+    let steps = r#""steps": [{ "timer": "Tick", "on": "n1", "times": 11 }]"#;
+    let run = traced(&system, &parse(&system, steps).unwrap());
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    assert!(Duration::from_nanos(run.virtual_ns).as_secs() > 400);
+}
+
+#[test]
+fn a_stepped_run_does_not_depend_on_the_duration() {
+    let system = system(&HARDY);
+    let swarm = parse(&system, r#""nemesis": "swarm", "fixed": ["duration"]"#).unwrap();
+    for run in stepped_runs(&HARDY, false, 24).take(3) {
+        for duration in [Duration::from_secs(2), Duration::from_secs(600)] {
+            let other = traced(&system, &Scenario { seed: run.seed, duration, ..swarm.clone() });
+            assert_eq!(other.digest, run.digest, "seed {} for {duration:?}", run.seed);
+        }
+    }
+}
+
+#[test]
+fn each_setting_that_rules_out_stepped_runs_is_named() {
+    let system = system(&HARDY);
+    let mut sentences = String::new();
+    for (keys, has_steps) in [
+        (r#""nemesis": "swarm""#, true),
+        (r#""nemesis": "swarm", "fixed": ["duration"]"#, true),
+        (r#""nemesis": "swarm", "fixed": ["network.loss"]"#, false),
+        (r#""nemesis": "swarm", "fixed": ["workload.timeout"]"#, false),
+        (r#""nemesis": "swarm", "faults": [{ "at": "1s", "pause": "n1" }]"#, false),
+        (r#""nemesis": { "swarm": ["partition"] }"#, false),
+    ] {
+        let scenario = parse(&system, keys).unwrap();
+        let is_stepped = |seed| {
+            let run =
+                run_on(&system, &Scenario { seed, ..scenario.clone() }, &RunOptions::default());
+            run.unwrap().overview.played.steps.is_some()
+        };
+        assert_eq!((1..=12).any(is_stepped), has_steps, "{keys}");
+
+        let off = elara_run::searches_off(&scenario).join("\n");
+        assert_eq!(off.contains("stepped runs"), !has_steps, "{keys}: {off}");
+        if !off.is_empty() {
+            sentences += &(off + "\n");
+        }
+    }
+    expect_test::expect![[r"
+        stepped runs and runs on a bad network are off, because `network.loss` is fixed for all seeds; state its value only in the scenario file, and not with `set`, `--vary` or `fixed`
+        stepped runs are off, because `workload.timeout` is fixed for all seeds; state its value only in the scenario file, and not with `set`, `--vary` or `fixed`
+        stepped runs, partitions at each election and runs on a bad network are off, because the scenario has `faults`
+        stepped runs are off, because the swarm's faults do not include both `partition` and `pause`
+    "]].assert_eq(&sentences);
+}
+
 #[test]
 fn a_majority_stays_up_under_random_faults_and_a_listed_outage_of_one_proves_nothing() {
     const DISKLESS: Description = Description {

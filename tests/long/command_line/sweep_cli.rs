@@ -223,11 +223,16 @@ fn a_spared_leader_is_never_struck_and_the_first_line_says_that_nothing_failed_o
         "sweep calm.json --seeds 20 --set system.options.first-leader=n1 --set faults=[] ",
         r#"--set nemesis={"swarm":["crash","power-failure","pause"]}"#
     );
-    let first_line = |more: &str| out(&place.elara(&format!("{sweep} -q{more}")));
-    assert!(first_line("").ends_with("ok: all 20 runs passed\n"));
+    let first_line = |more: &str| {
+        let report = out(&place.elara(&format!("{sweep} -q{more}")));
+        let (first, rest) = report.split_once('\n').expect("it has a line");
+        assert!(rest.starts_with("  stepped runs are off, because "), "{report}");
+        first.to_owned()
+    };
+    assert!(first_line("").ends_with("ok: all 20 runs passed"));
     let spared = first_line(r#" --set cluster.spared=["n1","n2"]"#);
     assert!(
-        spared.ends_with("all 20 runs passed; but no run failed over to another leader\n"),
+        spared.ends_with("all 20 runs passed; but no run failed over to another leader"),
         "{spared}"
     );
     place.refused(r#"run calm.json --set cluster.spared=["n1","n2","n3"]"#, "all nodes are spared");

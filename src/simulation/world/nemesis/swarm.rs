@@ -150,6 +150,11 @@ impl SwarmScope {
         is_shown && self.cluster.exposed().len() > 1
     }
 
+    /// Whether a fault can find the leader, and leave a majority without it.
+    fn can_isolate_leaders(&self) -> bool {
+        self.shows(Role::Leader) && self.cluster.exposed().len() >= 3
+    }
+
     /// The name of the replica group in which this server may become the leader; `None` unless it
     /// is a real server whose log shows when it leads.
     fn group_of(&self, node: NodeId) -> Option<&str> {
@@ -323,17 +328,46 @@ impl Swarm {
     }
 
     /// Whether the system must survive a *stepped* run, in which a scheduler picks any order of
-    /// messages and timers. That loses messages as a partition does, and makes timers late as a
-    /// pause does, so both faults must be allowed.
+    /// messages and timers.
     #[must_use]
     pub fn allows_steps(&self) -> bool {
+        self.could_step() && self.obstacle_to_steps().is_none()
+    }
+
+    /// Whether other settings could allow stepped runs of these nodes.
+    #[must_use]
+    pub fn could_step(&self) -> bool {
+        self.scope.system.host.can_be_stepped() && self.scope.cluster.size() > 1
+    }
+
+    /// The setting that rules out stepped runs, as a clause. They lose messages as a partition
+    /// does, and make timers late as a pause does, so both faults must be allowed.
+    #[must_use]
+    pub fn obstacle_to_steps(&self) -> Option<String> {
         let SwarmScope { system, cluster, .. } = &self.scope;
-        system.host.can_be_stepped()
-            && !system.relies_on.contains(&Assumption::BoundedDelays)
-            && self.allows(SwarmKind::Sides)
-            && self.allows(SwarmKind::Pause)
-            && cluster.exposed().len() == cluster.size()
-            && cluster.size() <= STEPPED_NODES_MAX
+        if system.relies_on.contains(&Assumption::BoundedDelays) {
+            Some("the system relies on `BoundedDelays`".to_owned())
+        } else if cluster.exposed().len() < cluster.size() {
+            Some("`cluster.spared` exempts nodes from faults".to_owned())
+        } else if cluster.size() > STEPPED_NODES_MAX {
+            Some(format!("the cluster has more than {STEPPED_NODES_MAX} nodes"))
+        } else if !self.allows(SwarmKind::Sides) || !self.allows(SwarmKind::Pause) {
+            Some("the swarm's faults do not include both `partition` and `pause`".to_owned())
+        } else {
+            None
+        }
+    }
+
+    /// Whether the nodes and the kinds of faults allow a new partition for each new leader.
+    #[must_use]
+    pub fn allows_partitions_at_elections(&self) -> bool {
+        self.allows(SwarmKind::Sides) && self.scope.can_isolate_leaders()
+    }
+
+    /// Whether the nodes and the kinds of faults allow loss, duplication and delay on all links.
+    #[must_use]
+    pub fn allows_bad_network(&self) -> bool {
+        Weather::is_allowed(&self.scope, &self.choices)
     }
 
     /// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.

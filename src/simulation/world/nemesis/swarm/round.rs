@@ -175,8 +175,7 @@ pub fn reigns(
     stream: &mut Stream,
 ) -> Option<RoundPlan> {
     let cut = choices.iter().find(|choice| choice.kind == SwarmKind::Sides)?;
-    let is_possible =
-        scope.shows(Role::Leader) && scope.cluster.exposed().len() >= 3 && !scope.keeps_settings;
+    let is_possible = scope.can_isolate_leaders() && !scope.keeps_settings;
     if !is_possible || !stream.one_in(REIGNS_ONE_IN) {
         return None;
     }

@@ -35,9 +35,7 @@ impl Weather {
     /// Picks a random loss, duplication and delay for all links between nodes. `None` if this seed
     /// leaves the network as the scenario states it, as most do.
     pub fn draw(scope: &SwarmScope, choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
-        let is_legal = !scope.keeps_settings
-            && choices.iter().any(|choice| choice.kind == SwarmKind::Link)
-            && !scope.system.relies_on.contains(&Assumption::BoundedDelays);
+        let is_legal = !scope.keeps_settings && Self::is_allowed(scope, choices);
         if !is_legal || !stream.one_in(BAD_ONE_IN) {
             return None;
         }
@@ -47,6 +45,12 @@ impl Weather {
             duplication_percent: stream.one_of(&[0, 10, 50]),
             delay_divisor: stream.one_of(&[16, 64, 256]),
         })
+    }
+
+    /// Whether the system must survive a bad network.
+    pub fn is_allowed(scope: &SwarmScope, choices: &[FaultChoice]) -> bool {
+        choices.iter().any(|choice| choice.kind == SwarmKind::Link)
+            && !scope.system.relies_on.contains(&Assumption::BoundedDelays)
     }
 
     /// The fault that puts this loss, duplication and delay on the links between nodes. The median
