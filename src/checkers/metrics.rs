@@ -231,7 +231,7 @@ impl Meter {
     pub(crate) fn observe(&mut self, event: &Event, health: &Health) {
         match &event.fact {
             Fact::History(history) => self.service.observe(history),
-            Fact::PhaseBegan(Stage::Recovery) => self.service.recovery_phase = Some(event.at),
+            Fact::PhaseBegan(Stage::Recovery) => self.service.end_load(event.at),
             Fact::Recovery(Milestone::Unserved(_)) => self.service.on_unserved(event.at),
             Fact::FaultBegan { .. } | Fact::FaultResumed { .. } | Fact::FaultEnded { .. } => {
                 self.service.on_fault_change(event.at, health);

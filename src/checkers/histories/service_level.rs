@@ -6,7 +6,8 @@
 //!
 //! Unless they have a fixed rate, waiting clients send few operations, so an outage hardly changes
 //! the share of slow answers. The longest outage of the run's [metrics](crate::metrics) therefore
-//! has a limit of its own.
+//! has a limit of its own. An outage that outlasts the load passes only if it is seen to end
+//! in time.
 //!
 //! Each operation that is due in the window of the metrics counts. Refused and abandoned operations
 //! count as unanswered, and so do answers that leave the outcome unknown.
@@ -156,6 +157,12 @@ impl BuiltInChecker for ServiceLevelChecker {
             format!(
                 "{answered} operations were answered in {duration}, not {per_second} per second"
             )
+        } else if let Some(limit) = outage
+            && let Some(doubt) = run.meter.service.doubt_about_outage(limit, end)
+        {
+            return Verdict::Unknown(format!(
+                "an outage was open at the end of the load, and {doubt}; raise `duration`"
+            ));
         } else {
             return Verdict::Ok;
         };

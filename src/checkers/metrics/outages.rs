@@ -4,12 +4,20 @@
 //! a lock that somebody else holds. So a gap counts in full only if one *wait* fills at least half
 //! of it, and otherwise only its longest wait counts. A wait begins with an invocation, and lasts
 //! until any answer, also beyond refusals and timeouts.
+//!
+//! The last gap is followed beyond the end of the load, to the first answer. There, clients are
+//! idle whenever the recovery phase has no work for them, so less of a gap is proven to be an
+//! outage.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 
 use crate::metrics::TimeSpan;
+
+/// A pause of the clients hides the end of an outage if it is longer than the wait divided by this.
+const PAUSE_DIVISOR: u32 = 4;
 
 /// The end of an operation, as its client sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +37,51 @@ pub(super) struct OutageFinder {
     /// The longest finished wait since the last success.
     longest_wait: Option<TimeSpan>,
     longest: Option<TimeSpan>,
+    /// The number of invocations since the last answer.
+    unanswered: u32,
+    /// Once the load has ended, only this changes.
+    last_gap: Option<LastGap>,
+}
+
+/// The time from the end of the load to the next answer.
+#[derive(Clone, Copy, Debug)]
+struct LastGap {
+    load_end: Instant,
+    /// A shorter wait in the recovery phase proves no outage.
+    wait_min: Duration,
+    pending: u32,
+    waiting_since: Option<Instant>,
+    last_ending: Instant,
+    /// The start and the end of the latest part of the wait in which no operation was pending.
+    pause: Option<(Instant, Instant)>,
+    is_answered: bool,
+}
+
+impl LastGap {
+    fn on_invocation(&mut self, at: Instant) {
+        if self.is_answered {
+            return;
+        }
+        if self.pending == 0 && self.waiting_since.is_some() {
+            self.pause = Some((self.last_ending, at));
+        }
+        self.pending += 1;
+        self.waiting_since.get_or_insert(at);
+    }
+
+    fn on_ending(&mut self, at: Instant, ending: Ending) {
+        if !self.is_answered {
+            self.pending -= 1;
+            self.last_ending = at;
+            self.is_answered = ending != Ending::Unanswered;
+        }
+    }
+
+    /// The wait, in a run with this end.
+    fn wait(&self, end: Instant) -> Option<Range<Instant>> {
+        let is_waiting = self.pending > 0 && !self.is_answered;
+        Some(self.waiting_since?..if is_waiting { end } else { self.last_ending })
+    }
 }
 
 impl OutageFinder {
@@ -38,15 +91,38 @@ impl OutageFinder {
         *self = Self { pending: self.pending, waiting_since, last_ending: at, ..Self::default() };
     }
 
+    /// Records the end of the load. If only one of the `clients` is waiting, it may have lost a
+    /// message while the others would be served. So it must wait for `lone_wait` to prove anything.
+    pub fn end_load(&mut self, at: Instant, clients: u32, lone_wait: Duration) {
+        let is_general = self.unanswered >= clients.min(2) || self.pending >= clients;
+        self.last_gap = Some(LastGap {
+            load_end: at,
+            wait_min: if is_general { Duration::ZERO } else { lone_wait },
+            pending: self.pending,
+            waiting_since: self.waiting_since,
+            last_ending: self.last_ending,
+            pause: None,
+            is_answered: false,
+        });
+    }
+
     pub fn on_invocation(&mut self, at: Instant) {
+        if let Some(gap) = &mut self.last_gap {
+            return gap.on_invocation(at);
+        }
+        self.unanswered += 1;
         self.pending += 1;
         self.waiting_since.get_or_insert(at);
     }
 
     pub fn on_ending(&mut self, at: Instant, ending: Ending) {
+        if let Some(gap) = &mut self.last_gap {
+            return gap.on_ending(at, ending);
+        }
         self.pending -= 1;
         self.last_ending = at;
         if ending != Ending::Unanswered {
+            self.unanswered = 0;
             self.end_wait(at, false);
         }
         if ending == Ending::Success {
@@ -72,10 +148,44 @@ impl OutageFinder {
     }
 
     fn end_gap(&mut self, at: Instant) {
-        let gap = self.last_success.replace(at).map(|from| TimeSpan::between(from, at));
-        let Some(wait @ TimeSpan { is_unfinished, .. }) = self.longest_wait.take() else { return };
+        if let Some(wait) = self.longest_wait.take() {
+            self.outage_of(wait, at).offer_to(&mut self.longest);
+        }
+        self.last_success = Some(at);
+    }
+
+    /// The outage in the gap from the last success until `at`, given its longest wait.
+    fn outage_of(&self, wait: TimeSpan, at: Instant) -> TimeSpan {
+        let gap = self.last_success.map(|from| TimeSpan::between(from, at));
         let outage = gap.filter(|gap| gap.length_ns <= 2 * wait.length_ns).unwrap_or(wait);
-        TimeSpan { is_unfinished, ..outage }.offer_to(&mut self.longest);
+        TimeSpan { is_unfinished: wait.is_unfinished, ..outage }
+    }
+
+    /// The longest that the outage at the end of the load can have been, if there was one.
+    pub fn possible_open_outage(&self, end: Instant) -> Option<TimeSpan> {
+        let gap = self.last_gap.filter(|_| self.unanswered > 0)?;
+        let wait = gap.wait(end)?;
+        Some(self.outage_of(TimeSpan::between(wait.start, wait.end), wait.end))
+    }
+
+    /// The outage that has outlasted the load, as far as clients have seen it.
+    pub fn proven_open_outage(&self, end: Instant) -> Option<TimeSpan> {
+        let gap = self.last_gap?;
+        let Range { start: from, end: mut to } = gap.wait(end)?;
+        let mut is_unfinished = !gap.is_answered;
+
+        // After a long pause and a quick answer, the service may have been back at any time.
+        if gap.is_answered
+            && let Some((paused, resumed)) = gap.pause
+            && resumed.since(paused) > (to.since(from) / PAUSE_DIVISOR).max(to.since(resumed))
+        {
+            to = paused;
+            is_unfinished = true;
+        }
+
+        let outage = self.outage_of(TimeSpan { is_unfinished, ..TimeSpan::between(from, to) }, to);
+        let is_proven = to.since(from.max(gap.load_end)) > gap.wait_min;
+        (is_proven && outage.start() < gap.load_end).then_some(outage)
     }
 
     /// The length of the unfinished wait; zero without one.
@@ -90,7 +200,11 @@ impl OutageFinder {
 
     /// The longest outage of a run with this end; `None` without operations.
     pub fn longest(mut self, end: Instant) -> Option<TimeSpan> {
-        let at = self.last_activity(end);
+        if let Some(open) = self.proven_open_outage(end) {
+            open.offer_to(&mut self.longest);
+        }
+
+        let at = self.last_activity(self.last_gap.map_or(end, |gap| gap.load_end));
         self.end_wait(at, true);
         self.end_gap(at);
         self.longest

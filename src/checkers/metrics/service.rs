@@ -3,7 +3,7 @@
 //! All figures have one *window*. The first election is no outage, so the window opens with the
 //! first answer or the first fault. But a node may answer reads before it has a leader. So if the
 //! first update has waited for half of the window so far, its answer opens the window anew. It
-//! closes with the load, when the recovery phase begins.
+//! closes with the load, when the recovery phase begins. Only an outage is followed beyond that.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,17 @@ use elara_base::history::{EndedBy, Fails, FunctionName, HistoryEvent, Phase, fun
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::Health;
+use elara_base::words::format_duration;
 
 use crate::metrics::histogram::Histogram;
 use crate::metrics::outages::{Ending, OutageFinder};
 use crate::metrics::{
     FunctionMetrics, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
 };
+
+/// After the load, the wait of a single client is an outage if it exceeds its timeout by this much.
+/// A lost message costs less.
+const LONE_WAIT_MARGIN: Duration = Duration::from_secs(1);
 
 /// Whether an operation has succeeded, or the state has made it fail, as that of a CAS can.
 #[must_use]
@@ -90,6 +95,8 @@ struct FunctionMeter {
 struct ClientState {
     group: usize,
     current: Option<Call>,
+    /// Whether its pending operation of the recovery phase is a read; `None` without one.
+    is_late_call_read: Option<bool>,
     /// The end of its last measured operation.
     last_end: Option<Instant>,
     /// At a fixed rate: its operations whose latency still grows.
@@ -116,6 +123,8 @@ pub struct ServiceMeter {
     /// The operations that were due before the recovery phase, and never invoked.
     pub(crate) missed_before_recovery: u64,
     pub(crate) recovery_phase: Option<Instant>,
+    /// The start of the latest fault that the recovery phase has ended before its time.
+    shortened_fault: Option<Instant>,
 }
 
 impl ServiceMeter {
@@ -147,6 +156,25 @@ impl ServiceMeter {
                 u64::from(self.recovery_phase.is_none_or(|recovery| due < recovery));
             self.add_latency(group, due, now);
         }
+    }
+
+    /// Closes the window.
+    pub(super) fn end_load(&mut self, at: Instant) {
+        self.recovery_phase = Some(at);
+        let lone_wait = self.options.timeout.saturating_add(LONE_WAIT_MARGIN);
+
+        let of_functions = self.functions.iter_mut().map(|function| &mut function.outages);
+        for finder in of_functions.chain(&mut self.outages.0) {
+            finder.end_load(at, self.clients.len() as u32, lone_wait);
+        }
+        for ((_, outages), (_, size)) in self.groups.iter_mut().zip(&self.options.groups) {
+            outages.0.iter_mut().for_each(|finder| finder.end_load(at, *size, lone_wait));
+        }
+    }
+
+    /// Records that the recovery phase has ended a fault before its time, which began at `from`.
+    pub fn on_shortened_fault(&mut self, from: Instant) {
+        self.shortened_fault = self.shortened_fault.max(Some(from));
     }
 
     /// Records that a client has given up in the recovery phase.
@@ -207,22 +235,29 @@ impl ServiceMeter {
             }
             // As in Maelstrom, a commit is a part of its poll.
             self.invocations += u64::from(function != functions::COMMIT_OFFSETS);
+            let is_read = event.operation.is_read();
             if self.recovery_phase.is_none() {
                 let function = self.index_of(function);
-                let call = Call { due: event.due(), is_read: event.operation.is_read(), function };
-                self.clients[index].current = Some(call);
-                self.update_outages(group, call, |finder| finder.on_invocation(event.at));
+                self.clients[index].current = Some(Call { due: event.due(), is_read, function });
+            } else {
+                client.is_late_call_read = Some(is_read);
             }
+            self.update_outages(event, is_read, |finder| finder.on_invocation(event.at));
+            return;
+        }
+
+        let ending = match event.phase {
+            Phase::Ok => Ending::Success,
+            _ if is_answer(event) => Ending::Conflict,
+            _ => Ending::Unanswered,
+        };
+        if let Some(is_read) = client.is_late_call_read.take() {
+            self.update_outages(event, is_read, |finder| finder.on_ending(event.at, ending));
         } else if let Some(call) = client.current.take() {
-            let ending = match event.phase {
-                Phase::Ok => Ending::Success,
-                _ if is_answer(event) => Ending::Conflict,
-                _ => Ending::Unanswered,
-            };
             if ending != Ending::Unanswered {
                 self.on_answer(event.at, call);
             }
-            self.update_outages(group, call, |finder| finder.on_ending(event.at, ending));
+            self.update_outages(event, call.is_read, |finder| finder.on_ending(event.at, ending));
             self.count(index, call, event.at, ending);
 
             let is_refused = ending == Ending::Unanswered && event.phase == Phase::Fail;
@@ -240,15 +275,20 @@ impl ServiceMeter {
         })
     }
 
-    fn update_outages(&mut self, group: usize, call: Call, update: impl Fn(&mut OutageFinder)) {
-        // Without load, a gap between successes means nothing.
-        if self.recovery_phase.is_some() {
-            return;
+    fn update_outages(
+        &mut self,
+        event: &HistoryEvent,
+        is_read: bool,
+        update: impl Fn(&mut OutageFinder),
+    ) {
+        let name = event.operation.function;
+        if let Some(function) = self.functions.iter_mut().find(|known| known.name == name) {
+            update(&mut function.outages);
         }
-        update(&mut self.functions[call.function].outages);
-        self.outages.seeing(call.is_read).iter_mut().for_each(&update);
+        self.outages.seeing(is_read).iter_mut().for_each(&update);
         if self.groups.len() > 1 {
-            self.groups[group].1.seeing(call.is_read).iter_mut().for_each(&update);
+            let group = self.clients[event.client.index()].group;
+            self.groups[group].1.seeing(is_read).iter_mut().for_each(&update);
         }
     }
 
@@ -309,7 +349,28 @@ impl ServiceMeter {
 
     /// The longest outage of all clients together, in a run with this end.
     pub(crate) fn longest_outage(&self, end: Instant) -> Option<TimeSpan> {
-        self.outages.0[0].longest(self.recovery_phase.unwrap_or(end))
+        self.outages.0[0].longest(end)
+    }
+
+    /// Why an outage at the end of the load may have exceeded `limit`, had the load gone on.
+    pub(crate) fn doubt_about_outage(&self, limit: Duration, end: Instant) -> Option<String> {
+        let load_end = self.recovery_phase?;
+        let [of_all, of_writes] = &self.outages.0;
+
+        // Only the end of the load may have left clients free to read.
+        if let Some(outage) = of_writes.proven_open_outage(end)
+            && outage.end().since(load_end) > limit
+        {
+            return Some(format!("no update succeeded for {}", format_duration(outage.length())));
+        }
+
+        let outage = of_all.possible_open_outage(end)?;
+        if outage.length() > limit {
+            return Some(format!("it may have lasted for {}", format_duration(outage.length())));
+        }
+        let has_filled_fault =
+            load_end.since(outage.start()) > load_end.since(self.shortened_fault?) / 2;
+        has_filled_fault.then(|| "the recovery phase ended its fault early".to_owned())
     }
 
     /// The metrics of all clients, and those of each group and each function if there are several.
@@ -340,7 +401,7 @@ impl ServiceMeter {
         let mut functions = BTreeMap::new();
         if self.functions.len() > 1 {
             for FunctionMeter { name, outages, latencies } in &self.functions {
-                let own = outages.longest(service.measured.end());
+                let own = outages.longest(end);
                 let longest_outage = at_least(own, service.longest_outage);
                 let latency_ns = percentiles(latencies);
                 functions.insert(name.to_string(), FunctionMetrics { longest_outage, latency_ns });
@@ -351,9 +412,9 @@ impl ServiceMeter {
 
     fn metrics(&self, counts: &Counts, outages: &Outages, end: Instant) -> ServiceMetrics {
         let start = self.start.unwrap_or_default();
+        let [longest_outage, of_writes] = outages.0.map(|finder| finder.longest(end));
         let end = self.recovery_phase.unwrap_or(end);
         let active_ns = nanos(self.outages.0[0].last_activity(end).since(start));
-        let [longest_outage, of_writes] = outages.0.map(|finder| finder.longest(end));
         let longest_write_outage = at_least(of_writes, longest_outage);
         let mut whole = Histogram::default();
         counts.latencies.iter().for_each(|stage| whole.merge(stage));

@@ -1,0 +1,104 @@
+//! A service that comes back late after a restart, or not for every client, cannot hide that.
+
+use elara::prelude::*;
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+
+static REGISTER: Description = Description {
+    standard_functions: &["read", "write"],
+    promises: Some(&["progress"]),
+    ..Description::new("register")
+};
+
+/// What a restarted node does with a request instead of serving it; `None`: it serves it.
+type Defect = fn(&Request, Duration) -> Option<Option<Reply>>;
+
+/// Acknowledges everything, unless its defect objects.
+struct Register {
+    defect: Defect,
+    has_restarted: bool,
+}
+
+impl Node for Register {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        self.has_restarted = !ctx.is_first_start();
+    }
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let age = ctx.now().since(LocalTime::default());
+        let objection = (self.defect)(&request, age).filter(|_| self.has_restarted);
+        if let Some(reply) = objection.unwrap_or(Some(Reply::ok(request.operation.value))) {
+            ctx.reply(request.token, reply);
+        }
+    }
+}
+
+/// The node restarts 100 ms before the end of the load.
+fn run(defect: Defect, set: &[&str]) -> RunReport {
+    let system =
+        OwnSystem::described(&REGISTER, move |_, _| Register { defect, has_restarted: false });
+    let text = br#"{ "elara": 1, "name": "late", "system": { "kind": "register" },
+        "cluster": { "nodes": 1 }, "network": { "delay": "1ms" },
+        "workload": { "clients": [{ "count": 3 }], "rate": 50 },
+        "faults": [{ "at": "2.9s", "crash": "n1", "restart": "10ms" }],
+        "duration": "3s", "recovery": "20s" }"#;
+    let set: Vec<_> = set.iter().map(ToString::to_string).collect();
+    let scenario = Scenario::parse_with(&[&REGISTER], "late", text, &set).unwrap();
+    run_on(&system, &scenario, &RunOptions::default()).unwrap()
+}
+
+const REFUSED: Option<Reply> = Some(Reply::Refused("not now"));
+
+const NONE: Defect = |_, _| None;
+const ALL_LATE: Defect = |_, age| (age.as_secs() < 10).then_some(REFUSED);
+const UPDATES_LATE: Defect =
+    |request, age| (age.as_secs() < 10 && !request.operation.is_read()).then_some(REFUSED);
+
+#[test]
+fn an_outage_at_the_end_of_the_load_is_followed_to_its_end() {
+    for (defect, seconds) in [(NONE, 0..1), (ALL_LATE, 10..13), (UPDATES_LATE, 10..13)] {
+        let run = run(defect, &[]);
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+
+        let outage = run.metrics.service.longest_write_outage.unwrap();
+        assert!(seconds.contains(&outage.length().as_secs()), "{outage:?}");
+    }
+}
+
+#[test]
+fn an_outage_at_the_end_of_the_load_passes_a_service_level_only_if_it_ends_in_time() {
+    let limited = |defect, limit| {
+        let level =
+            format!(r#"service-level={{"within": "1s", "share": 0.8, "outage": "{limit}"}}"#);
+        run(defect, &[&level]).verdict
+    };
+    assert_eq!(limited(NONE, "2s"), RunVerdict::Ok);
+    assert_eq!(limited(ALL_LATE, "2s"), RunVerdict::Violation);
+    assert_ne!(limited(UPDATES_LATE, "2s"), RunVerdict::Ok);
+    assert_eq!(limited(ALL_LATE, "15s"), RunVerdict::Ok);
+}
+
+/// The defects that hit only the client with this endpoint.
+const fn of_one_client<const ENDPOINT: u32>() -> [Defect; 3] {
+    [
+        |request, _| (request.token.client == ENDPOINT).then_some(None),
+        |request, _| {
+            let is_hit = request.token.client == ENDPOINT && !request.operation.is_read();
+            is_hit.then_some(Some(Reply::Fail("read-only session")))
+        },
+        |request, _| {
+            (request.token.client == ENDPOINT && request.operation.is_read()).then_some(REFUSED)
+        },
+    ]
+}
+
+#[test]
+fn one_client_that_is_stuck_for_ever_is_found() {
+    // The node has the endpoint 0.
+    for defect in [of_one_client::<1>(), of_one_client::<2>(), of_one_client::<3>()].concat() {
+        let run = run(defect, &["workload.keys=1"]);
+        assert!(run.conclusive_violations().any(|found| found.checker == "progress"), "{run}");
+    }
+}
