@@ -118,12 +118,23 @@ pub struct Check {
     /// Whether it looks into the nodes.
     is_invariant: bool,
     is_stopped: bool,
+    /// Its verdict, if it has awaited convergence until the limit. It still observes the run, to
+    /// show whether traffic helps.
+    early_verdict: Option<Verdict>,
 }
 
 impl From<&RegistryEntry> for Check {
     fn from(&RegistryEntry { property, interest, build, .. }: &RegistryEntry) -> Self {
         let instances = Vec::new();
-        Self { property, interest, instances, build, is_invariant: false, is_stopped: false }
+        Self {
+            property,
+            interest,
+            instances,
+            build,
+            is_invariant: false,
+            is_stopped: false,
+            early_verdict: None,
+        }
     }
 }
 
@@ -144,7 +155,15 @@ impl From<&Invariant> for Check {
 impl Check {
     fn new(property: Property, interest: Interest, checker: Box<dyn BuiltInChecker>) -> Self {
         let (instances, build) = (vec![checker], Build::Never);
-        Self { property, interest, instances, build, is_invariant: false, is_stopped: false }
+        Self {
+            property,
+            interest,
+            instances,
+            build,
+            is_invariant: false,
+            is_stopped: false,
+            early_verdict: None,
+        }
     }
 
     /// A check of the whole history.
@@ -175,8 +194,24 @@ impl Check {
         novelty
     }
 
+    fn awaits_convergence(&self, now: Instant, run: &RunState) -> bool {
+        !self.is_stopped
+            && !matches!(self.build, Build::ForEachGroup(_))
+            && self.instances[0].awaits(now, run) == Some(Awaited::Convergence)
+    }
+
     /// The worst verdict of all groups. It is vacuous only if no group had anything to check.
     fn finish(&mut self, end: Instant, run: &mut RunState) -> Verdict {
+        if let Some(verdict) = self.early_verdict.take() {
+            return verdict;
+        }
+        if run.recovery.has_partial_cut()
+            && self.awaits_convergence(end, run)
+            && let Some(faults) = run.recovery.lasting_faults()
+        {
+            return Verdict::Unknown(format!("the nodes need not converge while {faults}"));
+        }
+
         let verdicts = self.instances.iter_mut().enumerate().map(|(group, checker)| {
             run.group = group;
             checker.finish(end, run)
@@ -247,7 +282,9 @@ impl Checkers {
     /// takes precedence.
     pub fn awaited(&mut self, now: Instant) -> Option<Awaited> {
         let mut awaited = None;
-        for check in self.active.iter().filter(|check| !check.is_stopped) {
+        for check in
+            self.active.iter().filter(|check| !check.is_stopped && check.early_verdict.is_none())
+        {
             for (group, checker) in check.instances.iter().enumerate() {
                 self.run.group = group;
                 awaited = awaited.max(checker.awaits(now, &self.run));
@@ -258,6 +295,28 @@ impl Checkers {
             }
         }
         awaited
+    }
+
+    /// The names of the checkers that await [convergence](Awaited::Convergence).
+    #[must_use]
+    pub fn unconverged(&self, now: Instant) -> Vec<&'static str> {
+        let waiting = self.active.iter().filter(|check| check.awaits_convergence(now, &self.run));
+        waiting.map(|check| check.property.name).collect()
+    }
+
+    /// Fixes the verdicts of those checkers, before clients can repair anything.
+    pub fn judge_convergence(&mut self, now: Instant) {
+        for check in &mut self.active {
+            if check.awaits_convergence(now, &self.run) {
+                check.early_verdict = Some(check.finish(now, &mut self.run));
+            }
+        }
+    }
+
+    /// Whether a lasting cut does more than isolate some nodes from the live ones.
+    #[must_use]
+    pub fn has_partial_cut(&self) -> bool {
+        self.run.recovery.has_partial_cut()
     }
 
     /// Whether any checker looks into the nodes.

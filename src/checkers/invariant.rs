@@ -226,18 +226,28 @@ impl InvariantChecker {
         }
     }
 
-    fn finish_eventually(&mut self, end: Instant) -> Verdict {
+    fn finish_eventually(&mut self, end: Instant, run: &RunState) -> Verdict {
         let name = self.name;
+        let setting = match run.recovery.lasting_faults() {
+            None => "after the faults".to_owned(),
+            Some(faults) => {
+                let live =
+                    run.recovery.nodes().filter(|node| run.recovery.live_since(*node).is_some());
+                let live: Vec<_> = live.map(|node| node.to_string()).collect();
+                format!("on {} while {faults}", live.join(", "))
+            }
+        };
+
         let message = match self.since {
             None => return Verdict::Vacuous("no node ran in the recovery phase".to_owned()),
             _ if !self.is_unsteady(end) => return Verdict::Ok,
             Some((false, since)) if !self.has_relapsed || since + STEADY <= end => {
                 format!(
-                    "`{name}` has been false for {} after the faults",
+                    "`{name}` has been false for {} {setting}",
                     format_duration(end.since(since))
                 )
             }
-            Some(_) => format!("`{name}` does not stay true after the faults"),
+            Some(_) => format!("`{name}` does not stay true {setting}"),
         };
         let violation = Violation::new(end, self.with_problem(message));
         Verdict::Violation(Violation { dump: self.dump.take(), ..violation })
@@ -281,13 +291,13 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn awaits(&self, now: Instant, _: &RunState) -> Option<Awaited> {
-        (self.when == When::Eventually && self.is_unsteady(now)).then_some(Awaited::Nodes)
+        (self.when == When::Eventually && self.is_unsteady(now)).then_some(Awaited::Convergence)
     }
 
-    fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
+    fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         match self.when {
             When::Always => Verdict::ok_if(self.has_held, "no node ran"),
-            When::Eventually => self.finish_eventually(end),
+            When::Eventually => self.finish_eventually(end, run),
             When::Sometimes => Verdict::ok_if(self.has_held, "it was never true"),
         }
     }

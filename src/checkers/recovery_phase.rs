@@ -23,6 +23,10 @@ pub(crate) fn stale_before(now: Instant) -> Instant {
 /// The reason why a checker needs the recovery phase to go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Awaited {
+    /// The nodes have not reached a state that they must reach by themselves. Clients hold back
+    /// their final reads and probes, as for an `eventually`. If the limit passes, the checker's
+    /// [`finish`](super::Checker::finish) is called at once, and later events change no verdict.
+    Convergence,
     /// The nodes have not reached some state yet. Clients go on with their probes, which may help.
     Nodes,
     /// An update has not reached all replicas yet. Clients repeat their final reads, and hold back
@@ -87,7 +91,7 @@ const NOW: Instant = Instant::MAX;
 ///     }
 ///
 ///     fn awaits(&self, _: VirtualInstant) -> Option<Awaited> {
-///         self.laggard().map(|_| Awaited::Nodes)
+///         self.laggard().map(|_| Awaited::Convergence)
 ///     }
 ///
 ///     fn finish(&mut self, end: VirtualInstant) -> Verdict {
@@ -190,6 +194,54 @@ impl RecoveryPhase {
         let downtime = self.health.downtime_at(node, NOW);
         downtime.is_some_and(|down| down.is_pause() || Some(down.from) <= self.phase_began())
             || self.is_cut_off(node)
+    }
+
+    /// Whether a lasting cut does more than isolate some nodes from the live ones. A live node may
+    /// then lag for ever in a correct system, because it cannot hear the leader.
+    pub(crate) fn has_partial_cut(&self) -> bool {
+        if self.health.core().is_none() || self.health.severed(NOW).is_none() {
+            return false;
+        }
+
+        let is_live = |node| self.live_since(node).is_some();
+        let running = || self.nodes().filter(|node| !self.is_down(*node));
+        running().filter(|node| is_live(*node)).any(|live| {
+            running().filter(|peer| *peer != live).any(|peer| {
+                self.health.reaches(live, peer, NOW) != is_live(peer)
+                    || self.health.reaches(peer, live, NOW) != is_live(peer)
+            })
+        })
+    }
+
+    /// A clause about the faults that the recovery phase has left in place, such as `n3 stays
+    /// down`; `None` if all faults are over.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn lasting_faults(&self) -> Option<String> {
+        let core = self.health.core()?;
+        let mut clauses = Vec::new();
+        for node in self.nodes().filter(|node| !core.contains(node)) {
+            let is_cut = |peer: &NodeId| {
+                let is_listed = *peer <= node && !core.contains(peer);
+                let links = self.health.severed(NOW);
+                !is_listed
+                    && links.is_some_and(|links| links.separates(node.into(), (*peer).into()))
+            };
+            let peers: Vec<_> = self.nodes().filter(is_cut).map(|peer| peer.to_string()).collect();
+
+            match self.health.downtime_at(node, NOW) {
+                Some(down) if down.is_pause() => clauses.push(format!("{node} stays paused")),
+                Some(_) if self.is_left_out(node) => clauses.push(format!("{node} stays down")),
+                _ if peers.is_empty() => {}
+                _ => clauses
+                    .push(format!("the cut of {node} from {} lasts for ever", peers.join(", "))),
+            }
+        }
+
+        if clauses.is_empty() {
+            return self.health.severed(NOW).map(|_| "a cut lasts for ever".to_owned());
+        }
+        Some(clauses.join(", and "))
     }
 
     pub(super) fn is_down(&self, node: NodeId) -> bool {

@@ -63,7 +63,7 @@ use elara_base::system::inputs::RecordedInputs;
 use elara_base::system::{Description, HostProfile};
 use elara_checkers::ServiceLevel;
 use elara_simulation::client::step::Step;
-use elara_simulation::client::workload::WorkloadOptions;
+use elara_simulation::client::workload::{Repair, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::ScheduledFault;
@@ -168,6 +168,9 @@ pub struct Scenario {
     /// The limit for each wait in the recovery phase. The phase ends as soon as the system has
     /// shown that it works, so only a stuck system uses this time.
     pub recovery: Duration,
+    /// The traffic that the nodes need to converge.
+    #[doc(hidden)]
+    pub repair: Repair,
     /// The nodes that the recovery phase heals; `None` means all, unless a swarm chooses.
     #[doc(hidden)]
     pub tail: Option<HealScope>,
@@ -237,6 +240,7 @@ impl Scenario {
             skips_impossible_steps: false,
             fixed: Vec::new(),
             budget: Budget::default(),
+            repair: Repair::default(),
             tail: None,
             limits: Limits::default(),
             calm: calm_default(DURATION_DEFAULT),
@@ -448,6 +452,12 @@ impl Scenario {
         )
         .synonyms(&["quiet", "settle", "grace"])
         .defaulted(&mut self.recovery, POSITIVE_DURATION);
+        keys.key(
+            "repair",
+            "when replicas converge: in the `background` (default), `on-read` or `on-write`",
+        )
+        .synonyms(&["read-repair", "converges"])
+        .omit_default(&mut self.repair, word());
 
         keys.key("roles", "names for the nodes that have a role at a time, for faults and scripts")
             .synonyms(&["bind", "bindings"])

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_simulation::client::workload::Repair;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, Target};
@@ -241,6 +242,12 @@ impl Named for Budget {
     const TYPE_NAME: &'static str = "budget";
     const NAMES: &'static [(&'static str, Self)] =
         &[("assumptions", Self::Assumptions), ("unlimited", Self::Unlimited)];
+}
+
+impl Named for Repair {
+    const TYPE_NAME: &'static str = "repair";
+    const NAMES: &'static [(&'static str, Self)] =
+        &[("background", Self::Background), ("on-read", Self::OnRead), ("on-write", Self::OnWrite)];
 }
 
 impl Named for HealScope {

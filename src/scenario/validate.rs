@@ -45,8 +45,9 @@ fn differing_field(left: &Scenario, right: &Scenario) -> Option<&'static str> {
 
     let fields = compare! {
         name about seed system cluster network disk clock cpu workload faults nemesis calm budget
-        duration recovery tail limits without checks watch service_level availability coverage
-        expect known lesson branches ablations failure inputs steps skips_impossible_steps fixed
+        duration recovery repair tail limits without checks watch service_level availability
+        coverage expect known lesson branches ablations failure inputs steps skips_impossible_steps
+        fixed
     };
     fields.into_iter().find(|(_, is_equal)| !is_equal).map(|(field, _)| field)
 }

@@ -14,7 +14,7 @@ use elara_base::system::{HostProfile, SessionSupport};
 use elara_checkers::invariant::StateFormat;
 
 use crate::client::step::Steps;
-use crate::client::workload::WorkloadOptions;
+use crate::client::workload::{Repair, WorkloadOptions};
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{EventFilter, ScheduledFault, Trigger};
@@ -70,6 +70,8 @@ pub struct SimulationOptions {
     pub tail: HealScope,
     /// The limit for each wait of a client or a checker in the recovery phase.
     pub recovery: Duration,
+    /// The traffic that the nodes need to converge.
+    pub repair: Repair,
     /// The budget of the run.
     pub limits: Limits,
     /// The number of events after which the run is stopped, even if its budget allows more.
@@ -116,6 +118,7 @@ impl Default for SimulationOptions {
             tail: HealScope::All,
             duration: Duration::from_secs(10),
             recovery: HostProfile::RUST_NODES.default_recovery(),
+            repair: Repair::default(),
             limits: Limits::default(),
             events_max: None,
             stop_at: None,

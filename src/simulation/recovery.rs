@@ -11,11 +11,14 @@
 //!            +-------+ while data is missing  +-------+
 //! ```
 //!
+//! Before and after each round of reads, the nodes must [converge](convergence) by themselves.
 //! The first reads come before the probes, which would overwrite a lost write. To *settle* is to
 //! wait until no checker has [awaited](Awaited) anything for a while. A healthy system is through
 //! in about a second.
 //!
 //! Sources: the liveness mode of `TigerBeetle`'s VOPR, and the quiescence check of `FoundationDB`.
+
+mod convergence;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -32,6 +35,8 @@ use elara_workloads::generator::Probe;
 
 use crate::client::ListedOperation;
 use crate::client::recovery::Task;
+use crate::client::workload::Repair;
+use crate::recovery::convergence::ConvergenceWait;
 use crate::{QueuedEvent, Simulation};
 
 /// The shortest time between two questions to the checkers.
@@ -62,10 +67,12 @@ type AssignedProbe = (usize, Probe);
 enum Step {
     /// Waits for [`STEADY`].
     Rest,
+    /// Waits until the nodes have converged, unless they need more traffic than this.
+    Converge(Repair),
     /// Makes rounds of final reads, until no checker awaits data.
     Read,
-    /// Makes one round, after the limit has passed.
-    LastRead,
+    /// Makes one round.
+    ReadOnce,
     /// Runs the probes, one at a time.
     Probe,
     /// Waits until no checker has awaited anything for this long.
@@ -73,6 +80,8 @@ enum Step {
     /// Settles after the limit has passed: the run ends as soon as a checker awaits anything, so
     /// that it reports even a condition that comes and goes.
     LastSettle(Duration),
+    /// Ends the lasting cuts and repeats all steps, if convergence is still to be judged.
+    HealCuts,
 }
 
 /// The state of the recovery phase.
@@ -90,6 +99,7 @@ pub(super) struct Recovery {
     /// The first poll since which nothing has been awaited.
     settled_since: Option<Instant>,
     has_unserved_client: bool,
+    convergence: ConvergenceWait,
 }
 
 impl Simulation {
@@ -107,12 +117,18 @@ impl Simulation {
         self.record_severed_links();
         self.end_faults();
         self.end_backlog();
-        self.begin_check();
+        self.note_shortened_faults();
         // Idle nodes may never run a handler again.
         self.check_invariants(None, self.cause);
         self.cause = 0;
 
-        self.continue_with(self.plan_steps());
+        let mut steps = self.plan_steps();
+        if self.does_cut_prevent_convergence() {
+            steps.push(Step::HealCuts);
+        } else {
+            self.begin_judging_convergence();
+        }
+        self.continue_with(steps);
         self.poll_recovery();
     }
 
@@ -120,11 +136,13 @@ impl Simulation {
     /// again, and wait until the checkers are satisfied. Some seeds do it twice, to see that
     /// recovery lasts.
     fn plan_steps(&self) -> Vec<Step> {
-        let mut pass = vec![Step::Read];
-        let checks_progress = self.observer.checkers.names().any(|name| name == PROGRESS.name);
-        if checks_progress && self.observer.outcome.has_updates {
-            pass.extend([Step::Probe, Step::Rest, Step::Read]);
+        let converge_idle = Step::Converge(Repair::Background);
+        let mut pass = vec![converge_idle, Step::Read];
+        if self.can_probe() {
+            pass.extend([Step::Converge(Repair::OnRead), Step::Probe]);
+            pass.extend([Step::Rest, converge_idle, Step::Read]);
         }
+        pass.push(Step::Converge(Repair::OnWrite));
 
         let mut steps = vec![Step::Rest];
         steps.extend(&pass);
@@ -135,6 +153,14 @@ impl Simulation {
         }
         steps.push(Step::Settle(STEADY));
         steps
+    }
+
+    /// Whether there are probes to send, and a reason to send them.
+    fn can_probe(&self) -> bool {
+        let checks_progress = self.observer.checkers.names().any(|name| name == PROGRESS.name);
+        (checks_progress || self.options.repair == Repair::OnWrite)
+            && self.observer.outcome.has_updates
+            && !self.recovery.has_unserved_client
     }
 
     /// Advances the recovery phase, and queues the next poll.
@@ -171,8 +197,17 @@ impl Simulation {
             self.recovery.probes.clear();
             self.record_milestone(Milestone::LimitPassed);
             self.give_up_if_untested();
+            if self.is_over() {
+                return;
+            }
+
             // The other clients may still show that data is lost.
-            self.continue_with(vec![Step::LastRead]);
+            self.end_diagnosis();
+            self.continue_with(vec![
+                Step::Converge(Repair::Background),
+                Step::ReadOnce,
+                Step::Converge(Repair::OnWrite),
+            ]);
         }
 
         if !self.assign_next_probe() {
@@ -184,7 +219,11 @@ impl Simulation {
     /// clients, and on whether a checker still waits for something, such as a missing write.
     fn advance_recovery(&mut self) {
         let Some(&step) = self.recovery.steps.front() else { return };
-        let awaited = self.observer.checkers.awaited(self.now);
+        let mut awaited = self.observer.checkers.awaited(self.now);
+        if self.recovery.steps.back() == Some(&Step::HealCuts) {
+            self.note_lag();
+            awaited = awaited.filter(|awaited| *awaited != Awaited::Convergence);
+        }
         if awaited.is_some() || self.is_administrator_at_work() {
             self.recovery.settled_since = None;
         } else {
@@ -199,9 +238,11 @@ impl Simulation {
                     self.next_step();
                 }
             }
-            Step::Read | Step::LastRead | Step::Probe if !self.clients.are_done() => {}
+            Step::Converge(offered) => self.await_convergence(offered),
+            Step::HealCuts if self.is_convergence_in_doubt() => self.repeat_without_cuts(),
+            Step::Read | Step::ReadOnce | Step::Probe if !self.clients.are_done() => {}
             Step::Read if awaited == Some(Awaited::Data) => self.wait_for_data(),
-            Step::Read | Step::LastRead => self.next_step(),
+            Step::Read | Step::ReadOnce | Step::HealCuts => self.next_step(),
             Step::Probe => {
                 self.record_milestone(Milestone::ProbesSucceeded);
                 self.next_step();
@@ -210,12 +251,21 @@ impl Simulation {
                 Some(since) if since + span <= self.now => self.next_step(),
                 None if step == Step::LastSettle(span) => self.next_step(),
                 None if is_overdue => {
+                    self.observer.checkers.judge_convergence(self.now);
                     self.record_milestone(Milestone::LimitPassed);
-                    self.continue_with(vec![Step::LastRead, Step::LastSettle(span)]);
+                    self.continue_with(vec![Step::ReadOnce, Step::LastSettle(span)]);
                 }
                 Some(_) | None => {}
             },
         }
+    }
+
+    /// Heals the cuts under which the system has shown progress, to see it converge.
+    fn repeat_without_cuts(&mut self) {
+        self.heal_cuts();
+        self.check_invariants(None, 0);
+        self.begin_judging_convergence();
+        self.continue_with(self.plan_steps());
     }
 
     /// Repeats the final reads after a pause, and for the last time when the limit has passed.
@@ -225,7 +275,7 @@ impl Simulation {
 
         if since + self.options.recovery <= self.now {
             self.record_milestone(Milestone::LimitPassed);
-            self.recovery.steps[0] = Step::LastRead;
+            self.recovery.steps[0] = Step::ReadOnce;
             self.begin_step();
         } else if *self.recovery.next_round.get_or_insert(due) <= self.now {
             self.begin_reads();
@@ -251,13 +301,15 @@ impl Simulation {
         match self.recovery.steps.front() {
             None => self.lifecycle.end(),
             Some(Step::Rest) => {}
-            Some(Step::Read | Step::LastRead) => self.begin_reads(),
+            Some(Step::Read | Step::ReadOnce) => self.begin_reads(),
             Some(Step::Probe) => {
                 self.record_milestone(Milestone::ProbesBegan);
                 self.recovery.probes = self.plan_probes();
                 self.assign_next_probe();
             }
-            Some(Step::Settle(_) | Step::LastSettle(_)) => self.advance_recovery(),
+            Some(Step::Converge(_) | Step::Settle(_) | Step::LastSettle(_) | Step::HealCuts) => {
+                self.advance_recovery();
+            }
         }
     }
 
@@ -332,18 +384,25 @@ impl Simulation {
     }
 
     /// The test updates for the recovery phase of a scripted workload: one like each update of the
-    /// script, unless an earlier one has the same function, keys and node.
+    /// script, unless an earlier one has the same function, keys and node. Each client sends at
+    /// least one of each of its functions.
     fn probes_of_script(&self) -> VecDeque<AssignedProbe> {
         let workload = &self.options.workload;
         let mut seen = SortedSet::new();
+        let mut callers = SortedSet::new();
         let mut probes = VecDeque::new();
         for entry in workload.script.iter().flatten() {
             let client = entry.client as usize;
             let update = workload.resolved(entry).operation;
             let home = self.clients[client].client.home();
-            if !update.is_read()
-                && seen.insert((update.function, update.key.clone(), update.final_reads(), home))
-            {
+            if update.is_read() {
+                continue;
+            }
+
+            let is_new_caller = callers.insert((client, update.function));
+            let is_new_update =
+                seen.insert((update.function, update.key.clone(), update.final_reads(), home));
+            if is_new_caller || is_new_update {
                 probes.push_back((client, Probe::Like(update)));
             }
         }
@@ -351,20 +410,15 @@ impl Simulation {
     }
 
     /// The test updates for the recovery phase of a random workload: one of each kind for each key,
-    /// or for a sample of many keys. Each further group of clients, and each further node that has
-    /// clients of its own, gets one of each kind.
+    /// or for a sample of many keys. Each further client sends one of each kind, because its own
+    /// session or connection may be stuck.
     fn probes_of_generators(&self) -> VecDeque<AssignedProbe> {
-        let mut places = SortedSet::new();
         let mut covered = SortedSet::new();
         let mut probes = VecDeque::new();
         let mut is_sample = false;
 
-        for (index, group) in self.options.workload.groups().enumerate() {
-            let client = &self.clients[index].client;
-            if !places.insert((group, client.home())) {
-                continue;
-            }
-            for (function, keys) in client.generator.updates() {
+        for index in self.clients.of_workload() {
+            for (function, keys) in self.clients[index].client.generator.updates() {
                 let count = if covered.insert(function) { keys.min(PROBED_KEYS_MAX) } else { 1 };
                 is_sample |= keys > PROBED_KEYS_MAX;
                 for position in 0..count {
@@ -432,7 +486,8 @@ impl Simulation {
 
 /// The final operations of the client with this index. `homes` has the node to which each client is
 /// bound, if any. The clients of each home share all reads among them, because a replica that has
-/// diverged shows that only to its own clients. Other operations are shared by all.
+/// diverged shows that only to its own clients. Other operations are shared by all. Each client
+/// gets at least one read, because its own session or connection may be stuck.
 fn share_of(
     operations: &[ListedOperation],
     client: usize,
@@ -451,6 +506,10 @@ fn share_of(
         if is_own {
             share.push_back((operation.clone(), *node));
         }
+    }
+
+    if share.is_empty() {
+        share.extend(operations.iter().find(|(operation, _)| operation.is_read()).cloned());
     }
     share
 }

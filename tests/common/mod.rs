@@ -10,6 +10,7 @@ pub mod place;
 pub mod playground;
 pub mod program;
 pub mod proof;
+pub mod replicas;
 pub mod schema;
 pub mod steps;
 pub mod storm;

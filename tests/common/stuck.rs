@@ -130,24 +130,24 @@ fn updates(workload: &Workload) -> Vec<(&'static str, bool)> {
         .collect()
 }
 
-fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
-    let settings = SETTINGS.lines().map(|line| {
+/// Values of `--set` for about half of the keys in `table`, which has a key and its values in each
+/// line.
+pub fn settings(table: &str) -> impl Strategy<Value = Vec<String>> + use<> {
+    let choices = table.lines().map(|line| {
         let (key, values) = line.split_once(' ').unwrap();
         of(select(values.split(' ').map(|value| format!("{key}={value}")).collect::<Vec<_>>()))
     });
+    choices.collect::<Vec<_>>().prop_map(|chosen| chosen.into_iter().flatten().collect())
+}
+
+fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
     let symptoms = select(&[Symptom::Hangs, Symptom::Refuses, Symptom::RollsBack]);
     let keys = (select(&[2, 3, 12]), of(proptest::arbitrary::any::<Index>()));
     // In the second case, only the recovery phase can meet the defect.
     let times = select(&[1_500, 2_900]);
 
-    let parts = (
-        select(updates(workload)),
-        symptoms,
-        keys,
-        times,
-        settings.collect::<Vec<_>>(),
-        1..1_000_000,
-    );
+    let parts =
+        (select(updates(workload)), symptoms, keys, times, settings(SETTINGS), 1..1_000_000);
     parts.prop_map(move |((function, has_key), symptom, (keys, key), millis, settings, seed)| {
         let fault = json!({ "at": format!("{millis}ms"), "pause": "all", "for": "200ms" });
         let mut set = vec![
@@ -157,7 +157,7 @@ fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
             "nemesis=[]".to_owned(),
             "duration=3s".to_owned(),
         ];
-        set.extend(settings.into_iter().flatten());
+        set.extend(settings);
 
         let key = key.filter(|_| has_key).map(|key| key.index(keys) as i64);
         let defect = Defect { function, symptom, key, from: Duration::from_millis(millis) };

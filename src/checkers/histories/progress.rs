@@ -2,8 +2,9 @@
 //!
 //! The evidence comes from the recovery phase. There, clients repeat each pending operation until
 //! it is answered, and each final read and each probe until it *succeeds*. A probe is an update
-//! with a fresh value; there is one for each kind of update and each key. A client that has had no
-//! success within the limit `recovery` gives up, and this checker says what it was trying to do.
+//! with a fresh value; there is one for each kind of update, on each key and from each client. A
+//! client that has had no success within the limit `recovery` gives up, and this checker says what
+//! it was trying to do.
 //!
 //! Not covered: speed, and starvation under load (see `service-level`).
 
@@ -123,21 +124,23 @@ impl Progress {
     fn describe(&self, attempts: &Attempts, run: &RunState) -> Text {
         let is_clock_wrong = self.has_clock_fault && !run.options.corrects_clocks;
         let but = if is_clock_wrong { " but those of clocks" } else { "" };
-        let though = format!("though all faults{but} are over");
+        let lasting_faults = run.recovery.lasting_faults();
+        let though = match lasting_faults {
+            Some(_) => "though a majority is up and connected".to_owned(),
+            None => format!("though all faults{but} are over"),
+        };
         let fate = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
             None => format!("never gets a result, {though}"),
             Some((Phase::Fail, reason)) => format!("fails, {though}: {reason}"),
             Some((_, reason)) => format!("has an unknown outcome, {though}: {reason}"),
         };
 
-        // This depends on the seed. It comes last, so that `known` matches with and without it.
-        let has_core = run.recovery.health().core().is_some();
-        let has_left_out = run.recovery.nodes().any(|node| run.recovery.is_left_out(node));
-        let except =
-            if has_core && has_left_out { "; but a minority stays unavailable" } else { "" };
-
         let HistoryEvent { client, operation, .. } = &attempts.first;
-        Text::from(format!("{client}'s ")).quote(format!("{} {fate}{except}", noun(operation)))
+        let text = Text::from(format!("{client}'s ")).quote(format!("{} {fate}", noun(operation)));
+        match lasting_faults {
+            Some(faults) => text.then(format!("; {faults}")),
+            None => text,
+        }
     }
 }
 
@@ -221,7 +224,9 @@ mod tests {
         let mentions_minority = |script: Script| {
             let verdict = check(&script.invoke(1, read()).unserved(1));
             let Verdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
-            found.message.contains("a minority stays unavailable")
+            let mentions_cut = found.message.contains("lasts for ever");
+            assert_ne!(mentions_cut, found.message.contains("all faults are over"));
+            mentions_cut
         };
         assert!(mentions_minority(recovery().left_cut_off(1, 0)));
         assert!(!mentions_minority(recovery().left_cut_off(1, 0).fault_ends(0)));

@@ -1,7 +1,7 @@
 //! **Convergence**: once the faults and the load are over, all live replicas of an object become
 //! equal.
 //!
-//! The probes of the recovery phase wait for that, because a new write would hide a difference. If
+//! The final reads and the probes wait for that, because they could hide a difference. If
 //! the nodes themselves keep changing an object, its replicas need not be equal at any moment, and
 //! the verdict is *unknown*. Source: Demers et al.,
 //! *Epidemic Algorithms for Replicated Database Maintenance*, 1987, section 1; Shapiro et al. 2011
@@ -17,7 +17,7 @@ use elara_base::claim::Claim;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Interest, Milestone, Moment};
+use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recovery_phase::RecoveryPhase;
@@ -97,13 +97,6 @@ impl Convergence {
     fn diverged(&self, run: &RunState) -> impl Iterator<Item = (&u64, &ReplicatedObject)> {
         self.objects.iter().filter(|(_, object)| object.differs(&run.recovery) == Some(true))
     }
-
-    fn check_at_limit(&self, now: Instant, run: &RunState) -> Result<(), Violation> {
-        let at_rest = self.diverged(run).find(|(_, object)| object.last_change < stale_before(now));
-        let Some((id, object)) = at_rest else { return Ok(()) };
-        let message = format!("the live replicas of object {id} never become equal");
-        Err(object.add_evidence(*id, Violation::new(now, message)))
-    }
 }
 
 impl BuiltInChecker for Convergence {
@@ -118,17 +111,22 @@ impl BuiltInChecker for Convergence {
                     object.replicas.remove(&node);
                 }
             }
-            (Fact::Recovery(Milestone::LimitPassed), _) => self.check_at_limit(event.at, run)?,
             _ => {}
         }
         Ok(())
     }
 
     fn awaits(&self, _: Instant, run: &RunState) -> Option<Awaited> {
-        self.diverged(run).next().map(|_| Awaited::Data)
+        self.diverged(run).next().map(|_| Awaited::Convergence)
     }
 
-    fn finish(&mut self, _: Instant, run: &RunState) -> Verdict {
+    fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
+        let at_rest = self.diverged(run).find(|(_, object)| object.last_change < stale_before(end));
+        if let Some((id, object)) = at_rest {
+            let message = format!("the live replicas of object {id} never become equal");
+            return Verdict::Violation(object.add_evidence(*id, Violation::new(end, message)));
+        }
+
         if let Some((id, _)) = self.diverged(run).next() {
             return Verdict::Unknown(format!(
                 "the replicas of object {id} differ, but it is still changing"
@@ -165,15 +163,15 @@ mod tests {
 
     #[test]
     fn replicas_that_differ_are_awaited_however_long_they_take() {
-        assert_eq!(differing().awaited_by(NAME), Some(Awaited::Data));
+        assert_eq!(differing().awaited_by(NAME), Some(Awaited::Convergence));
         let equal = differing().at(90_000).holds_of(1, 7, 1);
         assert_eq!(equal.awaited_by(NAME), None);
         assert_ok(&check(&equal));
     }
 
     #[test]
-    fn replicas_that_differ_at_the_limit_are_a_violation_whatever_is_written_later() {
-        let verdict = check(&differing().at(9_000).limit_passes().holds_of(1, 7, 1));
+    fn replicas_that_differ_at_the_limit_are_a_violation() {
+        let verdict = check(&differing().at(9_000).limit_passes());
         assert_violation(&verdict, "the live replicas of object 7 never become equal");
         assert_violation(&verdict, "node#0 holds version 0x0000000000000001");
         assert_violation(&verdict, "node#1 holds version 0x0000000000000002");
@@ -198,7 +196,7 @@ mod tests {
 
         let left = two.left_cut_off(1, 0);
         assert_ok(&check(&left));
-        assert_eq!(left.fault_ends(0).awaited_by(NAME), Some(Awaited::Data));
+        assert_eq!(left.fault_ends(0).awaited_by(NAME), Some(Awaited::Convergence));
     }
 
     #[test]

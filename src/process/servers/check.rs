@@ -12,7 +12,7 @@ use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
 use elara_base::trace::{Event, Fact, Interest, Stage};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When};
+use elara_checkers::{Checker, Property, RecoveryPhase, Verdict, Violation, ViolationKind, When};
 use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
@@ -37,20 +37,27 @@ pub(super) struct CheckCommand {
     started_at: LocalTime,
     /// The end of the latest attempt that has failed, and its log.
     failure: Option<(Incident, Symptoms)>,
-    /// The symptoms at the deadline.
+    /// The symptoms at the first deadline that has passed.
     pub symptoms: Option<Symptoms>,
 }
 
 impl CheckCommand {
     pub fn begin(site: Rc<Site>, request: &Request, ctx: &mut GuestContext<'_>) -> Self {
         let (started_at, guest) = (ctx.now(), Guest::default());
-        let limit = request.operation.value.as_int().expect("its argument is the limit");
-        let deadline = started_at + Duration::from_nanos(limit as u64);
+        let deadline = started_at;
         let token = request.token;
         let mut check =
             Self { site, guest, token, deadline, started_at, failure: None, symptoms: None };
-        check.attempt(ctx);
+        check.repeat(request, ctx);
         check
+    }
+
+    /// Begins a series of attempts, with the time limit of this request.
+    pub fn repeat(&mut self, request: &Request, ctx: &mut GuestContext<'_>) {
+        let limit = request.operation.value.as_int().expect("its argument is the limit");
+        self.deadline = ctx.now() + Duration::from_nanos(limit as u64);
+        self.token = request.token;
+        self.attempt(ctx);
     }
 
     /// Starts the command, or gives up if the time is over.
@@ -115,7 +122,7 @@ impl CheckCommand {
                 (running + &words.unwrap_or_default(), "it does not end".into(), symptoms)
             }
         };
-        self.symptoms = Some(symptoms);
+        self.symptoms.get_or_insert(symptoms);
         self.guest.kill();
         ctx.machine().report(Incident::new(IncidentKind::Check, text, signature));
         ctx.reply(self.token, Reply::Fail("the time is over"));
@@ -126,7 +133,24 @@ impl CheckCommand {
 #[derive(Debug, Default)]
 pub(super) struct CheckSucceeds {
     began_at: Instant,
+    recovery: RecoveryPhase,
     has_succeeded: bool,
+    /// Whether it has failed. Later runs only show whether traffic helps.
+    has_failed: bool,
+}
+
+impl CheckSucceeds {
+    fn describe_failure(&self, now: Instant) -> String {
+        let setting = match self.recovery.lasting_faults() {
+            Some(faults) => format!("while {faults}"),
+            None => "without faults".to_owned(),
+        };
+        if self.has_succeeded {
+            return format!("the check no longer succeeds after further operations {setting}: ");
+        }
+        let time = format_duration(now.since(self.began_at));
+        format!("the check has not succeeded in {time} {setting}: ")
+    }
 }
 
 impl Checker for CheckSucceeds {
@@ -142,16 +166,18 @@ impl Checker for CheckSucceeds {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.recovery.observe(event);
         match &event.fact {
-            Fact::PhaseBegan(Stage::Recovery) => self.began_at = event.at,
+            Fact::PhaseBegan(Stage::Recovery) | Fact::Severed(_) => self.began_at = event.at,
             Fact::Covered(SUCCEEDED) => self.has_succeeded = true,
-            Fact::Incident(it) if it.kind == IncidentKind::Check => {
-                let time = format_duration(event.at.since(self.began_at));
-                let message = format!("the check has not succeeded in {time} without faults: ");
-                let message = Text::from(message).quote(&it.text);
+            Fact::Incident(incident)
+                if incident.kind == IncidentKind::Check && !self.has_failed =>
+            {
+                self.has_failed = true;
+                let message = Text::from(self.describe_failure(event.at)).quote(&incident.text);
                 let violation = Violation::new(event.at, message).because(event);
                 return Err(violation
-                    .with_signature(&it.signature)
+                    .with_signature(&incident.signature)
                     .with_kind(ViolationKind::Either));
             }
             _ => {}

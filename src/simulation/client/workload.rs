@@ -12,6 +12,18 @@ use elara_workloads::{Workload, resolve};
 use crate::client::script::ScriptedOperation;
 use crate::world::cluster::Cluster;
 
+/// How a system repairs replicas that differ. Each variant allows more traffic than the one before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Repair {
+    /// By itself, as with anti-entropy or heartbeats.
+    #[default]
+    Background,
+    /// When clients read.
+    OnRead,
+    /// When clients update.
+    OnWrite,
+}
+
 /// The default of [`WorkloadOptions::transaction_length`].
 const TRANSACTION_LENGTH: u64 = 4;
 

@@ -4,6 +4,8 @@
 //! it ends: the request stays in doubt and is not repeated, and a command is killed. A command is
 //! no operation of the history, so no checker judges it.
 
+use std::time::Duration;
+
 use elara_base::history::{Function, Operation, Phrases, Value, functions};
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken, Request};
@@ -100,9 +102,9 @@ impl Simulation {
     }
 
     /// Starts the scenario's command `check`, if it has one, on the machine of an extra client. Its
-    /// argument is the limit `recovery`, in nanoseconds. The reply is recognized by that machine,
+    /// argument is its time limit, in nanoseconds. The reply is recognized by that machine,
     /// so the ids of the request are just 0.
-    pub(crate) fn begin_check(&mut self) {
+    pub(crate) fn begin_check(&mut self, limit: Duration) {
         if !self.options.has_check() {
             return;
         }
@@ -112,7 +114,7 @@ impl Simulation {
         let machine = self.clients.machine(administrator);
         let request = Request {
             id: RequestId { session: 0, sequence: 0 },
-            operation: Operation::new(CHECK, Value::Nil, nanos(self.options.recovery) as i64),
+            operation: Operation::new(CHECK, Value::Nil, nanos(limit) as i64),
             token: ReplyToken { client: machine.0, attempt: 0 },
         };
 

@@ -7,9 +7,9 @@
 //! (a slow disk, a drifting clock) end everywhere, because a correct design may wait for such a
 //! node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
-//! With `tail: core`, the faults that remain never end, and they include each cut that spares the
-//! links within the core. That finds the leader that can send but not hear (Howard and Abraham,
-//! *Raft does not guarantee liveness in the face of network faults*, 2020).
+//! With `tail: core`, the faults that remain outlast the probes, and include each cut that spares
+//! the links within the core. That finds the leader that can send but not hear (Howard and
+//! Abraham, *Raft does not guarantee liveness in the face of network faults*, 2020).
 //!
 //! If disks were damaged or members changed, all nodes are healed, because the simulator cannot
 //! tell which are needed.
@@ -17,6 +17,7 @@
 use std::time::Duration;
 
 use elara_base::node::effects::Effect;
+use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::system::Assumption;
@@ -25,7 +26,9 @@ use elara_checkers::STEADY;
 
 use crate::faults::{FaultState, ScheduleIndex};
 use crate::outcome::{Aftermath, FaultOrigin, FaultSpan};
-use crate::world::fault::{Fault, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target};
+use crate::world::fault::{
+    Fault, FaultEnd, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target,
+};
 use crate::world::nemesis::HealScope;
 use crate::world::network::effect::Impairment;
 use crate::{QueuedEvent, Simulation};
@@ -65,6 +68,31 @@ impl Simulation {
             outside.retain(|node| !self.observer.outcome.health.is_cut_off_from_core(*node));
         }
         self.switch_off(&outside);
+    }
+
+    /// Ends the cuts around the core. Nodes that are down or paused stay so.
+    pub(crate) fn heal_cuts(&mut self) {
+        for fault_id in self.healing_order() {
+            if self.faults.injected[fault_id as usize].effect.is_some() {
+                self.end_fault(fault_id);
+            }
+        }
+    }
+
+    /// Tells the meter about the scenario's own faults that the recovery phase has just ended
+    /// before their time. An outage that ends with them would have gone on.
+    pub(crate) fn note_shortened_faults(&mut self) {
+        for span in self.faults.spans.iter().filter(|span| span.to == self.now) {
+            let scheduled = self.options.fault(span.index);
+            let length = match (scheduled.lasts, span.fault.clone().restart_mut()) {
+                (Some(length), _) | (_, Some(&mut Some(Distribution::Constant(length)))) => length,
+                _ if span.fault.traits().ends == FaultEnd::WhenUndone => Duration::MAX,
+                _ => continue,
+            };
+            if !scheduled.can_be_held_back && self.now.since(span.from) < length {
+                self.observer.checkers.meter().service.on_shortened_fault(span.from);
+            }
+        }
     }
 
     /// Delivers the messages that faults have delayed for long, as a stalled link does when it is

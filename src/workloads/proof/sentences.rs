@@ -93,7 +93,7 @@ pub(super) fn stale_read(
 }
 
 /// Whether a final read, from the time `final_reads` on, still returns a write that the final log
-/// lacks. Its node then does not follow the last leader.
+/// lacks, and none shows the loss. Its node then does not follow the last leader.
 #[must_use]
 pub fn is_still_read(
     history: &[HistoryEvent],
@@ -101,30 +101,36 @@ pub fn is_still_read(
     violation: &Violation,
 ) -> bool {
     let lost: SortedSet<RequestId> = violation.requests.iter().copied().collect();
-    let (mut invoked, mut updates, mut last_updates) =
-        (SortedMap::new(), Vec::new(), SortedMap::new());
+    let mut invoked = SortedMap::new();
+    let mut lost_updates = Vec::new();
+    let mut last_updates = SortedMap::new();
+    let mut is_read = false;
+
     for event in history {
         let Operation { key, value: result, .. } = &event.operation;
         if event.phase == Phase::Invoke {
             invoked.insert(event.process, event);
-        } else if let Some(call) =
-            invoked.remove(&event.process).filter(|_| event.phase == Phase::Ok)
-        {
-            if !call.operation.is_read() {
-                last_updates.insert(key, call.request);
-                updates.extend(lost.contains(&call.request).then_some((call, result)));
-            } else if call.at >= final_reads
-                && updates.iter().any(|(update, answer)| {
-                    let is_last = last_updates.get(key) == Some(&update.request);
-                    update.operation.key == *key
-                        && shows(result, &update.operation, answer, is_last)
-                })
-            {
-                return true;
+            continue;
+        }
+        let Some(call) = invoked.remove(&event.process).filter(|_| event.phase == Phase::Ok) else {
+            continue;
+        };
+
+        if !call.operation.is_read() {
+            last_updates.insert(key, call.request);
+            lost_updates.extend(lost.contains(&call.request).then_some((call, result)));
+        } else if call.at >= final_reads {
+            for (update, answer) in lost_updates.iter().filter(|(of, _)| of.operation.key == *key) {
+                let is_last = last_updates.get(key) == Some(&update.request);
+                if shows(result, &update.operation, answer, is_last) {
+                    is_read = true;
+                } else if is_last {
+                    return false;
+                }
             }
         }
     }
-    false
+    is_read
 }
 
 /// Whether the result of a read shows an update that had this answer. Sums and deletions are not

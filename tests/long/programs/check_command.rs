@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::programs::notices::{RUN, expect, explanation, folder};
+use crate::programs::{runnable, verdict_only};
 
 #[test]
 fn a_check_is_repeated_after_the_faults_and_the_run_ends_when_it_has_succeeded() {
@@ -26,10 +27,10 @@ fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
     ] {
         let servers = json!({ "app": { "run": "sleep 1; echo the consumer stops; sleep 99" } });
         let folder = folder(&json!({ "check": check, "servers": servers }));
-        let headline = format!("the check has not succeeded in 5 s without faults: {reason}");
+        let headline = format!("the check has not succeeded in 5.5 s without faults: {reason}");
         expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);
         let explanation = explanation(&folder, &[]);
-        assert!(explanation.contains("7.02 s: administrator gives up the check"), "{explanation}");
+        assert!(explanation.contains("7.52 s: administrator gives up the check"), "{explanation}");
         assert!(explanation.contains("app1 logs: the consumer stops"), "{explanation}");
     }
 }
@@ -49,4 +50,50 @@ fn a_check_is_examined_before_the_run() {
     ] {
         expect(&folder(&json!({ "check": check })), 2, &format!("{line} 2>&1"), &[error]);
     }
+}
+
+/// A server that is stale after each start, until a client writes.
+const STALE_CACHE: &str = r#"
+import json, socket, sys
+
+if sys.argv[1] == "server":
+    is_stale = True
+    listener = socket.create_server(("", 7000))
+    while True:
+        with listener.accept()[0] as stream:
+            is_stale &= stream.recv(99) != b"write"
+            stream.sendall(b"stale" if is_stale else b"fresh")
+
+def ask(request):
+    stream = socket.create_connection(("app1", 7000))
+    stream.sendall(request.encode())
+    return stream.recv(99)
+
+if sys.argv[1] == "check":
+    sys.exit(ask("check") != b"fresh")
+for line in sys.stdin:
+    function = json.loads(line)["type"]
+    ask(function)
+    print('{"value": null}' if function == "read" else "{}", flush=True)
+"#;
+
+#[test]
+fn a_check_must_succeed_before_the_probes_unless_the_scenario_relies_on_them() {
+    let python = |role| runnable(&format!("python3 cache.py {role}"));
+    let folder = folder(&json!({
+        "servers": { "app": { "run": python("server"), "ready": { "port": 7000 } } },
+        "clients": { "run": python("client"), "count": 1 },
+        "workload": {
+            "kind": "register",
+            "script": [{ "client": 0, "at": "0s", "do": "write", "key": 0, "value": 1 }],
+        },
+        "checks": { "only": ["check", "progress"] },
+        "check": python("check"),
+        "faults": [{ "at": "1s", "crash": "app1", "restart": "10ms" }],
+    }));
+    folder.write("cache.py", STALE_CACHE);
+
+    let line = format!("{RUN}{}", verdict_only());
+    expect(&folder, 1, &line, &[r#"add `"repair": "on-write"` to the scenario"#]);
+    folder.expect(0, &format!("{line} --set repair=on-write"));
 }

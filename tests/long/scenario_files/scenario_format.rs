@@ -22,7 +22,7 @@ use elara_scenario::expectations::{
 };
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
+use elara_simulation::client::workload::{ClientGroup, Repair, Routing, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::{Cluster, NodeName, Region};
 use elara_simulation::world::fault::{
@@ -549,6 +549,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 nemesis: Nemesis::default(),
                 calm: span,
                 budget: if seed % 2 == 0 { Budget::Assumptions } else { Budget::Unlimited },
+                repair: [Repair::Background, Repair::OnRead, Repair::OnWrite][seed as usize % 3],
                 tail: [None, Some(HealScope::All), Some(HealScope::Core)][seed as usize % 3],
                 duration: Duration::from_secs(3_600),
                 recovery: span + Duration::from_nanos(1),
