@@ -30,7 +30,7 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
-use elara_tcp::connection::Connection;
+use elara_tcp::orphan::OrphanedConnection;
 use elara_tcp::packet::IpPayload;
 pub use elara_tcp::packet::Packet;
 use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
@@ -51,15 +51,8 @@ use crate::errno::{EINVAL, ensure};
 use crate::identity::Identity;
 use crate::processes::Pid;
 
-/// The TCP connections of a program that has ended.
-#[derive(Debug, Default)]
-pub(crate) struct Orphans {
-    /// Their last packets, which leave when the node stops, or with the next program there.
-    pub packets: Vec<(NodeId, Packet)>,
-    /// Those whose FIN is not acknowledged. Unless the node stops, the next program's kernel
-    /// retransmits it. Otherwise one lost packet could make the peer wait for ever.
-    connections: Vec<Connection>,
-}
+/// The TCP connections of the programs that have ended, until their machine takes them.
+pub(crate) type Orphans = Rc<RefCell<Vec<OrphanedConnection>>>;
 
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -68,25 +61,20 @@ pub(crate) struct Network {
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
     unix: Rc<Unix>,
-    orphans: Rc<RefCell<Orphans>>,
+    orphans: Orphans,
 }
 
 impl Network {
-    pub fn new(identity: &Identity, mut random: Stream, orphans: Rc<RefCell<Orphans>>) -> Self {
+    pub fn new(identity: &Identity, mut random: Stream, orphans: Orphans) -> Self {
         let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
-        let network = Self {
+        Self {
             host,
             orphans,
             budget: Budget::default(),
             udp: Rc::new(RefCell::new(Udp::new(host, identity.hosts(), &mut random))),
             unix: Rc::new(Unix::new(&mut random)),
             tcp: Rc::new(RefCell::new(Tcp::new(host, random))),
-        };
-
-        for connection in network.orphans.borrow_mut().connections.drain(..) {
-            network.tcp.borrow_mut().adopt(connection, &network.budget);
         }
-        network
     }
 
     pub fn listens_on(&self, port: u16) -> bool {
@@ -177,8 +165,7 @@ impl Network {
 
     /// Takes the packets for other nodes, at the end of a step.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
-        let mut output = std::mem::take(&mut self.orphans.borrow_mut().packets);
-        output.extend(self.udp.borrow_mut().take_output());
+        let mut output = self.udp.borrow_mut().take_output();
         output.extend(self.tcp.borrow_mut().take_output(now));
         output
     }
@@ -192,7 +179,7 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.tcp.borrow_mut().close_all(&mut self.orphans.borrow_mut());
+            self.orphans.borrow_mut().extend(self.tcp.borrow_mut().close_all());
         }
         self.unix.discard_all();
     }

@@ -9,6 +9,7 @@ use elara_base::node::context::PartContext;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
+use elara_base::node::kernel::Orphan;
 use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Detached, INITIAL_VERSION, Symptoms, ThreadBacktrace};
 use elara_base::primitives::ids::NodeId;
@@ -18,6 +19,7 @@ use elara_linux::{
     Kernel, KernelStep, Launch, OutputStream, Packet, PageCache, ProgramEnd, StartError,
     TimeAccount,
 };
+use elara_tcp::orphan::OrphanedConnection;
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
@@ -33,6 +35,11 @@ pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 /// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were
 /// set again for that nanosecond, which is none in true time, it would fire for ever.
 const DELAY_MIN: Duration = Duration::from_micros(1);
+
+/// Takes the connections of the programs that have ended, from the memory of their machine.
+pub(crate) fn take_orphans(memory: Option<&PageCache>) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
+    memory.into_iter().flat_map(PageCache::take_orphans).map(OrphanedConnection::boxed).collect()
+}
 
 /// A program that runs, or has run.
 #[derive(Default)]
@@ -285,18 +292,6 @@ impl Guest {
 
     pub fn kill(&mut self) {
         self.kernel = None;
-    }
-
-    /// Kills the program, and returns the last packets of its connections. They wait in the memory
-    /// of its machine.
-    pub fn last_messages(
-        &mut self,
-        memory: Option<&PageCache>,
-        is_interrupted: bool,
-    ) -> Vec<(NodeId, ProgramMessage)> {
-        self.kill();
-        let packets = memory.into_iter().flat_map(|it| it.take_last_packets(is_interrupted));
-        packets.map(|(to, packet)| (to, ProgramMessage::Packet(packet))).collect()
     }
 
     pub fn detach(&mut self) -> Option<Detached> {

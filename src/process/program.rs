@@ -16,7 +16,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
-use elara_base::node::kernel::KernelHooks;
+use elara_base::node::kernel::{KernelHooks, Orphan};
 use elara_base::node::{self, Detached, Node, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
@@ -26,9 +26,10 @@ use elara_base::system::SystemConfig;
 use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
 use elara_linux::{OutputStream, Packet, PageCache, ProgramEnd, StartError};
+use elara_tcp::orphan::CarriesPacket;
 
 use crate::command;
-use crate::guest::Guest;
+use crate::guest::{Guest, take_orphans};
 use crate::names::NodeNames;
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::{Message, Protocol, excerpt};
@@ -154,6 +155,21 @@ impl fmt::Debug for ProgramMessage {
         match self {
             Self::Line(message) => message.fmt(f),
             Self::Packet(packet) => packet.fmt(f),
+        }
+    }
+}
+
+impl From<Packet> for ProgramMessage {
+    fn from(packet: Packet) -> Self {
+        Self::Packet(packet)
+    }
+}
+
+impl CarriesPacket for ProgramMessage {
+    fn packet(&self) -> Option<&Packet> {
+        match self {
+            Self::Line(_) => None,
+            Self::Packet(packet) => Some(packet),
         }
     }
 }
@@ -384,8 +400,12 @@ impl KernelHooks<Self> for Program {
         self.step(None, ctx);
     }
 
-    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, ProgramMessage)> {
-        self.guest.last_messages(self.shared.borrow().page_caches.get(&self.id), is_interrupted)
+    fn kill(&mut self) {
+        self.guest.kill();
+    }
+
+    fn take_orphans(&mut self, machine: NodeId) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
+        take_orphans(self.shared.borrow().page_caches.get(&machine))
     }
 
     fn memory(&self) -> Option<&dyn Any> {

@@ -32,7 +32,7 @@ use std::rc::Rc;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::intervention::InterventionOrder;
-use elara_base::node::kernel::KernelHooks;
+use elara_base::node::kernel::{KernelHooks, Orphan};
 use elara_base::node::{Detached, Node, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -43,7 +43,7 @@ use elara_base::system::deployment::{
 use elara_linux::{Launch, PageCache, address_of};
 
 use crate::command;
-use crate::guest::{Guest, GuestContext};
+use crate::guest::{Guest, GuestContext, take_orphans};
 use crate::program::{ProgramMessage, Timer};
 use crate::servers::check::CheckCommand;
 use crate::servers::client::ClientProgram;
@@ -307,6 +307,9 @@ impl Node for Member {
 
 impl KernelHooks<Self> for Member {
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
+        if let Self::Check(check) = self {
+            return check.repeat(&request, ctx);
+        }
         let Self::Client(client) = self else { unreachable!("only clients invoke operations") };
         if ctx.id() < client.site.administrator || request.operation.function != CHECK {
             return client.invoke(server, request, ctx);
@@ -326,11 +329,17 @@ impl KernelHooks<Self> for Member {
         server.intervene(fault, order, ctx);
     }
 
-    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, ProgramMessage)> {
-        let Self::Server(server) = self else {
-            unreachable!("the machine of a client never stops")
+    fn kill(&mut self) {
+        self.guest().kill();
+    }
+
+    fn take_orphans(&mut self, machine: NodeId) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
+        let site = match self {
+            Self::Server(server) => &server.site,
+            Self::Client(client) => &client.site,
+            Self::Check(check) => &check.site,
         };
-        server.last_messages(is_interrupted)
+        take_orphans(site.state.borrow().page_caches.get(&machine))
     }
 
     fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {

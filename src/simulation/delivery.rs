@@ -66,8 +66,8 @@ impl Simulation {
         }
     }
 
-    /// Sends a message of a machine whose process is not running. It is no action of the node, so
-    /// it triggers no fault.
+    /// Sends a message of a machine on behalf of a process that has ended. It is no action of the
+    /// node, so it triggers no fault.
     pub(super) fn send_for_stopped(
         &mut self,
         from: NodeId,
@@ -223,8 +223,15 @@ impl Simulation {
             Frame::Lost => return self.drop_at_receiver(key, LossReason::Loss),
         }
 
+        let is_for_orphan = match self.packets[key].content {
+            PacketContent::Message(message) => self.deliver_to_orphan(NodeId(to.0), message),
+            _ => false,
+        };
+
         let receiver = self.node_of(to);
-        if let Some(node) = receiver {
+        if let Some(node) = receiver
+            && !is_for_orphan
+        {
             let machine = &self.machines[node.index()];
             if !machine.is_up {
                 return self.drop_at_receiver(key, LossReason::ReceiverDown);
@@ -241,6 +248,7 @@ impl Simulation {
         self.observer.delivered += 1;
 
         match (content, receiver) {
+            (PacketContent::Message(_), _) if is_for_orphan => {}
             (PacketContent::Message(message), _) => {
                 self.deliver_input(NodeId(to.0), cause, Input::Message(NodeId(from.0), message));
             }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use elara_base::claim::{Claim, Role};
 use elara_base::node::context::{Machine, MachineParts};
-use elara_base::node::disk::{DiskAction, DiskTicket};
+use elara_base::node::disk::{DiskAction, DiskError, DiskTicket};
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
+use elara_base::node::script::RETURNED;
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
@@ -64,12 +65,19 @@ impl Simulation {
 
         assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
+        if self.effects.caught_panic.is_some() {
+            self.judge_caught_panic(node);
+        }
         if is_watched {
             self.after_watched_handler(node);
         }
 
         self.queue_timers(node);
         self.perform_effects(node, cause);
+        // The machine of a client never stops, but its programs end.
+        if self.node_of(node.into()).is_none() {
+            self.adopt_orphans(node);
+        }
         if self.observer.checkers.has_invariants() {
             self.check_invariants(Some(node), cause);
         }
@@ -131,7 +139,7 @@ impl Simulation {
             }
         }
 
-        unsent.for_each(|handle| run_node_code(node, || self.host.discard(handle.message)));
+        unsent.for_each(|handle| run_node_code(node, || self.host.withdraw(node, handle.message)));
         self.effects.messages = messages;
         list.clear();
         self.effects.list = list;
@@ -249,6 +257,7 @@ impl Simulation {
                 if let Some(change) = action.change() {
                     machine.last_disk_change = Some((cause, change));
                 }
+                machine.has_seen_disk_error |= error.is_some_and(DiskError::is_fault);
                 machine.disk_has_failed |= error.is_some() && !self.lifecycle.is_in_recovery();
                 self.end_disk_operation(node, cause, Fact::Disk { action, bytes, error, file });
             }
@@ -296,7 +305,7 @@ impl Simulation {
         event
     }
 
-    /// Records a coverage point. Two of them are signals from the host to the event loop.
+    /// Records a coverage point. Some of them are signals from the host to the event loop.
     pub(super) fn reach_coverage_point(
         &mut self,
         node: Option<NodeId>,
@@ -310,6 +319,10 @@ impl Simulation {
             self.end_setup();
         } else if self.options.host.has_processes && point == THREAD_STARVED {
             self.give_up_starved(node);
+        } else if let Some(host) = node
+            && point == RETURNED
+        {
+            self.on_main_returned(host);
         }
     }
 
@@ -376,6 +389,7 @@ impl Simulation {
             return;
         }
 
+        machine.has_seen_disk_error |= result.is_err_and(DiskError::is_fault);
         machine.disk_has_failed |= result.is_err();
         if self.node_of(node.into()).is_none() {
             return self.deliver_input(node, begun_by, Input::Disk(ticket, result));
@@ -396,6 +410,7 @@ impl Simulation {
 
         machine.incarnation += 1;
         machine.disk_has_failed = false;
+        machine.has_seen_disk_error = false;
         machine.first_start = !machine.initialized;
         machine.is_up = true;
         machine.outage = None;

@@ -30,6 +30,7 @@
 //! | `lifecycle`, `recovery` | start a run, take it through its phases, and end it |
 //! | `machine`, `handlers` | hold the state of a node, run its code, and perform its effects |
 //! | `packets`, `delivery`, `links` | store messages, move them, and keep connections |
+//! | `orphans` | serves the TCP connections of processes that have ended |
 //! | `client`, `clients` | model one client, and connect all of them to the event loop |
 //! | `faults` | executes the fault schedule |
 //! | `steps` | chooses the next event of a stepped run, until the recovery phase |
@@ -55,6 +56,7 @@ mod machine;
 mod metrics;
 mod observe;
 pub mod options;
+mod orphans;
 pub mod outcome;
 mod packets;
 mod panics;
@@ -99,10 +101,14 @@ enum QueuedEvent {
     Arrive(usize),
     /// A timer of a node may fire.
     Timer { node: NodeId, incarnation: u32, timer: TimerKey },
+    /// The steps have ended, so the timers of a node that they have held back fire.
+    OverdueTimers(NodeId),
     /// The next pending effect of a node is due, or its handler ends.
     Effects(NodeId),
     /// An input was put into the mailbox of a node that may be idle.
     Mailbox(NodeId),
+    /// The connections of a machine's earlier processes may have something to send.
+    Orphans(NodeId),
     /// A background disk operation ends.
     Disk { node: NodeId, incarnation: u32, ticket: DiskTicket },
     /// The wall clock of a node was set.
@@ -276,8 +282,10 @@ impl Simulation {
             QueuedEvent::Timer { node, incarnation, timer } => {
                 self.on_timer(node, incarnation, timer);
             }
+            QueuedEvent::OverdueTimers(node) => while self.fire_timer_before(node, at) {},
             QueuedEvent::Effects(node) => self.wake_machine(node),
             QueuedEvent::Mailbox(node) => self.drain_mailbox(node),
+            QueuedEvent::Orphans(node) => self.poll_orphans(node),
             QueuedEvent::Disk { node, incarnation, ticket } => {
                 self.on_background_sync_end(node, incarnation, ticket);
             }

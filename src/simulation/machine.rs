@@ -95,6 +95,8 @@ pub(super) struct SimulatedMachine {
     pub busy_until: Instant,
     /// The time of the queued wake-up; others are stale.
     pub wake_at: Option<Instant>,
+    /// When the connections of earlier processes are polled next; `None` if there are none.
+    pub orphan_poll: Option<Instant>,
 
     /// Since when the handlers have been stopped by a pause.
     pub paused_since: Option<Instant>,
@@ -131,6 +133,8 @@ pub(super) struct SimulatedMachine {
     /// Whether a disk operation that began before the recovery phase has failed. The process may
     /// get the error only in the recovery phase. If it then stops itself, an operator restarts it.
     pub disk_has_failed: bool,
+    /// Whether this process has got an error that a healthy disk with free space never returns.
+    pub has_seen_disk_error: bool,
     /// The trace event of the last stop.
     pub last_stop_event: u64,
     /// The cause and the file of each running background sync. Empty unless the effects name their
@@ -172,6 +176,7 @@ impl SimulatedMachine {
             pending_cause: 0,
             busy_until: Instant::ZERO,
             wake_at: None,
+            orphan_poll: None,
             paused_since: None,
             paused_by: Vec::new(),
             handler_time: options.cpu.handler,
@@ -183,6 +188,7 @@ impl SimulatedMachine {
             stop_count: 0,
             stopped_by: None,
             disk_has_failed: false,
+            has_seen_disk_error: false,
             outage: None,
             stopping: None,
             version: INITIAL_VERSION,
@@ -275,7 +281,7 @@ impl SimulatedMachine {
             }
             while let Some(PendingEffect { message, .. }) = self.pending.pop_front() {
                 if let Some(message) = message {
-                    host.discard(message.message);
+                    host.withdraw(self.id, message.message);
                 }
             }
         });
@@ -296,12 +302,6 @@ impl SimulatedMachine {
             self.initialized = false;
         }
         self.recovering.clear();
-    }
-
-    /// Whether the current handler still has effects to perform. Notes and captured calls do not
-    /// count: they exist only in an observed run, which must behave like any other.
-    pub fn has_pending_actions(&self) -> bool {
-        self.pending.iter().any(|later| !matches!(later.effect, Effect::Note(..) | Effect::Tap(_)))
     }
 
     /// When the next pending effect is due, or the handler ends; `None` if the machine is idle.

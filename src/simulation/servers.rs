@@ -5,6 +5,7 @@
 //! fault strikes it. Its disk and its timers are no part of the system under test, so they are not
 //! in the trace.
 
+use elara_base::node::Reply;
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
 use elara_base::primitives::ids::{ClientId, NodeId};
@@ -30,6 +31,7 @@ impl Simulation {
             let id = NodeId(self.machines.len() as u32);
             let mut machine = SimulatedMachine::new(id, &self.options);
             machine.is_up = true;
+            machine.needs_boot = false;
             machine.incarnation = 1;
             self.machines.push(machine);
             self.clocks.add_correct_clock();
@@ -47,8 +49,11 @@ impl Simulation {
     pub(super) fn perform_effect_of_client(&mut self, machine: NodeId, cause: u64, effect: Effect) {
         let client = Some(ClientId(self.clients.index_of(machine.into()) as u32));
         match effect {
-            Effect::Reply(..) if self.lifecycle.checking == Some(machine) => {
+            Effect::Reply(_, reply) if self.lifecycle.checking == Some(machine) => {
                 self.lifecycle.checking = None;
+                if matches!(reply, Reply::Fail(_)) {
+                    self.recovery.on_check_failed();
+                }
             }
             Effect::Reply(token, reply) => {
                 assert_eq!(token.client, machine.0, "a program answers only its own client");

@@ -216,16 +216,13 @@ impl Connection {
         last
     }
 
-    /// Closes the connection of a program that has ended. Returns one segment with all unsent data
-    /// and the FIN, whatever the window is, because the caller may be unable to send another.
-    pub fn close_at_once(&mut self, now: LocalTime) -> TcpSegment {
-        let (sequence, bytes) = self.sender.rest();
-        let last = self.segment(sequence, Content::Data { bytes, is_last: true }, now);
-
-        self.close();
-        self.is_orphan = true;
-        self.sender.next = sequence + last.length();
-        last
+    /// Moves the connection out, and leaves a closed one in its place.
+    pub(crate) fn take(&mut self) -> Self {
+        let sender = std::mem::take(&mut self.sender);
+        let receiver = std::mem::take(&mut self.receiver);
+        let taken = Self { sender, receiver, ..*self };
+        self.forget();
+        taken
     }
 
     /// Ends the connection without a segment.
@@ -255,7 +252,9 @@ impl Connection {
     /// The next segment to send, if there is one.
     pub fn next(&mut self, now: LocalTime) -> Option<TcpSegment> {
         let must_probe = std::mem::take(&mut self.must_probe);
-        let must_send = std::mem::take(&mut self.must_send) || must_probe;
+        // New writes get a segment even if the window is closed: it marks the end of their step.
+        let writes_from = self.sender.writes_from.take();
+        let must_send = std::mem::take(&mut self.must_send) || must_probe || writes_from.is_some();
         self.start_timers(now);
         let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
         let in_flight = (sequence - self.sender.acknowledged).max(PACKET_BYTES) as usize;
@@ -269,7 +268,8 @@ impl Connection {
                 (bytes, is_last) => Content::Data { bytes, is_last },
             },
         };
-        let segment = TcpSegment { is_probe: must_probe, ..self.segment(sequence, content, now) };
+        let plain = self.segment(sequence, content, now);
+        let segment = TcpSegment { is_probe: must_probe, writes_from, ..plain };
         self.sender.next = self.sender.next.max(sequence + segment.length());
         Some(segment)
     }
@@ -284,6 +284,7 @@ impl Connection {
             received: self.receiver.next,
             window_end: self.receiver.advertise(self.settings.window),
             is_probe: false,
+            writes_from: None,
             has_received_end: self.receiver.is_finished(),
             sent_at: now,
             echo: self.echo,

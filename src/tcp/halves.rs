@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::segment::TcpSegment;
+
 /// The greatest number of bytes in a segment. It is that of a network card which does the
 /// segmentation, because each packet is an event of the simulation.
 pub const SEGMENT_MAX: usize = 64 << 10;
@@ -38,6 +40,8 @@ pub struct Sender {
     /// The sequence number of the end, once the program has closed this direction.
     end: Option<u64>,
     window_end: u64,
+    /// The length of the stream before the writes that no segment has followed yet.
+    pub(crate) writes_from: Option<u64>,
 }
 
 impl Sender {
@@ -50,6 +54,9 @@ impl Sender {
     /// Queues bytes. The caller limits the size of the buffer.
     pub fn write(&mut self, bytes: &[u8]) {
         assert!(self.end.is_none(), "a closed direction has no more data");
+        if !bytes.is_empty() {
+            self.writes_from.get_or_insert(self.acknowledged + self.buffer.len() as u64);
+        }
         self.buffer.extend(bytes);
     }
 
@@ -57,11 +64,15 @@ impl Sender {
         self.end.get_or_insert(self.acknowledged + self.buffer.len() as u64);
     }
 
-    /// All that was never sent, whatever the window is, and its sequence number.
-    pub(crate) fn rest(&self) -> (u64, Vec<u8>) {
-        let sequence = self.next.min(self.end.unwrap_or(u64::MAX));
-        let sent = sequence.saturating_sub(self.acknowledged) as usize;
-        (sequence, self.buffer.iter().skip(sent).copied().collect())
+    /// Takes back a segment that was never sent, and the writes that it was the first to follow.
+    pub(crate) fn withdraw(&mut self, segment: &TcpSegment) {
+        self.next = self.next.min(segment.sequence).max(self.acknowledged);
+        let Some(length) = segment.writes_from else { return };
+
+        assert!(self.acknowledged <= length, "the peer has seen none of these writes");
+        self.buffer.truncate((length - self.acknowledged) as usize);
+        self.end = self.end.map(|_| length);
+        self.next = self.next.min(length);
     }
 
     /// Drops what can no longer be sent.
@@ -170,10 +181,7 @@ impl Receiver {
 
     pub(crate) fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
         let end = sequence + bytes.len() as u64;
-        assert!(
-            bytes.is_empty() || is_last || end <= self.window_end,
-            "only the last segment of a killed program exceeds the window"
-        );
+        assert!(bytes.is_empty() || end <= self.window_end, "no segment exceeds the window");
         if is_last {
             self.end = Some(end);
         }

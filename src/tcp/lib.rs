@@ -8,5 +8,6 @@
 pub mod address;
 pub mod connection;
 pub mod halves;
+pub mod orphan;
 pub mod packet;
 pub mod segment;

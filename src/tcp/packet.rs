@@ -55,15 +55,6 @@ pub struct Header {
     pub traffic_class: u8,
 }
 
-impl Packet {
-    /// Leaves out the data of TCP. The receiver will see a gap in the stream.
-    pub fn drop_bytes(&mut self) {
-        if let IpPayload::Segment(segment) = &mut self.0 {
-            segment.drop_bytes();
-        }
-    }
-}
-
 impl Message for Packet {
     fn kind(&self) -> &'static str {
         match &self.0 {

@@ -50,6 +50,9 @@ pub struct TcpSegment {
     pub window_end: u64,
     /// Whether the receiver must acknowledge it at once, even if it is empty.
     pub is_probe: bool,
+    /// In the first segment after some writes: the length of the stream before them. If the process
+    /// ends before it has sent this segment, they are [undone](crate::orphan).
+    pub writes_from: Option<u64>,
     /// Whether `received` includes the end of the stream.
     pub has_received_end: bool,
     /// The sender's clock.
@@ -72,20 +75,13 @@ impl TcpSegment {
             + u64::from(matches!(self.content, Content::Data { is_last: true, .. }))
     }
 
-    /// Whether a machine that does not know its connection responds with a reset. The connections
-    /// of a crashed node are forgotten at once. Linux keeps them for a minute, so it takes the
-    /// acknowledgement of their end in silence.
+    /// Whether a machine that does not know its connection responds with a reset. An orphan is
+    /// forgotten as soon as it is closed. Linux keeps it in TIME-WAIT, and so takes a repeated
+    /// acknowledgement of its end in silence.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         self.content != Content::Reset
             && !(self.has_received_end && self.length() == 0 && !self.is_probe)
-    }
-
-    /// Leaves a gap in place of its bytes.
-    pub fn drop_bytes(&mut self) {
-        if let Content::Data { bytes, .. } = &mut self.content {
-            self.sequence += std::mem::take(bytes).len() as u64;
-        }
     }
 
     /// The response to a segment of an unknown connection.
@@ -100,6 +96,7 @@ impl TcpSegment {
             received: 0,
             window_end: 0,
             is_probe: false,
+            writes_from: None,
             has_received_end: false,
             sent_at: LocalTime::ZERO,
             echo: self.sent_at,

@@ -24,24 +24,22 @@ use elara_base::node::context::{Context, Machine};
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::hosted::panic_text;
 use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
-use elara_base::node::kernel::KernelHooks;
+use elara_base::node::kernel::{KernelHooks, Orphan};
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::{LocalTime, WallTime};
 use elara_tcp::address::IpHost;
+use elara_tcp::orphan::OrphanedConnection;
 use elara_tcp::packet::Packet;
 use tokio::task::spawn_local;
 
 use crate::host::{Execute, HostContext, Main, StateSlot};
+use crate::jobs::JobQueue;
 use crate::network::Network;
-use crate::process::{JobQueue, Process};
+use crate::process::Process;
 use crate::runtime::SteppedRuntime;
 use crate::view::View;
 use crate::{log, panics, sandbox, script};
-
-/// The time in which the result of a job comes back from another thread.
-const HANDOVER_MIN: Duration = Duration::from_micros(5);
-const HANDOVER_MAX: Duration = Duration::from_micros(50);
 
 /// With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
 const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
@@ -193,9 +191,8 @@ impl AsyncNode {
         }
         drop(network);
 
-        // A completed disk job wakes its task after a short delay, as if another thread had run it.
-        if self.jobs.run(&mut ctx.disk()) {
-            next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
+        if let Some(due) = self.jobs.run(ctx.machine()) {
+            next = next.min(due);
         }
         wake_at(next, ctx);
     }
@@ -295,17 +292,8 @@ impl KernelHooks<Self> for AsyncNode {
         }
     }
 
-    /// The FINs and resets that the operating system sends when the process ends. After an exit, or
-    /// a crash in the middle of a handler (`is_interrupted`), they carry no data, because that may
-    /// have been written after the moment at which the process ended.
-    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {
-        let mut packets = self.process.network().close_all();
-        if is_interrupted || self.process.has_exited() {
-            for (_, packet) in &mut packets {
-                packet.drop_bytes();
-            }
-        }
-        packets
+    fn take_orphans(&mut self, _: NodeId) -> Vec<Box<dyn Orphan<Packet>>> {
+        self.process.network().close_all().into_iter().map(OrphanedConnection::boxed).collect()
     }
 
     /// The state that invariants see: the test's view of it, or else the value that the service has

@@ -13,14 +13,14 @@ use crate::node::context::{Context, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::node::effects::Outbox;
 use crate::node::intervention::InterventionOrder;
-use crate::node::kernel::KernelHooks;
+use crate::node::kernel::{KernelHooks, Orphan};
 use crate::node::timers::{TimerKey, Timers};
 use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::{Generation, NodeId};
 use crate::primitives::role::Role;
 use crate::primitives::text::Text;
-use crate::primitives::time::LocalTime;
+use crate::primitives::time::{Instant, LocalTime};
 
 /// The key of a message that a host stores.
 pub type MessageKey = u32;
@@ -62,10 +62,20 @@ pub enum Input {
     Intervention(u32, Box<InterventionOrder>),
 }
 
+/// The result of a poll of a machine's orphans.
+#[derive(Debug, Default)]
+pub struct OrphanOutput {
+    /// The messages to send now, with their receivers.
+    pub messages: Vec<(NodeId, MessageHandle)>,
+    /// `None` if no orphan is left.
+    pub next_poll: Option<Instant>,
+}
+
 /// The processes of a cluster, and the messages between them.
 ///
 /// A panic in any method ends the run with the verdict *violation* (`panic`). After that, only
-/// [`stop`](Self::stop), [`discard`](Self::discard) and [`clear`](Self::clear) are called.
+/// [`stop`](Self::stop), [`discard`](Self::discard), [`withdraw`](Self::withdraw) and
+/// [`clear`](Self::clear) are called.
 pub trait Host {
     /// Builds the process of this node. Its `Start` input follows.
     fn start(&mut self, node: NodeId);
@@ -73,11 +83,26 @@ pub trait Host {
     /// Drops the process of this node, with everything that was only in its memory.
     fn stop(&mut self, node: NodeId);
 
-    /// The messages that the operating system sends when the node's process ends, such as those
-    /// that close its connections: see [`KernelHooks::last_messages`]. [`stop`](Self::stop)
-    /// follows.
-    fn last_messages(&mut self, node: NodeId, is_interrupted: bool)
-    -> Vec<(NodeId, MessageHandle)>;
+    /// Ends the programs of a node that is about to [stop](Self::stop), so that their connections
+    /// become orphans.
+    fn kill(&mut self, node: NodeId);
+
+    /// Moves the connections of the programs that have ended to their machine. Returns whether
+    /// there were any.
+    fn adopt_orphans(&mut self, node: NodeId) -> bool;
+
+    /// Hands a message to the [`Orphan`] to which it belongs. Returns false, and keeps the message,
+    /// if there is none.
+    fn deliver_to_orphan(&mut self, node: NodeId, message: MessageKey, now: Instant) -> bool;
+
+    /// Polls the orphans of a machine, and drops those that have ended.
+    fn poll_orphans(&mut self, node: NodeId, now: Instant) -> OrphanOutput;
+
+    /// Drops the orphans of a machine that has lost power.
+    fn forget_orphans(&mut self, node: NodeId);
+
+    /// Drops a message that a handler has made, but that its process did not live to send.
+    fn withdraw(&mut self, node: NodeId, message: MessageKey);
 
     /// The response, such as a TCP reset, to a message whose receiving process is down: see
     /// [`Message::refusal`].
@@ -165,6 +190,8 @@ struct Process<N: Node> {
     timers: TimerKeys<N::Timer>,
     /// The last result of [`RoleOf`].
     role: Option<(u64, Role)>,
+    /// The connections of earlier processes.
+    orphans: Vec<Box<dyn Orphan<N::Message>>>,
 }
 
 impl<N: Node> Nodes<N> {
@@ -209,7 +236,8 @@ impl<N: Node> Nodes<N> {
 impl<N: Node> Host for Nodes<N> {
     fn start(&mut self, node: NodeId) {
         while self.processes.len() <= node.index() {
-            self.processes.push(Process { node: None, timers: TimerKeys::default(), role: None });
+            let timers = TimerKeys::default();
+            self.processes.push(Process { node: None, timers, role: None, orphans: Vec::new() });
         }
         self.processes[node.index()].node = Some((self.factory)(node));
     }
@@ -221,14 +249,51 @@ impl<N: Node> Host for Nodes<N> {
         process.node = None;
     }
 
-    fn last_messages(
-        &mut self,
-        node: NodeId,
-        is_interrupted: bool,
-    ) -> Vec<(NodeId, MessageHandle)> {
-        let Some(kernel) = self.kernel_of(node) else { return Vec::new() };
-        let last = kernel.last_messages(is_interrupted).into_iter();
-        last.map(|(to, message)| (to, handle_of(&mut self.messages, message))).collect()
+    fn kill(&mut self, node: NodeId) {
+        if let Some(kernel) = self.kernel_of(node) {
+            kernel.kill();
+        }
+    }
+
+    fn adopt_orphans(&mut self, node: NodeId) -> bool {
+        let Some(kernel) = self.kernel_of(node) else { return false };
+        let mut orphans = kernel.take_orphans(node);
+        let has_any = !orphans.is_empty();
+        self.processes[node.index()].orphans.append(&mut orphans);
+        has_any
+    }
+
+    fn deliver_to_orphan(&mut self, node: NodeId, message: MessageKey, now: Instant) -> bool {
+        let content = &self.messages[message as usize];
+        let orphans = &mut self.processes[node.index()].orphans;
+        let is_taken = orphans.iter_mut().any(|orphan| orphan.receive(content, now));
+        if is_taken {
+            self.discard(message);
+        }
+        is_taken
+    }
+
+    fn poll_orphans(&mut self, node: NodeId, now: Instant) -> OrphanOutput {
+        let orphans = &mut self.processes[node.index()].orphans;
+        let mut messages = Vec::new();
+        for (to, message) in orphans.iter_mut().flat_map(|orphan| orphan.poll(now)) {
+            messages.push((to, handle_of(&mut self.messages, message)));
+        }
+
+        orphans.retain(|orphan| orphan.next_poll().is_some());
+        let next_poll = orphans.iter().filter_map(|orphan| orphan.next_poll()).min();
+        OrphanOutput { messages, next_poll }
+    }
+
+    fn forget_orphans(&mut self, node: NodeId) {
+        self.processes[node.index()].orphans.clear();
+    }
+
+    fn withdraw(&mut self, node: NodeId, message: MessageKey) {
+        let content = self.messages.remove(message as usize);
+        for orphan in &mut self.processes[node.index()].orphans {
+            orphan.withdraw(&content);
+        }
     }
 
     fn refusal(&mut self, message: MessageKey) -> Option<MessageHandle> {

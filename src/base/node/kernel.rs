@@ -9,7 +9,7 @@ use crate::node::context::Context;
 use crate::node::intervention::InterventionOrder;
 use crate::node::{Detached, Node, Reply, Request, Symptoms};
 use crate::primitives::ids::NodeId;
-use crate::primitives::time::LocalTime;
+use crate::primitives::time::{Instant, LocalTime};
 
 /// The kernel's side of a node `N`, which implements this itself. Its host must be built
 /// [`with_kernel_hooks`](super::host::Nodes::with_kernel_hooks).
@@ -25,11 +25,12 @@ pub trait KernelHooks<N: Node> {
     /// The kernel must carry out a part of the fault with this number.
     fn on_intervention(&mut self, fault: u32, order: InterventionOrder, ctx: &mut Context<'_, N>);
 
-    /// The process ends while its machine keeps running. Returns the messages that the operating
-    /// system sends on its behalf, for example to close connections. If `is_interrupted`, the last
-    /// handler's pending effects were dropped, and the messages must not reveal them.
-    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, N::Message)> {
-        let _ = is_interrupted;
+    /// Ends the node's process. [`take_orphans`](Self::take_orphans) follows.
+    fn kill(&mut self) {}
+
+    /// Takes the connections of the programs that have ended on this node's `machine`.
+    fn take_orphans(&mut self, machine: NodeId) -> Vec<Box<dyn Orphan<N::Message>>> {
+        let _ = machine;
         Vec::new()
     }
 
@@ -48,4 +49,20 @@ pub trait KernelHooks<N: Node> {
     fn detach(&mut self) -> Option<Detached> {
         None
     }
+}
+
+/// A connection whose process has ended. Its machine serves it until it is closed or power fails,
+/// whether another process runs there or not.
+pub trait Orphan<M> {
+    /// Handles a message for the machine. Returns whether it belongs to this connection.
+    fn receive(&mut self, message: &M, now: Instant) -> bool;
+
+    /// The process has ended in the handler that made this message, before it was sent.
+    fn withdraw(&mut self, message: &M);
+
+    /// Handles the timeouts that have passed, and returns the messages to send now.
+    fn poll(&mut self, now: Instant) -> Vec<(NodeId, M)>;
+
+    /// After a poll: the time of the next one, or `None` if the connection has ended.
+    fn next_poll(&self) -> Option<Instant>;
 }

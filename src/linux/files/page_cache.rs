@@ -10,7 +10,7 @@ use std::rc::Rc;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskResult, OpenMode};
 use elara_base::node::layout::Attributes;
-use elara_base::primitives::ids::NodeId;
+use elara_tcp::orphan::OrphanedConnection;
 use nix::libc;
 
 use crate::files::cache::{Cache, chunks};
@@ -21,7 +21,7 @@ use crate::files::real::INSTALLED_AT;
 use crate::files::{disk, real};
 use crate::host_error::checked;
 use crate::memory::PAGE;
-use crate::network::{Orphans, Packet};
+use crate::network::Orphans;
 
 /// The memory that a node keeps when its program is killed, until power fails. Clones are the same.
 #[derive(Clone, Debug, Default)]
@@ -41,25 +41,17 @@ struct Kept {
     mapped: RefCell<BTreeMap<u64, Rc<Inode>>>,
     /// Whether the present program has had a writable shared mapping of a file with a name.
     is_written_by_stores: Cell<bool>,
-    orphans: Rc<RefCell<Orphans>>,
+    orphans: Orphans,
 }
 
 impl PageCache {
-    /// Forgets the connections of the programs that have ended, and returns their last packets. If
-    /// the last step `is_interrupted`, they have no data: it may depend on calls of the disk that
-    /// were undone.
+    /// Takes the connections of the programs that have ended.
     #[must_use]
-    pub fn take_last_packets(&self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {
-        let mut packets = self.0.orphans.take().packets;
-        if is_interrupted {
-            for (_, packet) in &mut packets {
-                packet.drop_bytes();
-            }
-        }
-        packets
+    pub fn take_orphans(&self) -> Vec<OrphanedConnection> {
+        self.0.orphans.take()
     }
 
-    pub(crate) fn orphans(&self) -> Rc<RefCell<Orphans>> {
+    pub(crate) fn orphans(&self) -> Orphans {
         Rc::clone(&self.0.orphans)
     }
 
@@ -126,7 +118,6 @@ impl PageCache {
         let has_lost_power = machine.power_failures() != self.0.power_failures.get();
         if has_lost_power {
             self.0.tops.borrow_mut().clear();
-            self.0.orphans.take();
         }
         // Stores from before would land in other files, or in older versions of theirs.
         if self.0.disk_alterations.replace(machine.disk_alterations()) != machine.disk_alterations()

@@ -21,16 +21,15 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
-use elara_tcp::connection::{Connection, Phase};
+use elara_tcp::connection::Phase;
+use elara_tcp::orphan::{Closing, OrphanedConnection};
 use elara_tcp::packet::{IpPayload, Packet};
 use elara_tcp::segment::{Content, TcpSegment};
-use nix::libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 
 use self::endpoint::{Endpoint, Owner};
 pub(super) use self::socket::TcpSocket;
-use super::Orphans;
 use super::address::{IpHost, Route};
-use super::common::{Budget, Common, Kind};
+use super::common::Common;
 use super::listing::ListedSocket;
 use super::ports::{Ports, SocketId};
 
@@ -156,37 +155,20 @@ impl Tcp {
         }
     }
 
-    /// Closes all connections, as the end of their processes does, and adds them to `orphans`.
-    pub fn close_all(&mut self, orphans: &mut Orphans) {
-        self.output.clear();
+    /// Closes all connections, as the end of their processes does. Returns those to other nodes.
+    pub fn close_all(&mut self) -> Vec<OrphanedConnection> {
+        let now = self.now;
+        let mut orphans = Vec::new();
         for (route, id) in std::mem::take(&mut self.routes) {
-            if !self.endpoint(id).closes_in_order() {
-                self.abort(id);
-                continue;
-            }
-
-            let mut connection = self.endpoint(id).connection.take().expect("it has a route");
-            self.transmit(connection.close_at_once(self.now));
-            if !connection.sender.is_finished() && !self.host.owns(route.to.ip()) {
-                orphans.connections.push(*connection);
+            let peer = self.host.node_at(route.to.ip()).expect("a route leads to a node");
+            if peer != self.host.node {
+                let endpoint = self.endpoint(id);
+                let closing =
+                    if endpoint.closes_in_order() { Closing::InOrder } else { Closing::Reset };
+                orphans.push(OrphanedConnection::new(endpoint.connected(), peer, closing, now));
             }
         }
-        orphans.packets.append(&mut self.output);
-    }
-
-    /// Takes over a connection of the previous program, to retransmit its last data and its FIN. It
-    /// keeps its route and its deadlines, but holds no port against `bind`.
-    pub fn adopt(&mut self, connection: Connection, budget: &Budget) {
-        assert!(connection.is_orphan, "its program has ended");
-        let kind = Kind { domain: AF_INET, style: SOCK_STREAM, protocol: IPPROTO_TCP };
-        let id = self.add(Common::new(kind, budget));
-        self.routes.insert(connection.route, id);
-
-        let endpoint = self.endpoint(id);
-        endpoint.owner = Owner::Nobody;
-        endpoint.local = connection.route.from;
-        endpoint.connection = Some(Box::new(connection));
-        self.settle(id);
+        orphans
     }
 
     /// Resets both ends of the open connections to other nodes. Returns their number.

@@ -14,7 +14,7 @@ use elara_base::words::{format_duration, join_list};
 use elara_linux::{ProgramEnd, StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
-use crate::program::{ProgramMessage, Timer};
+use crate::program::Timer;
 use crate::servers::Site;
 use crate::servers::exceptions::Exceptions;
 use crate::servers::logs::Log;
@@ -189,10 +189,6 @@ impl Server {
         ctx.cover(EXITED);
         ctx.stop(interned(&reason));
         self.end = Some(end.clone());
-    }
-
-    pub fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, ProgramMessage)> {
-        self.guest.last_messages(self.site.state.borrow().page_caches.get(&self.id), is_interrupted)
     }
 
     pub fn waits_for(&self) -> String {

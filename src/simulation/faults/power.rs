@@ -59,12 +59,14 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         let crash_point = if self.observer.trace.is_kept() { machine.crash_point() } else { None };
         let interrupted_stop = machine.stopping.take();
-        let has_power = loss.is_none();
-        let is_interrupted =
-            machine.has_pending_actions() || self.faults.trigger_node == Some(node);
-        let last_messages = has_power
-            .then(|| run_node_code(node, || self.host.last_messages(node, is_interrupted)));
+        run_node_code(node, || self.host.kill(node));
+        self.adopt_orphans(node);
+        if loss.is_some() {
+            self.forget_orphans(node);
+        }
+        self.resume_orphans(node);
 
+        let machine = &mut self.machines[node.index()];
         let pauses = std::mem::take(&mut machine.paused_by);
         machine.drop_process(&mut *self.host);
         self.keep_down(node, fault_id);
@@ -90,9 +92,6 @@ impl Simulation {
         }
         self.machines[node.index()].last_stop_event = cause;
 
-        for (to, message) in last_messages.into_iter().flatten() {
-            self.send_for_stopped(node, to, message, cause);
-        }
         self.start_timeouts_for_peer(node);
         self.reset_client_connections(node);
 
@@ -118,6 +117,7 @@ impl Simulation {
             self.machines[node.index()].last_stop_event = stopped;
         }
 
+        self.forget_orphans(node);
         let loss = self.drop_cache(node, Some(fault_id));
         self.record_loss(self.cause, node, Some(fault_id), loss);
     }
@@ -426,6 +426,7 @@ impl Simulation {
         } else if machine.paused_by.iter().all(|pause| pause.kernel_goes_on) {
             machine.wake_at = None;
             machine.end_pause(self.now);
+            self.resume_orphans(node);
             self.drain_mailbox(node);
         }
     }

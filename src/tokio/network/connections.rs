@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::LocalTime;
 use elara_tcp::address::Route;
 use elara_tcp::connection::{Connection, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings};
-use elara_tcp::packet::{IpPayload, Packet};
+use elara_tcp::orphan::{Closing, OrphanedConnection};
+use elara_tcp::packet::IpPayload;
 use elara_tcp::segment::{Content, TcpSegment};
 use slab::Slab;
 
@@ -302,21 +302,20 @@ impl Network {
         self.settle(key);
     }
 
-    /// Closes all connections, as the end of a process does. Returns their last segments.
-    pub fn close_all(&mut self) -> Vec<(NodeId, Packet)> {
-        self.output.clear();
-        for key in std::mem::take(&mut self.connections.routes).into_values() {
+    /// Closes all connections, as the end of a process does. Returns those to other nodes.
+    pub fn close_all(&mut self) -> Vec<OrphanedConnection> {
+        let mut orphans = Vec::new();
+        for (route, key) in std::mem::take(&mut self.connections.routes) {
             let socket = &mut self.connections.sockets[key];
-            if socket.closes_in_order() {
-                let last = socket.connection.close_at_once(self.now);
+            let peer = self.host.node_at(route.to.ip()).expect("a route leads to a node");
+            if peer == self.host.node {
                 socket.connection.forget();
-                self.send_segment(last);
-            } else {
-                self.abort(key);
+                continue;
             }
-        }
 
-        self.loopback.clear();
-        std::mem::take(&mut self.output)
+            let closing = if socket.closes_in_order() { Closing::InOrder } else { Closing::Reset };
+            orphans.push(OrphanedConnection::new(&mut socket.connection, peer, closing, self.now));
+        }
+        orphans
     }
 }

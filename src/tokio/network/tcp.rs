@@ -162,6 +162,11 @@ impl SimulatedStream {
     }
 
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        // The task that has called `exit` runs on until it waits, but nothing that it does counts.
+        if self.process.has_exited() {
+            return Ok(bytes.len());
+        }
+
         self.change(|connection| {
             if connection.has_ended() || connection.sender.is_closed() {
                 return Err(connection.error.take().unwrap_or(ErrorKind::BrokenPipe).into());

@@ -13,4 +13,5 @@ mod races;
 mod scripts;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sandbox;
+mod tcp_laws;
 mod verdicts;

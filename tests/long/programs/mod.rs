@@ -19,6 +19,7 @@ mod host_errors;
 mod idioms;
 mod maelstrom;
 mod notices;
+mod orphans;
 mod processes;
 mod processor;
 mod recovery;

@@ -122,8 +122,9 @@ fn a_capture_shows_the_effects_of_faults_and_changes_no_run() {
             &["[TCP Keep-Alive]"],
             // Faults count from the end of the set-up, at 20 ms.
             &["4.520000000", "[FIN, ACK]"],
-            &["[RST] "],
             &["[RST, ACK] Seq=1 Ack=1"],
+            // The machine acknowledges the client's FIN for the dead server.
+            &["80 → 40000 [ACK] Seq=45 Ack=23"],
             &["[TCP Port numbers reused]"],
             &["GET /again"],
             &["200 OK"],

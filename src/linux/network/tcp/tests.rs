@@ -10,6 +10,7 @@ use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 use super::*;
 use crate::errno::{ECONNRESET, ETIMEDOUT, Result};
 use crate::network::address_of;
+use crate::network::common::{Budget, Kind};
 
 const CLIENT: usize = 0;
 const SERVER: usize = 1;
@@ -124,18 +125,6 @@ impl Pair {
         (0..100 * seconds).for_each(|_| self.step(10));
     }
 
-    /// Kills the client's program, and starts another on its machine.
-    fn replace_client(&mut self) {
-        let mut orphans = Orphans::default();
-        self.nodes[CLIENT].close_all(&mut orphans);
-
-        self.nodes[CLIENT] = node(CLIENT, 0).0;
-        self.nodes[CLIENT].output = orphans.packets;
-        for connection in orphans.connections {
-            self.nodes[CLIENT].adopt(connection, &Budget::default());
-        }
-    }
-
     fn error(&mut self, side: usize) -> Result {
         self.end(side).common.take_error()
     }
@@ -227,32 +216,6 @@ fn a_restarted_node_resets_the_connection() {
     pair.write(CLIENT, b"hello");
     pair.run(1);
     assert_eq!(pair.error(CLIENT), Err(ECONNRESET));
-}
-
-#[test]
-fn the_last_bytes_and_the_fin_of_a_killed_program_arrive_though_its_successors_are_killed_too() {
-    // Twelve seeds combine each length with each lifetime.
-    for seed in 0..effort::sample_size(12, 100) {
-        let mut pair = Pair::connected(seed, 30);
-        let written = vec![1; [0, 10, 5_000, 300 << 10][seed as usize % 4]];
-        pair.write(CLIENT, &written);
-        pair.step(1);
-
-        // Two of these lifetimes are shorter than the retransmission timeout.
-        let steps_per_program = [2, 10, 500][seed as usize % 3];
-        let mut arrived = Vec::new();
-        for step in 0..5_000 {
-            if step % steps_per_program == 0 {
-                pair.replace_client();
-            }
-            pair.step(10);
-            arrived.extend(pair.read(SERVER));
-        }
-
-        assert!(arrived == written, "seed {seed}");
-        assert!(pair.end(SERVER).connected().receiver.is_finished(), "seed {seed}");
-        assert!(pair.nodes[CLIENT].routes.is_empty(), "seed {seed}");
-    }
 }
 
 #[test]
