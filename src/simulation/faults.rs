@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, LinkSet, Stop};
 use regex_lite::Regex;
@@ -101,6 +101,8 @@ pub(super) struct Faults {
     tasks: SortedMap<usize, FaultId>,
     /// The faults of scripts, by the script's host and its own number for them.
     of_scripts: SortedMap<(NodeId, u32), FaultId>,
+    /// The scripts that have injected a fault, and have not returned.
+    pub running_scripts: SortedSet<NodeId>,
 
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
@@ -276,7 +278,7 @@ impl Simulation {
                     }
                 }
                 self.end_due_faults();
-                self.start_nodes(nodes);
+                self.start_nodes_unless_held(nodes, &self.spared_by(fault_id));
             }
             Fault::Stop { restart, grace, .. } => {
                 for &node in nodes {
@@ -307,7 +309,7 @@ impl Simulation {
             Fault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
             Fault::Administer { command, .. } => self.administer(fault_id, command, nodes[0]),
             Fault::Heal { target } => match target {
-                Target::All => self.heal_everything(),
+                Target::All => self.heal_all_but(&self.spared_by(fault_id)),
                 _ => self.heal_nodes(nodes),
             },
         }

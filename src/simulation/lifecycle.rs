@@ -130,14 +130,20 @@ impl Simulation {
     }
 
     /// Whether this phase may begin now. Since its event was queued, the phase may have begun, or a
-    /// swarm may have postponed it.
+    /// swarm or a script may have postponed it.
     pub(super) fn is_phase_due(&self, phase: Stage) -> bool {
-        let is_postponed = phase == Stage::Recovery && self.now < self.options.recovery_start();
+        let is_postponed = phase == Stage::Recovery && self.now < self.recovery_due();
         self.lifecycle.phase < phase && !is_postponed
     }
 
+    /// When the recovery phase begins. It would heal the faults of a script, so it waits for one.
+    fn recovery_due(&self) -> Instant {
+        let start = self.options.recovery_start();
+        if self.faults.running_scripts.is_empty() { start } else { start + self.options.recovery }
+    }
+
     pub(super) fn plan_recovery(&mut self) {
-        let at = self.options.recovery_start();
+        let at = self.recovery_due().max(self.now);
         self.queue.push(at, QueuedEvent::Phase(Stage::Recovery));
     }
 
@@ -245,6 +251,7 @@ impl Simulation {
             waiting,
             ..observed
         };
+        self.recovery.suggest_repair(&mut outcome);
         for machine in &self.machines[..self.options.cluster.size()] {
             outcome.disk.add(machine.disk.statistics());
         }

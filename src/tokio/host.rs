@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use elara_base::history::{Operation, Value};
 use elara_base::node::Reply;
+use elara_base::node::script::RETURNED;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::SystemConfig;
@@ -18,7 +19,6 @@ use elara_tcp::address::address_of;
 use tokio::sync::SetOnce;
 
 use crate::process::Process;
-use crate::returns::RETURNED;
 
 /// The result of a service or a script. `?` converts any error to it.
 pub type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;

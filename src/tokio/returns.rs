@@ -8,12 +8,9 @@ use std::collections::BTreeSet;
 use elara::checker::{
     Awaited, Checker, Event, Fact, Instant, Interest, Property, Verdict, Violation, When,
 };
-use elara_base::node::script::{FIRST_SCRIPT_FAULT, LATE_FAULT};
+use elara_base::node::script::{FIRST_SCRIPT_FAULT, LATE_FAULT, RETURNED};
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::{Milestone, Stage};
-
-/// The coverage point at which a script or the start of a service has returned.
-pub(crate) const RETURNED: &str = "main.returned";
 
 #[derive(Default)]
 pub(crate) struct MainReturns {
@@ -37,10 +34,10 @@ impl MainReturns {
     }
 }
 
-/// The violation for a test script that still uses faults when the scenario's `duration` is over
-/// and all faults are healed. `script` is its host.
+/// The violation for a test script that still uses faults in the recovery phase, which heals all
+/// faults. `script` is its host.
 fn overrun(at: Instant, script: NodeId) -> Violation {
-    let problem = format!("all faults end after `duration`, but {script} is not done with them");
+    let problem = format!("the recovery phase ends all faults, but {script} is not done with them");
     Violation::new(at, format!("{problem}: its script hangs, or it needs a longer `duration`"))
 }
 

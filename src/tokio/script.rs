@@ -32,7 +32,8 @@ pub(crate) fn show_state(host: NodeId, state: Option<&StateSlot>) {
 /// The argument of a [script](crate::Cluster::script). `S` is the value that the service returns.
 ///
 /// A fault is in effect when its call returns, and lasts until it is [healed](ActiveFault::heal).
-/// The script must be done with its faults within the scenario's `duration`, or the test fails.
+/// If the first one begins within the scenario's `duration`, the recovery phase waits for the
+/// script, for at most `recovery`. The test fails if the script needs faults after that.
 ///
 /// The methods panic if they get no host, or one that does not exist.
 ///

@@ -11,6 +11,9 @@ pub const FIRST_SCRIPT_FAULT: u32 = 1_000_000_000;
 /// The coverage point of a fault that was refused, because the recovery phase had begun.
 pub const LATE_FAULT: &str = "script.late-fault";
 
+/// The coverage point at which a script or the start of a service has returned.
+pub const RETURNED: &str = "main.returned";
+
 /// The start of the line in which a traced script writes an order, in JSON.
 pub const ORDER_LINE: &str = "elara-order ";
 

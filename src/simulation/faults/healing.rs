@@ -4,15 +4,40 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::Simulation;
 use crate::faults::FaultId;
+use crate::outcome::FaultOrigin;
 use crate::world::fault::ProcessEffect;
 
 impl Simulation {
     /// Ends all faults and starts all nodes that are down.
     pub(crate) fn heal_everything(&mut self) {
+        self.heal_all_but(&[]);
+    }
+
+    /// The faults that the repair `repair_id` leaves in place. A script relies on its own faults,
+    /// so a swarm does not end them.
+    pub(super) fn spared_by(&self, repair_id: FaultId) -> Vec<FaultId> {
+        if self.faults.spans[repair_id as usize].origin != FaultOrigin::Schedule {
+            return Vec::new();
+        }
+        self.faults.of_scripts.values().copied().collect()
+    }
+
+    pub(super) fn heal_all_but(&mut self, spared: &[FaultId]) {
         for fault_id in self.healing_order() {
-            self.end_fault(fault_id);
+            if !spared.contains(&fault_id) {
+                self.end_fault(fault_id);
+            }
         }
         let nodes: Vec<NodeId> = self.options.cluster.nodes().collect();
+        self.start_nodes_unless_held(&nodes, spared);
+    }
+
+    /// Starts the nodes that are down, unless one of the `spared` faults has stopped them.
+    pub(super) fn start_nodes_unless_held(&mut self, nodes: &[NodeId], spared: &[FaultId]) {
+        let mut nodes = nodes.to_vec();
+        nodes.retain(|node| {
+            self.machines[node.index()].stopped_by.is_none_or(|fault| !spared.contains(&fault))
+        });
         self.start_nodes(&nodes);
     }
 

@@ -75,7 +75,9 @@ impl Simulation {
     /// Asks the scheduler of random faults for its next ones, and queues the next poll. Faults wait
     /// for the end of the set-up, and polling ends with the recovery phase.
     pub(crate) fn poll_swarm(&mut self) {
-        if self.lifecycle.is_in_recovery() {
+        // A script may hold up the recovery phase, but the swarm's time is over all the same.
+        let is_late = !self.lifecycle.is_setting_up() && self.options.recovery_start() < self.now;
+        if self.lifecycle.is_in_recovery() || is_late {
             return;
         }
 

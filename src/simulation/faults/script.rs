@@ -24,10 +24,20 @@ impl Simulation {
 
         match order {
             ScriptOrder::Begin(number, fault) => {
+                if self.faults.running_scripts.insert(script) {
+                    self.plan_recovery();
+                }
                 let fault_id = self.begin_script_fault(ordinary(fault));
                 self.faults.of_scripts.insert((script, number), fault_id);
             }
             ScriptOrder::End(number) => self.end_fault(self.faults.of_scripts[&(script, number)]),
+        }
+    }
+
+    /// Lets the recovery phase begin, if it has only waited for this script.
+    pub(crate) fn on_main_returned(&mut self, host: NodeId) {
+        if self.faults.running_scripts.remove(&host) {
+            self.plan_recovery();
         }
     }
 

@@ -2,7 +2,7 @@
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_tokio::net::UdpSocket;
-use elara_tokio::{Cluster, NodeId, Result, ScriptContext, fs, service};
+use elara_tokio::{Cluster, NodeId, Result, ScriptContext, Value, fs, service};
 use proptest::prelude::*;
 use tokio::time::{sleep, timeout};
 
@@ -111,14 +111,35 @@ fn the_explanation_has_the_faults_of_the_script() {
 }
 
 #[test]
+fn the_faults_of_a_script_outlast_the_duration() {
+    let cluster = echoes(async |sim| {
+        for _ in 0..2 {
+            let cut = sim.partition("n1", "operator").await;
+            sleep(30 * SECOND).await;
+            assert!(!is_answered(&ping("n1").await?).await);
+            cut.heal().await;
+            sleep(SECOND).await;
+        }
+        sim.cut_power("n2").await;
+        Ok(())
+    });
+    cluster.expect_ok(1..=2);
+
+    let cluster = cluster.client(&["read"], async |_, _| Value::Nil).set("workload.think=1s");
+    cluster.set("nemesis=swarm").expect_ok(effort::seeds(6, 100));
+}
+
+#[test]
 fn a_script_never_goes_on_without_a_fault_that_it_has_asked_for() {
-    for is_late in [false, true] {
+    // The first fault comes after `duration`, or it outlasts `recovery` too.
+    for (start, length) in [(11, 2), (9, 7)] {
         let cluster = echoes(async move |sim| {
-            sleep(if is_late { 11 } else { 9 } * SECOND).await;
+            sleep(start * SECOND).await;
             sim.crash("n1").await;
-            sleep(2 * SECOND).await;
+            sleep(length * SECOND).await;
             Ok(())
         });
+        let cluster = cluster.set("recovery=5s");
         expect_violation(
             &cluster,
             "main-returns",
@@ -174,7 +195,8 @@ proptest! {
             }
             Ok(())
         });
-        let cluster = cluster.set("nemesis=swarm").set(format!("seed={seed}"));
+        // Some scripts outlast the duration.
+        let cluster = cluster.set("duration=2s").set("nemesis=swarm").set(format!("seed={seed}"));
 
         let first = run(&cluster, seed);
         prop_assert_ne!(first.verdict, RunVerdict::Violation, "{}", first);
