@@ -58,6 +58,10 @@ pub const DEFAULTS: Description = Description {
 const READS_CLOCK: &str =
     "it reads a clock, but only nodes have one; use times that they have stored";
 
+const NO_HOOKS: &str = "elara can neither reorder tasks nor seed `select!` in this build; put \
+    `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml, or add \
+    `--cfg tokio_unstable` to `RUSTFLAGS` if that is set";
+
 /// Begins the definition of a test. `start` runs on each node whenever the node starts.
 ///
 /// It may serve for ever. Or it may spawn tasks and return a handle or a state, which
@@ -549,9 +553,12 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         sandbox::leaks()
     }
 
-    /// Checks that this computer can run the nodes. Only real processes (`tracer`) have
-    /// requirements.
+    /// Checks that this computer can run the nodes. Only real processes (`tracer`) need more
+    /// than the right build of tokio.
     fn check_machine(&self) -> std::result::Result<(), String> {
+        if !cfg!(tokio_unstable) {
+            return Err(NO_HOOKS.to_owned());
+        }
         self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_machine())
     }
 

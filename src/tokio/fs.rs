@@ -5,7 +5,7 @@
 //! power failure may lose or tear whatever was not synced: see [`File::sync_all`].
 //!
 //! Other tasks run during the fsync of a file. All other operations hold up the node for as long as
-//! the disk takes.
+//! the disk takes. As on tokio's pool of threads, concurrent operations finish in any order.
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
 
@@ -15,6 +15,7 @@ mod simulated;
 
 use std::io::{self, ErrorKind};
 use std::path::{Component, Path};
+use std::sync::Arc;
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskResult};
@@ -22,7 +23,7 @@ use elara_base::node::inodes::DiskTarget;
 
 pub use self::entries::{DirEntry, FileType, Metadata, ReadDir, read_dir};
 pub use self::file::{File, OpenOptions};
-use self::simulated::with_file;
+use self::simulated::{open_file, with_file};
 use crate::process::{JobError, Process};
 
 /// Reads a whole file.
@@ -44,10 +45,16 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
     let path = on_disk(path)?;
     let bytes = contents.as_ref().to_vec();
 
-    let job = process.submit(move |disk| {
-        with_file(disk, &path, &overwriting(), |disk, file| Ok(disk.write(file, 0, &bytes)?))
+    // These are two system calls, so other operations may see the empty file.
+    let emptying = Arc::clone(&process).submit(move |disk| {
+        let file = open_file(disk, &path, &overwriting())?;
+        Ok(process.submit(move |disk| {
+            let written = disk.write(file, 0, &bytes);
+            disk.close(file);
+            Ok(written?)
+        }))
     });
-    job.await
+    emptying.await?.await
 }
 
 /// Copies the content of a file, and returns its length.

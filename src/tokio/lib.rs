@@ -34,8 +34,8 @@
 //! - `traced`: runs code that uses real sockets, files or threads, on Linux. It is much slower.
 //! - `axum`, `tonic`: their servers accept the sockets of this crate.
 //!
-//! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded,
-//! and all seeds run the tasks in the same order.
+//! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded
+//! and tasks cannot be reordered, so the tests fail and say so.
 
 pub use elara_sdk as claims;
 
@@ -50,6 +50,8 @@ mod cluster;
 pub mod fs;
 #[cfg(feature = "simulation")]
 mod host;
+#[cfg(feature = "simulation")]
+mod jobs;
 #[cfg(feature = "simulation")]
 mod log;
 #[cfg(feature = "simulation")]

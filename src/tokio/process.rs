@@ -5,21 +5,20 @@
 //! the disk.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::task::{Context, Poll};
 
 use elara_base::node::context::{Disk, Machine};
-use elara_base::node::disk::{DiskError, DiskResult, DiskTicket, FileId};
+use elara_base::node::disk::{DiskError, DiskTicket};
 use elara_base::node::incident::{Incident, IncidentKind};
-use elara_base::node::inodes::SyncScope;
 use elara_base::primitives::names::interned;
 use elara_base::words::log_lines::masked;
 use tokio::sync::oneshot;
 
+use crate::jobs::{Fsyncs, Job, JobQueue, Sequence};
 use crate::network::Network;
 use crate::{HostContext, sandbox};
 
@@ -52,15 +51,10 @@ pub(crate) struct Process {
     pub host: HostContext,
     network: Mutex<Network>,
     jobs: mpsc::Sender<Job>,
+    sequences: AtomicU64,
     has_disk_error: AtomicBool,
     has_exited: AtomicBool,
 }
-
-/// Work that tokio would give to another thread.
-type Job = Box<dyn FnOnce(&mut Disk<'_>, &mut Fsyncs) + Send>;
-
-/// The fsyncs in progress.
-type Fsyncs = BTreeMap<DiskTicket, oneshot::Sender<Result<(), JobError>>>;
 
 /// The error of a job.
 pub(crate) enum JobError {
@@ -76,15 +70,17 @@ impl From<DiskError> for JobError {
 
 impl Process {
     pub fn new(host: HostContext, network: Network) -> (Arc<Self>, JobQueue) {
-        let (jobs, waiting) = mpsc::channel();
+        let (jobs, submitted) = mpsc::channel();
+        let queue = JobQueue::new(submitted, host.config.has_fifo_tasks());
         let process = Self {
             host,
             network: network.into(),
             jobs,
+            sequences: 0.into(),
             has_disk_error: false.into(),
             has_exited: false.into(),
         };
-        (Arc::new(process), JobQueue { waiting, fsyncs: Fsyncs::new() })
+        (Arc::new(process), queue)
     }
 
     /// The process whose code is running; `None` outside a simulated node.
@@ -106,24 +102,43 @@ impl Process {
         self.network.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues work for the simulated disk, and returns a future of its result. Such jobs run in
+    /// Queues work for the simulated disk, and returns a future of its result. Such jobs run in any
     /// order when all tasks of the node wait, even if nobody awaits them.
     pub fn submit<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
     ) -> Completion<T> {
+        self.submit_in(None, work)
+    }
+
+    /// The same, but the job runs after the earlier ones of its sequence.
+    pub fn submit_in<T: Send + 'static>(
+        &self,
+        sequence: Option<Sequence>,
+        work: impl FnOnce(&mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
+    ) -> Completion<T> {
         let (sender, receiver) = oneshot::channel();
-        _ = self.jobs.send(Box::new(|disk, _| _ = sender.send(work(disk))));
+        let work = move |disk: &mut Disk<'_>, _: &mut Fsyncs| _ = sender.send(work(disk));
+        _ = self.jobs.send(Job { sequence, work: Box::new(work) });
         Completion(receiver)
     }
 
-    /// Queues an fsync, during which the node goes on running.
-    pub fn submit_fsync(&self, file: FileId, scope: SyncScope) -> Completion<()> {
+    /// Queues a job that starts an fsync, during which the node goes on running.
+    pub fn submit_fsync(
+        &self,
+        sequence: Sequence,
+        start: impl FnOnce(&mut Disk<'_>) -> DiskTicket + Send + 'static,
+    ) -> Completion<()> {
         let (sender, receiver) = oneshot::channel();
-        _ = self.jobs.send(Box::new(move |disk, fsyncs| {
-            fsyncs.insert(disk.start_range_sync(file, scope), sender);
-        }));
+        let work = move |disk: &mut Disk<'_>, fsyncs: &mut Fsyncs| {
+            fsyncs.insert(start(disk), sender);
+        };
+        _ = self.jobs.send(Job { sequence: Some(sequence), work: Box::new(work) });
         Completion(receiver)
+    }
+
+    pub fn new_sequence(&self) -> Sequence {
+        Sequence(self.sequences.fetch_add(1, Ordering::Relaxed))
     }
 
     pub fn has_exited(&self) -> bool {
@@ -165,34 +180,6 @@ impl Process {
 impl std::fmt::Debug for Process {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.host.name())
-    }
-}
-
-/// The node's end of the jobs of its process.
-pub(crate) struct JobQueue {
-    waiting: mpsc::Receiver<Job>,
-    fsyncs: Fsyncs,
-}
-
-impl JobQueue {
-    /// Runs the waiting jobs. Returns whether one is complete, so that a task may go on.
-    pub fn run(&mut self, disk: &mut Disk<'_>) -> bool {
-        let mut started = self.fsyncs.len();
-        for job in self.waiting.try_iter() {
-            job(disk, &mut self.fsyncs);
-            started += 1;
-        }
-
-        // Each job but an fsync completes at once.
-        self.fsyncs.len() < started
-    }
-
-    /// Passes the result of a background fsync to the task that awaits it.
-    pub fn complete_fsync(&mut self, ticket: DiskTicket, result: DiskResult) {
-        // The service may also have started one itself, through `Machine::current`.
-        if let Some(sender) = self.fsyncs.remove(&ticket) {
-            _ = sender.send(result.map_err(JobError::Disk));
-        }
     }
 }
 

@@ -69,8 +69,6 @@ const SPINS: &str =
 const NO_SANDBOX: &str = "`HashMap` order, `rand` and `std::time`, because elara overrides them \
     only on Linux with a dynamically linked glibc: use `BTreeMap`, seeded generators and \
     `tokio::time`";
-const UNSEEDED: &str = "`tokio::select!` and `watch` in this build: put \
-    `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml";
 const LEAKS: [&str; 6] = [
     "statics and captured variables, which all nodes and runs share: keep state in the service, \
      and initialise a lazy static that only some seeds use when the service starts",
@@ -154,9 +152,6 @@ pub(crate) fn leaks() -> Vec<&'static str> {
     let mut leaks = Vec::new();
     if !is_available() {
         leaks.push(NO_SANDBOX);
-    }
-    if !cfg!(tokio_unstable) {
-        leaks.push(UNSEEDED);
     }
     leaks.extend(LEAKS);
     leaks

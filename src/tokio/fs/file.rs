@@ -134,7 +134,7 @@ impl File {
     pub async fn try_clone(&self) -> io::Result<Self> {
         Ok(Self(match &self.0 {
             Either::Real(file) => Either::Real(file.try_clone().await?),
-            Either::Simulated(file) => Either::Simulated(file.duplicate()),
+            Either::Simulated(file) => Either::Simulated(file.duplicate().await?),
         }))
     }
 }

@@ -1,4 +1,7 @@
-//! An open file on the simulated disk. Each operation is a job, and jobs run in order.
+//! An open file on the simulated disk. Each operation is a job.
+//!
+//! As in tokio, the operations of one handle wait for its write in progress. Only `metadata` does
+//! not.
 
 use std::fmt;
 use std::io::{self, ErrorKind, SeekFrom};
@@ -13,6 +16,7 @@ use elara_base::node::inodes::{DiskTarget, SyncScope};
 use tokio::io::ReadBuf;
 
 use super::{Metadata, OpenOptions, is_directory, require};
+use crate::jobs::Sequence;
 use crate::process::{Completion, JobError, Process};
 
 /// tokio reads or writes at most this many bytes at a time.
@@ -20,6 +24,7 @@ const TRANSFER_MAX: usize = 2 << 20;
 
 pub(super) struct SimulatedFile {
     descriptor: Arc<Descriptor>,
+    sequence: Sequence,
     /// The operations in progress. A read moves the position only when its bytes are taken.
     read: Option<Completion<Vec<u8>>>,
     write: Option<Completion<()>>,
@@ -96,6 +101,15 @@ fn open(
     Ok(Some(file))
 }
 
+/// Opens a file that must not be a directory.
+pub(super) fn open_file(
+    disk: &mut Disk<'_>,
+    path: &str,
+    options: &OpenOptions,
+) -> Result<FileId, JobError> {
+    open(disk, path, options)?.ok_or(JobError::Other(ErrorKind::IsADirectory))
+}
+
 /// Opens a file for the time of one access.
 pub(super) fn with_file<T>(
     disk: &mut Disk<'_>,
@@ -103,7 +117,7 @@ pub(super) fn with_file<T>(
     options: &OpenOptions,
     access: impl FnOnce(&mut Disk<'_>, FileId) -> Result<T, JobError>,
 ) -> Result<T, JobError> {
-    let file = open(disk, path, options)?.ok_or(JobError::Other(ErrorKind::IsADirectory))?;
+    let file = open_file(disk, path, options)?;
     let result = access(disk, file);
     disk.close(file);
     result
@@ -119,11 +133,17 @@ impl SimulatedFile {
             let file = open(disk, &path, &options)?;
             Ok(Arc::new(Descriptor { process, path, file, options, position: 0.into() }))
         });
-        Ok(Self { descriptor: opening.await?, read: None, write: None, seek: None })
+        Ok(Self::new(opening.await?))
     }
 
-    pub fn duplicate(&self) -> Self {
-        Self { descriptor: Arc::clone(&self.descriptor), read: None, write: None, seek: None }
+    fn new(descriptor: Arc<Descriptor>) -> Self {
+        let sequence = descriptor.process.new_sequence();
+        Self { descriptor, sequence, read: None, write: None, seek: None }
+    }
+
+    pub async fn duplicate(&self) -> io::Result<Self> {
+        self.submit(|_, _| Ok(())).await?;
+        Ok(Self::new(Arc::clone(&self.descriptor)))
     }
 
     /// Queues disk work on this file. It runs when all tasks of the node wait, even if nobody
@@ -133,7 +153,7 @@ impl SimulatedFile {
         work: impl FnOnce(&Descriptor, &mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
     ) -> Completion<T> {
         let descriptor = Arc::clone(&self.descriptor);
-        self.descriptor.process.submit(move |disk| work(&descriptor, disk))
+        self.descriptor.process.submit_in(Some(self.sequence), move |disk| work(&descriptor, disk))
     }
 
     pub fn sync_all(&self) -> Completion<()> {
@@ -147,10 +167,15 @@ impl SimulatedFile {
     /// Queues an fsync of this part of the file. A descriptor without a file is a directory, whose
     /// entries are synced instead.
     fn sync(&self, scope: SyncScope) -> Completion<()> {
-        match self.descriptor.file {
-            Some(file) => self.descriptor.process.submit_fsync(file, scope),
-            None => self.submit(|directory, disk| Ok(disk.sync_directory(&directory.path)?)),
+        if self.descriptor.file.is_none() {
+            return self.submit(|directory, disk| Ok(disk.sync_directory(&directory.path)?));
         }
+
+        // The job keeps the file open.
+        let descriptor = Arc::clone(&self.descriptor);
+        self.descriptor.process.submit_fsync(self.sequence, move |disk| {
+            disk.start_range_sync(descriptor.file.expect("it is no directory"), scope)
+        })
     }
 
     pub fn set_len(&self, size: u64) -> Completion<()> {
@@ -158,7 +183,8 @@ impl SimulatedFile {
     }
 
     pub fn metadata(&self) -> Completion<Metadata> {
-        self.submit(Descriptor::metadata)
+        let descriptor = Arc::clone(&self.descriptor);
+        self.descriptor.process.submit(move |disk| descriptor.metadata(disk))
     }
 
     /// Queues a read unless one is in progress, and waits for it. The position moves only by the

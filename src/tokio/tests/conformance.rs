@@ -5,10 +5,13 @@
 #![allow(clippy::duplicate_mod, reason = "the suite is compiled for both sets of types")]
 
 use std::io::SeekFrom;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use proptest::prelude::*;
 use temp_dir::TempDir;
+use tokio::io::AsyncWriteExt;
+use tokio::time::timeout;
 
 use crate::common::{SECOND, scripted};
 
@@ -28,8 +31,7 @@ mod ours {
 fn really<T>(case: impl AsyncFnOnce(&Path) -> T) -> T {
     let folder = TempDir::new().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime
-        .block_on(async { tokio::time::timeout(120 * SECOND, case(folder.path())).await.unwrap() })
+    runtime.block_on(async { timeout(120 * SECOND, case(folder.path())).await.unwrap() })
 }
 
 macro_rules! cases {
@@ -57,6 +59,24 @@ cases! {
     clones_of_a_file_share_their_position
     a_write_completes_though_its_file_is_dropped
     blocking_work_returns_its_result
+}
+
+/// `races.rs` expects the same orders of the simulated files. A full pipe holds the write up.
+#[test]
+fn on_tokio_only_operations_of_the_same_handle_wait_for_a_write() {
+    really(async |folder| {
+        let (_reader, writer) = std::io::pipe().unwrap();
+        let mut file = tokio::fs::File::from_std(OwnedFd::from(writer).into());
+        file.write_all(&vec![0; 2 << 20]).await.unwrap();
+
+        tokio::fs::write(folder.join("other"), "").await.unwrap();
+        file.metadata().await.unwrap();
+
+        let patience = SECOND / 50;
+        assert!(timeout(patience, file.sync_all()).await.is_err());
+        assert!(timeout(patience, file.set_len(0)).await.is_err());
+        assert!(timeout(patience, file.try_clone()).await.is_err());
+    });
 }
 
 type Name = &'static str;

@@ -335,6 +335,6 @@ fn a_service_with_sockets_files_and_faults_gives_its_pinned_digest() {
 
     let run = run(&cluster.set(faults), 1);
     assert!(run.as_expected, "{:?}", run.unknown_because);
-    expect!["7089af7ad255d107, 277 events"]
+    expect!["7c6eafbff05a7528, 282 events"]
         .assert_eq(&format!("{}, {} events", run.digest, run.events));
 }

@@ -1,9 +1,12 @@
-//! Races between tasks, which tokio's plain order hides. Each has a twin without the race.
+//! Races of tasks and of file operations, which the plain order hides. Each has a correct twin.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use elara_tokio::fs::{self, File};
+use elara_tokio::task::spawn_blocking;
 use elara_tokio::{Cluster, Result, service};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::task::{consume_budget, spawn_local};
 use tokio::time::timeout;
@@ -112,6 +115,110 @@ fn a_task_that_awaits_nothing_is_reordered_at_consume_budget() {
         Ok(())
     };
     expect_race(start, "ran first");
+}
+
+/// Without `consume_budget`, tokio takes the lock before it yields.
+#[test]
+fn an_answer_that_overtakes_the_registration_of_its_request() {
+    let call = async |has_race: bool| {
+        let (requests, mut inbox) = mpsc::channel(1);
+        let is_registered = Arc::new(Mutex::new(!has_race));
+        let seen = Arc::clone(&is_registered);
+        let answer = tokio::spawn(async move {
+            inbox.recv().await;
+            *seen.lock().await
+        });
+
+        requests.send(()).await?;
+        consume_budget().await;
+        *is_registered.lock().await = true;
+        assert!(answer.await?, "nobody expects the answer");
+        Ok(())
+    };
+    expect_race(call, "nobody expects");
+}
+
+#[test]
+fn writes_of_a_file_that_overtake_each_other() {
+    let save = async |has_race: bool| {
+        if has_race {
+            tokio::try_join!(fs::write("term", "1"), fs::write("term", "2"))?;
+        } else {
+            fs::write("term", "1").await?;
+            fs::write("term", "2").await?;
+        }
+        assert_eq!(fs::read("term").await?, b"2", "the older term has won");
+        Ok(())
+    };
+    expect_race(save, "the older term");
+}
+
+#[test]
+fn a_write_without_a_flush_that_several_later_operations_overtake() {
+    let save = async |has_race: bool| {
+        let mut file = File::create("term.new").await?;
+        file.write_all(b"1").await?;
+        if !has_race {
+            file.flush().await?;
+        }
+        drop(file);
+
+        fs::rename("term.new", "term").await?;
+        assert_eq!(File::open("term").await?.metadata().await?.len(), 1, "the file is empty");
+        Ok(())
+    };
+    expect_race(save, "is empty");
+}
+
+#[test]
+fn a_read_between_the_truncation_and_the_write_of_a_file() {
+    let replace = async |has_race: bool| {
+        fs::write("term", "1").await?;
+        let save = async {
+            let path = if has_race { "term" } else { "term.new" };
+            fs::write(path, "2").await?;
+            fs::rename(path, "term").await
+        };
+        let ((), term) = tokio::try_join!(save, fs::read("term"))?;
+        assert!(!term.is_empty(), "the file is empty");
+        Ok(())
+    };
+    expect_race(replace, "is empty");
+}
+
+#[test]
+fn only_the_metadata_of_an_open_file_overtakes_its_write() {
+    let append = async |has_race: bool| {
+        let mut file = File::create("log").await?;
+        file.write_all(b"12").await?;
+        file.set_len(1).await?;
+        assert_eq!(file.metadata().await?.len(), 1);
+        file.write_all(b"3").await?;
+        assert_eq!(file.try_clone().await?.metadata().await?.len(), 3);
+
+        file.write_all(b"4").await?;
+        if !has_race {
+            file.sync_all().await?;
+        }
+        assert_eq!(file.metadata().await?.len(), 4, "the length is stale");
+        Ok(())
+    };
+    expect_race(append, "is stale");
+}
+
+#[test]
+fn blocking_work_that_overtakes_earlier_work() {
+    let work = async |has_race: bool| {
+        let (sender, mut done) = mpsc::unbounded_channel();
+        let first = spawn_blocking(move || sender.send(()));
+        if !has_race {
+            first.await??;
+        }
+        spawn_blocking(|| ()).await?;
+        assert!(spawn_blocking(move || done.try_recv()).await?.is_ok(), "it has not run yet");
+        Ok(())
+    };
+    expect_race(work, "has not run yet");
 }
 
 #[test]

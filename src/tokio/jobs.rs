@@ -1,0 +1,133 @@
+//! The work that tokio gives to its pool of threads: file operations, and `spawn_blocking`.
+//!
+//! A pool promises no order. So the jobs of one step run in a random order, and now and then one of
+//! them is late, as if its thread had not been scheduled. Only the jobs of one [`Sequence`] keep
+//! their order. With `cpu.fifo-tasks`, all do.
+//!
+//! A job is late only for as long as others overtake it. So a service that awaits one job after the
+//! other takes the same time with every seed.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use elara_base::node::context::{Disk, Machine};
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::primitives::time::LocalTime;
+use tokio::sync::oneshot;
+
+use crate::process::JobError;
+
+/// The time in which the result of a job comes back from another thread.
+const HANDOVER_MIN: Duration = Duration::from_micros(5);
+const HANDOVER_MAX: Duration = Duration::from_micros(50);
+
+/// One job in this many is late, by up to `LATE_STEPS_MAX` steps.
+const LATE_ONE_IN: u64 = 8;
+const LATE_STEPS_MAX: u64 = 16;
+
+/// Identifies jobs that run in the order in which they were submitted: those of one `File`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Sequence(pub u64);
+
+/// The fsyncs in progress.
+pub(crate) type Fsyncs = BTreeMap<DiskTicket, oneshot::Sender<Result<(), JobError>>>;
+
+type Work = Box<dyn FnOnce(&mut Disk<'_>, &mut Fsyncs) + Send>;
+
+pub(crate) struct Job {
+    pub sequence: Option<Sequence>,
+    pub work: Work,
+}
+
+struct WaitingJob {
+    job: Job,
+    /// The steps in which other jobs may still overtake it.
+    late_steps: u64,
+}
+
+/// The node's end of the jobs of its process.
+pub(crate) struct JobQueue {
+    submitted: mpsc::Receiver<Job>,
+    is_fifo: bool,
+    waiting: VecDeque<WaitingJob>,
+    fsyncs: Fsyncs,
+}
+
+impl JobQueue {
+    pub const fn new(submitted: mpsc::Receiver<Job>, is_fifo: bool) -> Self {
+        Self { submitted, is_fifo, waiting: VecDeque::new(), fsyncs: Fsyncs::new() }
+    }
+
+    /// Runs the jobs of one step. If one is complete, returns when its task goes on.
+    pub fn run(&mut self, machine: &mut Machine<'_>) -> Option<LocalTime> {
+        let submitted = self.take_submitted(machine);
+        self.waiting.extend(submitted);
+
+        let mut has_completed = self.run_punctual(machine);
+        while !has_completed && !self.waiting.is_empty() {
+            self.waiting.iter_mut().for_each(|waiting| waiting.late_steps = 0);
+            has_completed = self.run_punctual(machine);
+        }
+
+        for waiting in &mut self.waiting {
+            waiting.late_steps = waiting.late_steps.saturating_sub(1);
+        }
+        has_completed.then(|| machine.now() + machine.random().duration(HANDOVER_MIN, HANDOVER_MAX))
+    }
+
+    /// Passes the result of a background fsync to the task that awaits it.
+    pub fn complete_fsync(&mut self, ticket: DiskTicket, result: DiskResult) {
+        // The service may also have started one itself, through `Machine::current`.
+        if let Some(sender) = self.fsyncs.remove(&ticket) {
+            _ = sender.send(result.map_err(JobError::Disk));
+        }
+    }
+
+    /// Runs the jobs that are not late. Returns whether one is complete, as all but fsyncs are.
+    fn run_punctual(&mut self, machine: &mut Machine<'_>) -> bool {
+        let mut has_completed = false;
+        while let Some(job) = self.take_next(machine) {
+            let fsyncs_before = self.fsyncs.len();
+            (job.work)(&mut machine.disk(), &mut self.fsyncs);
+            has_completed |= self.fsyncs.len() == fsyncs_before;
+
+            // A job may submit its own second part, which is next in the plain order.
+            for part in self.take_submitted(machine).into_iter().rev() {
+                self.waiting.push_front(part);
+            }
+        }
+        has_completed
+    }
+
+    /// Takes the new jobs, and decides which of them are late.
+    fn take_submitted(&self, machine: &mut Machine<'_>) -> Vec<WaitingJob> {
+        let mut jobs = Vec::new();
+        for job in self.submitted.try_iter() {
+            let mut late_steps = 0;
+            if !self.is_fifo && machine.random().one_in(LATE_ONE_IN) {
+                late_steps = 1 + machine.random().below(LATE_STEPS_MAX);
+            }
+            jobs.push(WaitingJob { job, late_steps });
+        }
+        jobs
+    }
+
+    /// Takes a job that is not late, and that follows no other one of its sequence.
+    fn take_next(&mut self, machine: &mut Machine<'_>) -> Option<Job> {
+        if self.is_fifo {
+            return self.waiting.pop_front().map(|waiting| waiting.job);
+        }
+
+        let mut sequences = BTreeSet::new();
+        let mut ready = Vec::new();
+        for (index, WaitingJob { job, late_steps }) in self.waiting.iter().enumerate() {
+            let is_first = job.sequence.is_none_or(|sequence| sequences.insert(sequence));
+            if is_first && *late_steps == 0 {
+                ready.push(index);
+            }
+        }
+        let index = *machine.random().pick(&ready)?;
+        self.waiting.remove(index).map(|waiting| waiting.job)
+    }
+}
