@@ -1,5 +1,6 @@
 //! The devices, random faults and your own nodes, over many runs.
 
+mod laws;
 mod nemesis;
 mod ordered_links;
 mod own_nodes;
