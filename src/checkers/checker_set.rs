@@ -313,6 +313,20 @@ impl Checkers {
         }
     }
 
+    /// Takes the violations that [`judge_convergence`](Self::judge_convergence) has found. They
+    /// stand however the run has ended since.
+    pub fn take_early_violations(&mut self) -> Vec<(Property, Violation)> {
+        let mut violations = Vec::new();
+        for check in &mut self.active {
+            let is_violation = |verdict: &mut Verdict| matches!(verdict, Verdict::Violation(_));
+            if let Some(Verdict::Violation(found)) = check.early_verdict.take_if(is_violation) {
+                violations.push((check.property, found));
+                check.is_stopped = true;
+            }
+        }
+        violations
+    }
+
     /// Whether a lasting cut does more than isolate some nodes from the live ones.
     #[must_use]
     pub fn has_partial_cut(&self) -> bool {

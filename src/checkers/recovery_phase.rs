@@ -25,7 +25,7 @@ pub(crate) fn stale_before(now: Instant) -> Instant {
 pub enum Awaited {
     /// The nodes have not reached a state that they must reach by themselves. Clients hold back
     /// their final reads and probes, as for an `eventually`. If the limit passes, the checker's
-    /// [`finish`](super::Checker::finish) is called at once, and later events change no verdict.
+    /// [`finish`](super::Checker::finish) is called at once, and its verdict stands.
     Convergence,
     /// The nodes have not reached some state yet. Clients go on with their probes, which may help.
     Nodes,

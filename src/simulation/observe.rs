@@ -347,6 +347,7 @@ impl Observer {
         // If the checker `stop_at` has ended the run, the final checks are skipped.
         let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
         let has_stopped_early = self.outcome.ended_by.is_some_and(is_at_stop);
+        self.outcome.violations.extend(self.checkers.take_early_violations());
         self.outcome.found_under_way = self.outcome.violations.len();
         let verdicts = if has_stopped_early { Vec::new() } else { self.checkers.finish(end) };
         for (property, verdict) in verdicts {

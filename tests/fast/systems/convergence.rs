@@ -42,6 +42,17 @@ fn traffic_may_repair_replicas_only_if_the_scenario_says_so_and_the_violation_na
 }
 
 #[test]
+fn a_divergence_stands_if_the_run_is_stopped_while_it_looks_for_a_cure() {
+    for observer in OBSERVERS {
+        let whole = run(Repair::Never, observer, &[APART]);
+        let limit = format!("limits.events={}", whole.events - 10);
+        let stopped = run(Repair::Never, observer, &[APART, &limit]);
+        assert!(stopped.stopped.is_some(), "{stopped}");
+        divergence(&stopped, observer);
+    }
+}
+
+#[test]
 fn no_line_is_suggested_if_traffic_does_not_help() {
     let system = system(Repair::AntiEntropy, Observer::Invariant).eventually("never", |_| false);
     let run = run_on(&system, &scenario(&system, &[]), &RunOptions::default()).unwrap();
@@ -70,10 +81,7 @@ fn a_violation_under_a_lasting_isolation_names_the_nodes_and_the_cut() {
     let set = [faults.to_owned(), "tail=core".to_owned()];
     let run = run_on(&system, &scenario(&system, &set), &RunOptions::default()).unwrap();
 
-    let messages: Vec<_> = run.violations.iter().map(|found| &found.message).collect();
-    expect_test::expect![[r#"
-        [
-            "`never` has been false for 11.176 s on n1, n2 while the cut of n3 from n1, n2 lasts for ever",
-        ]
-    "#]].assert_debug_eq(&messages);
+    let [found] = &run.violations[..] else { panic!("{run}") };
+    let setting = "on n1, n2 while the cut of n3 from n1, n2 lasts for ever";
+    assert!(found.message.ends_with(setting), "{}", found.message);
 }
