@@ -182,7 +182,10 @@ impl Simulation {
         }
 
         self.faults.took_effect.entry(index).or_insert(false);
-        if self.lifecycle.is_in_recovery() {
+        // A script may hold up the recovery phase, but only for faults of its own.
+        let is_late =
+            !self.faults.running_scripts.is_empty() && self.options.recovery_start() <= self.now;
+        if self.lifecycle.is_in_recovery() || is_late {
             return;
         }
 

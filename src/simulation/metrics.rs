@@ -59,7 +59,7 @@ fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
 /// services counts as two messages.
 pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotals {
     let service_calls = outcome.coverage.get(SERVICE_CALLED).copied().unwrap_or(0);
-    let recovery = options.recovery_start();
+    let recovery = outcome.health.recovery_since().unwrap_or(options.recovery_start());
     let mut healed = outcome.faults.iter().filter(|fault| fault.to == recovery);
     let is_healing_forced = healed.any(|fault| is_endless(options.fault(fault.index)));
 

@@ -136,7 +136,7 @@ impl Simulation {
     /// because it computes the end of a stalled operation as soon as the operation is called. The
     /// recovery phase heals all remaining faults.
     fn disk_fault_end(&self, fault_id: FaultId, nodes: &[NodeId]) -> Instant {
-        let recovery = self.options.recovery_start();
+        let recovery = self.options.recovery_start().max(self.now);
         let lasts = self.scheduled_fault(fault_id).lasts;
         let ends = lasts.map_or(recovery, |lasts| recovery.min(self.now + lasts));
         // A heal ends the fault on all nodes.
