@@ -32,8 +32,8 @@ use crate::test_output::TestOutput;
 /// The context of every handler that runs a program.
 pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 
-/// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were
-/// set again for that nanosecond, which is none in true time, it would fire for ever.
+/// The shortest delay of a timer. Time must pass between two steps, also if a deadline is due
+/// already.
 const DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// Takes the connections of the programs that have ended, from the memory of their machine.

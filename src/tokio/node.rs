@@ -41,7 +41,7 @@ use crate::runtime::SteppedRuntime;
 use crate::view::View;
 use crate::{log, panics, sandbox, script};
 
-/// With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
+/// Time must pass between two steps, also if a deadline is due already.
 const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// The functions of the test that run on one host.
@@ -198,8 +198,7 @@ impl AsyncNode {
     }
 }
 
-/// Sets the node's only timer to `time`. The minimum delay makes virtual time pass even if rounding
-/// has fired the timer a little early.
+/// Sets the node's only timer to `time`.
 fn wake_at(time: LocalTime, ctx: &mut Context<'_, AsyncNode>) {
     ctx.set_timer(Wake, time.since(ctx.now()).max(TIMER_DELAY_MIN));
 }
