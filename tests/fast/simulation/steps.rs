@@ -295,12 +295,7 @@ fn each_setting_that_rules_out_stepped_runs_is_named() {
             sentences += &(off + "\n");
         }
     }
-    expect_test::expect![[r"
-        stepped runs and runs on a bad network are off, because `network.loss` is fixed for all seeds; state its value only in the scenario file, and not with `set`, `--vary` or `fixed`
-        stepped runs are off, because `workload.timeout` is fixed for all seeds; state its value only in the scenario file, and not with `set`, `--vary` or `fixed`
-        stepped runs, partitions at each election and runs on a bad network are off, because the scenario has `faults`
-        stepped runs are off, because the swarm's faults do not include both `partition` and `pause`
-    "]].assert_eq(&sentences);
+    expect_test::expect_file!["golden/searches_off.txt"].assert_eq(&sentences);
 }
 
 #[test]
