@@ -242,7 +242,9 @@ fn a_record_that_fails_only_with_its_own_seed_is_found_again_from_its_origin() {
 #[test]
 fn a_record_names_the_leader_by_its_role() {
     let place = Place::new();
-    place.elara("shrink patterns/09-generation-clock --without generation-clock -o record.json");
+    // A role replaces a name only if more seeds fail that way, as they do for this run.
+    let run = "patterns/09-generation-clock --without generation-clock --seed 2";
+    place.elara(&format!("shrink {run} -o record.json"));
 
     let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
     assert_eq!(record["faults"][0]["pause"], "leader", "{record:#}");
