@@ -125,16 +125,7 @@ pub struct Check {
 
 impl From<&RegistryEntry> for Check {
     fn from(&RegistryEntry { property, interest, build, .. }: &RegistryEntry) -> Self {
-        let instances = Vec::new();
-        Self {
-            property,
-            interest,
-            instances,
-            build,
-            is_invariant: false,
-            is_stopped: false,
-            early_verdict: None,
-        }
+        Self::unbuilt(property, interest, build)
     }
 }
 
@@ -154,11 +145,15 @@ impl From<&Invariant> for Check {
 
 impl Check {
     fn new(property: Property, interest: Interest, checker: Box<dyn BuiltInChecker>) -> Self {
-        let (instances, build) = (vec![checker], Build::Never);
+        Self { instances: vec![checker], ..Self::unbuilt(property, interest, Build::Never) }
+    }
+
+    /// A check that has no instance of its checker yet.
+    fn unbuilt(property: Property, interest: Interest, build: Build) -> Self {
         Self {
             property,
             interest,
-            instances,
+            instances: Vec::new(),
             build,
             is_invariant: false,
             is_stopped: false,
