@@ -14,7 +14,7 @@ use crate::steps::timers::{HeldTimer, SILENT_TICKS_MAX};
 /// The ticks that a node always gets to react. The `raft` crate counts up to 20.
 const TICKS_MIN: u32 = 32;
 
-/// The silent ticks of a run that cost no step. A run of the `raft` crate has a few thousand.
+/// The silent ticks of a run that cost no step.
 pub(super) const FREE_TICKS: u32 = 20_000;
 
 /// One wait takes at most the remaining time divided by this, so that a few long timers cannot use
