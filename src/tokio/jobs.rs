@@ -64,10 +64,10 @@ impl JobQueue {
         let submitted = self.take_submitted(machine);
         self.waiting.extend(submitted);
 
-        let mut has_completed = self.run_punctual(machine);
+        let mut has_completed = self.run_ready(machine);
         while !has_completed && !self.waiting.is_empty() {
             self.waiting.iter_mut().for_each(|waiting| waiting.late_steps = 0);
-            has_completed = self.run_punctual(machine);
+            has_completed = self.run_ready(machine);
         }
 
         for waiting in &mut self.waiting {
@@ -85,7 +85,7 @@ impl JobQueue {
     }
 
     /// Runs the jobs that are not late. Returns whether one is complete, as all but fsyncs are.
-    fn run_punctual(&mut self, machine: &mut Machine<'_>) -> bool {
+    fn run_ready(&mut self, machine: &mut Machine<'_>) -> bool {
         let mut has_completed = false;
         while let Some(job) = self.take_next(machine) {
             let fsyncs_before = self.fsyncs.len();

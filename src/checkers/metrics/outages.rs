@@ -163,8 +163,10 @@ impl OutageFinder {
 
     /// The longest that the outage at the end of the load can have been, if there was one.
     pub fn possible_open_outage(&self, end: Instant) -> Option<TimeSpan> {
-        let gap = self.last_gap.filter(|_| self.unanswered > 0)?;
-        let wait = gap.wait(end)?;
+        if self.unanswered == 0 {
+            return None;
+        }
+        let wait = self.last_gap?.wait(end)?;
         Some(self.outage_of(TimeSpan::between(wait.start, wait.end), wait.end))
     }
 

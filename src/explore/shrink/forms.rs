@@ -28,7 +28,7 @@ use crate::trials::{StopRequest, TrialBudget, Trials};
 /// A longer list would take longer to shrink than its faults.
 const STEPS_MAX: usize = 10_000;
 
-/// Steps can skip hours at no cost, but a timed run would have to simulate them.
+/// A handwritten list of steps can skip hours at no cost, but a timed run must simulate them.
 const TIMED_LENGTH_MAX: Duration = Duration::from_secs(600);
 
 /// This many timers do not hide the other steps, however few those are.

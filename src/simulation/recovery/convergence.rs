@@ -51,7 +51,7 @@ impl Recovery {
         self.convergence.has_check_failed = true;
     }
 
-    /// Adds the line that the scenario may lack to each violation that traffic has cured.
+    /// Adds the line that the scenario may lack to each violation that traffic has repaired.
     pub(crate) fn suggest_repair(&self, outcome: &mut Outcome) {
         for (property, violation) in &mut outcome.violations {
             let failure = self.convergence.failures.iter().find(|(name, _)| *name == property.name);
@@ -92,7 +92,7 @@ impl Simulation {
         self.recovery.convergence.has_lagged || self.options.has_check()
     }
 
-    /// Stops looking for the traffic that cures a failure, if there has been one.
+    /// Stops looking for the traffic that repairs a failure, if there has been one.
     pub(super) const fn end_diagnosis(&mut self) {
         if self.recovery.convergence.failed_after.is_some() {
             self.recovery.convergence.repair = None;
@@ -144,9 +144,9 @@ impl Simulation {
     fn end_wait(&mut self, unconverged: &[&'static str], offered: Repair) {
         let wait = &mut self.recovery.convergence;
         wait.since = None;
-        for (name, cure) in &mut wait.failures {
-            if cure.is_none() && !unconverged.contains(name) {
-                *cure = wait.repair;
+        for (name, repaired_by) in &mut wait.failures {
+            if repaired_by.is_none() && !unconverged.contains(name) {
+                *repaired_by = wait.repair;
             }
         }
 

@@ -72,10 +72,10 @@ fn on_tokio_only_operations_of_the_same_handle_wait_for_a_write() {
         tokio::fs::write(folder.join("other"), "").await.unwrap();
         file.metadata().await.unwrap();
 
-        let patience = SECOND / 50;
-        assert!(timeout(patience, file.sync_all()).await.is_err());
-        assert!(timeout(patience, file.set_len(0)).await.is_err());
-        assert!(timeout(patience, file.try_clone()).await.is_err());
+        let limit = SECOND / 50;
+        assert!(timeout(limit, file.sync_all()).await.is_err());
+        assert!(timeout(limit, file.set_len(0)).await.is_err());
+        assert!(timeout(limit, file.try_clone()).await.is_err());
     });
 }
 

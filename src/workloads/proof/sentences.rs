@@ -112,9 +112,10 @@ pub fn is_still_read(
             invoked.insert(event.process, event);
             continue;
         }
-        let Some(call) = invoked.remove(&event.process).filter(|_| event.phase == Phase::Ok) else {
+        let Some(call) = invoked.remove(&event.process) else { continue };
+        if event.phase != Phase::Ok {
             continue;
-        };
+        }
 
         if !call.operation.is_read() {
             last_updates.insert(key, call.request);

@@ -42,7 +42,7 @@ fn traffic_may_repair_replicas_only_if_the_scenario_says_so_and_the_violation_na
 }
 
 #[test]
-fn a_divergence_stands_if_the_run_is_stopped_while_it_looks_for_a_cure() {
+fn a_divergence_stands_if_the_run_is_stopped_during_the_further_traffic() {
     for observer in OBSERVERS {
         let whole = run(Repair::Never, observer, &[APART]);
         let limit = format!("limits.events={}", whole.events - 10);

@@ -9,10 +9,18 @@ static REGISTER: Description = Description {
     ..Description::new("register")
 };
 
-/// What a restarted node does with a request instead of serving it; `None`: it serves it.
-type Defect = fn(&Request, Duration) -> Option<Option<Reply>>;
+/// The response of a node to a request.
+enum Response {
+    Serves,
+    Ignores,
+    Refuses,
+    Fails,
+}
 
-/// Acknowledges everything, unless its defect objects.
+/// Decides the response of a restarted node, given the time since its start.
+type Defect = fn(&Request, Duration) -> Response;
+
+/// Acknowledges every request, until a restart turns its defect on.
 struct Register {
     defect: Defect,
     has_restarted: bool,
@@ -28,10 +36,16 @@ impl Node for Register {
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
         let age = ctx.now().since(LocalTime::default());
-        let objection = (self.defect)(&request, age).filter(|_| self.has_restarted);
-        if let Some(reply) = objection.unwrap_or(Some(Reply::ok(request.operation.value))) {
-            ctx.reply(request.token, reply);
-        }
+        let response =
+            if self.has_restarted { (self.defect)(&request, age) } else { Response::Serves };
+
+        let reply = match response {
+            Response::Serves => Reply::ok(request.operation.value),
+            Response::Ignores => return,
+            Response::Refuses => Reply::Refused("not now"),
+            Response::Fails => Reply::Fail("read-only session"),
+        };
+        ctx.reply(request.token, reply);
     }
 }
 
@@ -49,12 +63,16 @@ fn run(defect: Defect, set: &[&str]) -> RunReport {
     run_on(&system, &scenario, &RunOptions::default()).unwrap()
 }
 
-const REFUSED: Option<Reply> = Some(Reply::Refused("not now"));
+impl Response {
+    fn only_if(self, condition: bool) -> Self {
+        if condition { self } else { Self::Serves }
+    }
+}
 
-const NONE: Defect = |_, _| None;
-const ALL_LATE: Defect = |_, age| (age.as_secs() < 10).then_some(REFUSED);
+const NONE: Defect = |_, _| Response::Serves;
+const ALL_LATE: Defect = |_, age| Response::Refuses.only_if(age.as_secs() < 10);
 const UPDATES_LATE: Defect =
-    |request, age| (age.as_secs() < 10 && !request.operation.is_read()).then_some(REFUSED);
+    |request, age| Response::Refuses.only_if(age.as_secs() < 10 && !request.operation.is_read());
 
 #[test]
 fn an_outage_at_the_end_of_the_load_is_followed_to_its_end() {
@@ -83,13 +101,14 @@ fn an_outage_at_the_end_of_the_load_passes_a_service_level_only_if_it_ends_in_ti
 /// The defects that hit only the client with this endpoint.
 const fn of_one_client<const ENDPOINT: u32>() -> [Defect; 3] {
     [
-        |request, _| (request.token.client == ENDPOINT).then_some(None),
+        |request, _| Response::Ignores.only_if(request.token.client == ENDPOINT),
         |request, _| {
-            let is_hit = request.token.client == ENDPOINT && !request.operation.is_read();
-            is_hit.then_some(Some(Reply::Fail("read-only session")))
+            Response::Fails
+                .only_if(request.token.client == ENDPOINT && !request.operation.is_read())
         },
         |request, _| {
-            (request.token.client == ENDPOINT && request.operation.is_read()).then_some(REFUSED)
+            Response::Refuses
+                .only_if(request.token.client == ENDPOINT && request.operation.is_read())
         },
     ]
 }
