@@ -196,6 +196,11 @@ impl RecoveryPhase {
             || self.is_cut_off(node)
     }
 
+    /// Whether messages between these nodes are lost in at least one direction.
+    pub(crate) fn is_link_cut(&self, one: NodeId, other: NodeId) -> bool {
+        self.health.severed(NOW).is_some_and(|links| links.separates(one.into(), other.into()))
+    }
+
     /// Whether a lasting cut does more than isolate some nodes from the live ones. A live node may
     /// then lag for ever in a correct system, because it cannot hear the leader.
     pub(crate) fn has_partial_cut(&self) -> bool {

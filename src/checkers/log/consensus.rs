@@ -120,9 +120,13 @@ impl Consensus {
                 let live_since = run.recovery.live_since(node).unwrap_or(limit);
                 // A new leader may never see the last proposals of an old one. Their instances stay
                 // open until clients send more.
-                let is_abandoned = self.last_chosen < Some(id)
-                    && run.log_of(self.group).leader().is_some_and(|leader| leader != node);
+                let other_leader = run.log_of(self.group).leader().filter(|leader| *leader != node);
+                let is_abandoned = self.last_chosen < Some(id) && other_leader.is_some();
+                // Under a partial cut, a node may reach a majority and still not hear the leader.
+                let is_cut_from_leader =
+                    other_leader.is_some_and(|leader| run.recovery.is_link_cut(node, leader));
                 if !is_abandoned
+                    && !is_cut_from_leader
                     && run.recovery.running_since(node).is_some_and(|since| since <= proposed.at)
                     && !instance.learned.contains_key(&node)
                     && self.caught_up.get(&node).is_none_or(|&through| through < id)
@@ -279,6 +283,15 @@ mod tests {
         let back = left.at(150).fault_ends(0);
         assert_ok(&check(&back.clone().at(160)));
         assert_violation(&check(&back.at(161).limit_passes()), "node#0 never learns");
+    }
+
+    #[test]
+    fn a_proposer_need_not_learn_while_it_cannot_hear_the_leader() {
+        let elected = || chosen().leader(1, 1).at(100).recovery_phase();
+        assert_ok(&check(&elected().isolate(1, 0).at(200).limit_passes()));
+
+        let other_cut = check(&elected().isolate(2, 0).at(200).limit_passes());
+        assert_violation(&other_cut, "node#0 never learns");
     }
 
     #[test]
