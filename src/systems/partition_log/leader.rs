@@ -216,7 +216,10 @@ impl Broker {
         };
         let in_sync = Voters::of(ctx.nodes().filter(is_in_sync));
         let is_current = assignment.generation == self.generation;
-        if !is_current || in_sync == assignment.in_sync || in_sync.members().len() < quorum {
+        // A node of a lost proposal stays required until a new generation rules that proposal out.
+        let is_unchanged =
+            in_sync == assignment.in_sync && required.iter().all(|node| in_sync.contains(*node));
+        if !is_current || is_unchanged || in_sync.members().len() < quorum {
             return Ok(());
         }
         ctx.cover("partition.in-sync-changed");
