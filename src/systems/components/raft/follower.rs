@@ -26,7 +26,7 @@ impl<C: Command> Raft<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         if self.is_stale(request.generation) {
-            self.respond(from, request.round, AppendResult::Stale, ctx);
+            self.reject_stale(from, ctx);
             return Ok(());
         }
         self.follow(from, request.generation, ctx)?;
@@ -120,6 +120,12 @@ impl<C: Command> Raft<C> {
         self.votes.clear();
         self.me.on_leader_contact(ctx);
         Ok(())
+    }
+
+    /// Tells a deposed leader the current generation. The response acknowledges no round: that node
+    /// may lead the current generation by now, and would take the round for one of its new ones.
+    pub(super) fn reject_stale(&self, leader: NodeId, ctx: &mut Ctx<'_, C>) {
+        self.respond(leader, Round(0), AppendResult::Stale, ctx);
     }
 
     pub(super) fn respond(

@@ -96,7 +96,7 @@ impl<C: Command> Raft<C> {
     ) -> DiskResult {
         let SnapshotRequest { generation, round, position, body } = request;
         if self.is_stale(generation) {
-            self.respond(from, round, AppendResult::Stale, ctx);
+            self.reject_stale(from, ctx);
             return Ok(());
         }
         self.follow(from, generation, ctx)?;
