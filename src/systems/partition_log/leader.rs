@@ -16,6 +16,9 @@ use crate::partition_log::follower::{channel_frame, generation_ends};
 use crate::partition_log::producers::Producers;
 use crate::partition_log::{Batch, Ctx, PartitionMessage};
 
+/// A leader steps down if its proposals have no effect for this many election timeouts.
+const PROPOSAL_TIMEOUTS: u32 = 4;
+
 /// The state of a leader.
 pub struct Leadership {
     /// The epoch of the newest connection.
@@ -25,6 +28,8 @@ pub struct Leadership {
     /// this leader has proposed, because any proposal may still take effect. Kafka calls this the
     /// maximal ISR.
     required: SortedSet<NodeId>,
+    /// Since when it has proposed a new in-sync set in vain.
+    proposes_since: Option<LocalTime>,
     pub(super) producers: Producers,
 }
 
@@ -64,7 +69,8 @@ impl Broker {
         let assignment = self.metadata.state().expect("the metadata names this node as the leader");
         let required = assignment.in_sync.members().iter().copied().collect();
         let producers = Producers::of(&self.log);
-        self.leadership = Some(Leadership { epoch, followers, required, producers });
+        self.leadership =
+            Some(Leadership { epoch, followers, required, proposes_since: None, producers });
         ctx.peers().for_each(|peer| self.connect(peer, ctx));
         // The only replica gets no acknowledgement that would commit its old events.
         self.commit_replicated(ctx);
@@ -196,7 +202,8 @@ impl Broker {
         }
         let (now, mark) = (ctx.now(), self.high_water_mark.get());
         let quorum = (self.settings.parts.in_sync_min)(ctx.cluster_size());
-        let Some(Leadership { followers, required, .. }) = &mut self.leadership else {
+        let Some(Leadership { followers, required, proposes_since, .. }) = &mut self.leadership
+        else {
             return Ok(());
         };
         let is_responsive =
@@ -220,6 +227,12 @@ impl Broker {
         let is_unchanged =
             in_sync == assignment.in_sync && required.iter().all(|node| in_sync.contains(*node));
         if !is_current || is_unchanged || in_sync.members().len() < quorum {
+            *proposes_since = None;
+            return Ok(());
+        }
+        // A leader that cannot reach the leader of the metadata would block the log for ever.
+        if now.since(*proposes_since.get_or_insert(now)) > PROPOSAL_TIMEOUTS * timeout_max {
+            self.step_down(ctx);
             return Ok(());
         }
         ctx.cover("partition.in-sync-changed");
@@ -228,8 +241,8 @@ impl Broker {
         self.propose(next, ctx)
     }
 
-    /// Steps down because no majority responds. Another node may already lead, so producers must
-    /// not wait here.
+    /// Steps down because no majority responds, or the metadata is out of reach. Another node may
+    /// already lead, so producers must not wait here.
     fn step_down(&mut self, ctx: &mut Ctx<'_>) {
         (self.leadership, self.leader) = (None, None);
         ctx.claim_role(self.generation, Role::Follower);
