@@ -7,10 +7,11 @@
 //! damage to the last synced records, nor a missing file. To detect a missing file, check
 //! [`is_first_start`](elara_base::node::context::Machine::is_first_start).
 
+use std::collections::VecDeque;
 use std::fmt;
 
 use elara_base::node::context::Disk;
-use elara_base::node::disk::{DiskError, FileId, OpenMode};
+use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
 use elara_base::primitives::ids::{Generation, LogIndex};
 use elara_patterns::write_ahead_log::{LAG_UNKNOWN, LogEnd, LogTail, RecordView, Replay, append};
 
@@ -20,6 +21,8 @@ pub struct Journal {
     tail: LogTail,
     /// The last durable record.
     synced: LogIndex,
+    /// The background syncs that have not been reported, each with the last record that it covers.
+    syncing: VecDeque<(DiskTicket, LogIndex)>,
 }
 
 /// Shows only what a power failure could lose, because a counterexample lists each change.
@@ -39,6 +42,7 @@ impl Journal {
     /// # Errors
     /// `Lost` if a durable record is damaged; the file is not changed. Otherwise, disk errors. The
     /// node should stop, because it cannot recover its state.
+    #[track_caller]
     pub fn open(disk: &mut Disk<'_>, name: &str) -> Result<(Self, Vec<Vec<u8>>), DiskError> {
         let bytes = match disk.read_all(name) {
             Err(DiskError::NotFound) => Vec::new(),
@@ -57,13 +61,14 @@ impl Journal {
         disk.rename(temporary, name)?;
         disk.sync_directory(name.rsplit_once('/').map_or("", |(directory, _)| directory))?;
         let tail = replay.tail();
-        Ok((Self { file, tail, synced: tail.index }, records))
+        Ok((Self { file, tail, synced: tail.index, syncing: VecDeque::new() }, records))
     }
 
     /// Appends a record. It is durable after [`sync`](Self::sync).
     ///
     /// # Errors
     /// Disk errors. The node should stop, and open the journal again after a restart.
+    #[track_caller]
     pub fn append(&mut self, disk: &mut Disk<'_>, payload: &[u8]) -> Result<(), DiskError> {
         let (index, generation) = (self.tail.index.next(), Generation(0));
         let lag = u8::try_from(self.tail.index.0 - self.synced.0).unwrap_or(LAG_UNKNOWN);
@@ -77,10 +82,56 @@ impl Journal {
     ///
     /// # Errors
     /// Disk errors, as in [`append`](Self::append).
+    #[track_caller]
     pub fn sync(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
+        // If a background sync fails, it drops the dirty pages, and this one would succeed.
+        for &(ticket, _) in &self.syncing {
+            disk.finish_sync(ticket)?;
+        }
         disk.sync(self.file)?;
         self.synced = self.tail.index;
         Ok(())
+    }
+
+    /// Begins to make the current records durable, and returns at once. The node goes on with other
+    /// inputs, and may append more. Pass the arguments of its `on_disk` to
+    /// [`on_disk`](Self::on_disk).
+    #[track_caller]
+    pub fn start_sync(&mut self, disk: &mut Disk<'_>) -> DiskTicket {
+        let ticket = disk.start_sync(self.file);
+        self.syncing.push_back((ticket, self.tail.index));
+        ticket
+    }
+
+    /// Handles the end of a [background sync](Self::start_sync). The ticket of another file is
+    /// ignored.
+    ///
+    /// # Errors
+    /// The error of the sync, as in [`append`](Self::append). Its records are lost, and no later
+    /// sync brings them back.
+    pub fn on_disk(
+        &mut self,
+        ticket: DiskTicket,
+        result: Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let position = self.syncing.iter().position(|(own, _)| *own == ticket);
+        if let Some((_, last)) = position.and_then(|position| self.syncing.remove(position)) {
+            result?;
+            self.synced = self.synced.max(last);
+        }
+        Ok(())
+    }
+
+    /// The number of records, including those from before the node's start.
+    #[must_use]
+    pub const fn written(&self) -> u64 {
+        self.tail.index.0
+    }
+
+    /// The number of records that are known to be durable. They are the first ones.
+    #[must_use]
+    pub const fn durable(&self) -> u64 {
+        self.synced.0
     }
 }
 

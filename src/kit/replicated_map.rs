@@ -6,9 +6,9 @@
 //!             -> the node with the client replies
 //! ```
 //!
-//! Reads go through the log too, so the map is linearizable if the log is correct. There are no
-//! sessions, so a client must not retry an update that got no response: it could execute twice. The
-//! shipped systems have sessions, and serve reads faster.
+//! If reads go through the log too, the map is linearizable as long as the log is correct. A
+//! protocol with a read index or a lease can serve them directly. There are no sessions, so a
+//! client must not retry an update that got no response: it could execute twice.
 
 use std::fmt;
 use std::io::Write;
@@ -54,6 +54,34 @@ impl ReplicatedMap {
             machine.reply(token, reply);
         }
         (!functions::is_read(&operation.function)).then_some(id)
+    }
+
+    /// Answers a `read` from the current state, without the log. The caller must have proven that
+    /// this state is current, for example with a read index.
+    ///
+    /// # Panics
+    /// If the request is an update.
+    pub fn read(&self, request: &Request, machine: &mut Machine<'_>) {
+        assert!(request.operation.is_read(), "an update must go through the log");
+        let value = self.objects.get(&request.operation.key).cloned().unwrap_or_default();
+        machine.reply(request.token, Reply::ok(value));
+    }
+
+    /// The state after the commands that were applied, as JSON. Equal states give equal bytes.
+    #[must_use]
+    pub fn snapshot(&self) -> Vec<u8> {
+        let objects = self.objects.iter().filter(|(_, value)| **value != Value::Nil);
+        serde_json::to_vec(&objects.collect::<Vec<_>>()).expect("values can be written")
+    }
+
+    /// Replaces the state by a snapshot. Clients whose commands it covers get no response.
+    ///
+    /// # Panics
+    /// If the bytes are not from [`snapshot`](Self::snapshot).
+    pub fn restore(&mut self, snapshot: &[u8]) {
+        let objects: Vec<(Value, Value)> =
+            serde_json::from_slice(snapshot).expect("the bytes are from `snapshot`");
+        self.objects = objects.into_iter().collect();
     }
 
     fn execute(&mut self, operation: &Operation) -> Reply {
@@ -116,6 +144,24 @@ fn decode(command: &[u8]) -> Option<(RequestId, Operation)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_snapshot_replaces_the_whole_state() {
+        let map_of = |key: i64, value: Value| {
+            let mut map = ReplicatedMap::default();
+            map.execute(&Operation { function: "write".into(), key: key.into(), value });
+            map
+        };
+        let mut source = map_of(1, Value::list([7.into(), "text".into()]));
+        let snapshot = source.snapshot();
+
+        let mut target = map_of(2, 8.into());
+        target.restore(&snapshot);
+        assert_eq!(target.objects, source.objects);
+
+        source.execute(&Operation { function: "read".into(), key: 3.into(), value: Value::Nil });
+        assert_eq!(source.snapshot(), snapshot, "a read changes nothing");
+    }
 
     #[test]
     fn a_command_is_readable_and_survives_encoding() {
