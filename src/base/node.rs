@@ -25,7 +25,7 @@ pub mod state;
 pub mod tap;
 pub mod timers;
 pub mod unsynced;
-mod variant;
+pub mod variant;
 
 use std::fmt;
 use std::hash::Hash;
@@ -38,8 +38,11 @@ use crate::primitives::ids::{NodeId, RequestId};
 pub use crate::primitives::names::INITIAL_VERSION;
 use crate::primitives::text::Text;
 
-/// A message between nodes, of a type that the system defines. It moves from the sender to the
-/// receiver without encoding.
+/// The size of a message on the wire, unless its system states another.
+const MESSAGE_BYTES: usize = 64;
+
+/// A message of one of elara's own systems and hosts. A user's cluster describes its messages with
+/// closures instead.
 ///
 /// A panic in any of its methods (including `Hash`, `Clone` and `Drop`) ends the run with the
 /// verdict *violation* (`panic`), which names the sender.
@@ -53,7 +56,7 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
 
     /// The message's size on the wire in bytes, for bandwidth.
     fn size(&self) -> usize {
-        64
+        MESSAGE_BYTES
     }
 
     /// The response to this message from a machine that has power but whose process is down, such
@@ -81,14 +84,16 @@ impl Message for () {}
 /// A panic, in a handler or in any other code of a node, ends the run with the verdict *violation*
 /// (`panic`).
 pub trait Node: Sized + 'static {
-    /// The messages between nodes.
-    type Message: Message;
+    /// The messages between nodes. They move from the sender to the receiver without encoding.
+    type Message: Clone + fmt::Debug + 'static;
     /// The identity of a timer: setting an equal value again reschedules the timer.
     type Timer: Copy + Ord + fmt::Debug + Hash + 'static;
 
     /// The node starts, for the first time or after a crash. Only the disk's contents survive a
     /// crash.
-    fn on_start(&mut self, ctx: &mut Context<'_, Self>);
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        let _ = ctx;
+    }
 
     /// A message arrived.
     fn on_message(&mut self, from: NodeId, message: Self::Message, ctx: &mut Context<'_, Self>) {

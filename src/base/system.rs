@@ -1,28 +1,8 @@
 //! The description of a system: all that the rest of elara knows about it.
 //!
 //! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a
-//! [`Description`], so your own system is treated like the shipped ones. Omitted fields have
-//! conservative defaults:
-//!
-//! ```
-//! # use elara_base as elara;
-//! use std::time::Duration;
-//!
-//! use elara::system::{Description, OptionKind, OptionSchema};
-//!
-//! static COUNTERS: Description = Description {
-//!     about: "Counts requests, each node for itself.",
-//!     options: &[OptionSchema {
-//!         name: "write-back",
-//!         kind: OptionKind::Duration(Duration::from_millis(50)),
-//!         about: "how long a count stays in memory",
-//!         exceeds: &[],
-//!     }],
-//!     promises: Some(&["progress"]),
-//!     ..Description::new("counters")
-//! };
-//! assert_eq!(COUNTERS.options.len(), 1);
-//! ```
+//! [`Description`], so a user's cluster is treated like the shipped systems. Those write theirs by
+//! hand, and the builder `elara::Cluster` derives one.
 //!
 //! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that
 //! are off.
@@ -31,7 +11,9 @@ mod config;
 pub mod deployment;
 mod host_profile;
 pub mod inputs;
+mod kinds;
 mod lower_bound;
+mod node_config;
 
 use std::any::Any;
 use std::fmt;
@@ -42,7 +24,9 @@ use crate::primitives::file_system::FileSystem;
 use crate::primitives::ids::NodeId;
 pub use crate::system::config::SystemConfig;
 pub use crate::system::host_profile::{HostProfile, RunCost, Visibility};
+pub use crate::system::kinds::{AtMost, NodeKind};
 pub use crate::system::lower_bound::{LowerBound, TooLow};
+pub use crate::system::node_config::{NodeConfig, SWITCH};
 
 /// The coverage point of a run in which a node stopped during its recovery. The simulation sets it,
 /// for all systems.
@@ -88,9 +72,12 @@ pub struct Description {
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
-    /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all
-    /// alike. With `None`, a swarm keeps all nodes.
-    pub nodes_min: Option<usize>,
+    /// Its kinds of nodes, with their tolerance; at least one.
+    pub kinds: &'static [NodeKind],
+    /// Whether its nodes need connections that deliver each message once and in order.
+    pub needs_ordered_links: bool,
+    /// For a user's cluster: a JSON object with the keys that its scenarios may leave out.
+    pub default_keys: Option<&'static str>,
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -130,15 +117,11 @@ pub struct Description {
     /// `epoch`.
     pub generation_name: &'static str,
 
-    // Only elara's own systems and hosts set the rest.
     /// The kind of host that runs its nodes.
-    #[doc(hidden)]
     pub host: HostProfile,
     /// The hosts that each of its clusters has besides the nodes of the scenario.
-    #[doc(hidden)]
     pub other_hosts: &'static [OtherHost],
     /// Its texts for `elara explain` and for lessons.
-    #[doc(hidden)]
     pub presentation: Presentation,
 }
 
@@ -188,7 +171,6 @@ impl Description {
     /// Whether reports need the `Debug` text of a message to name it. That is so if the table of
     /// names has a key for a nested variant, such as `Core(Append(`.
     #[must_use]
-    #[doc(hidden)]
     pub fn has_wrapped_messages(&self) -> bool {
         self.presentation.message_names.iter().copied().flatten().any(|(key, _)| key.contains('('))
     }
@@ -208,7 +190,9 @@ impl Description {
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
-            nodes_min: None,
+            kinds: &[NodeKind::MAJORITY],
+            needs_ordered_links: false,
+            default_keys: None,
             other_hosts: &[],
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,
@@ -224,6 +208,18 @@ impl Description {
             generation_name: "generation",
             presentation: Presentation::NONE,
         }
+    }
+
+    /// Whether it must go on without some of its nodes.
+    #[must_use]
+    pub fn tolerates_losses(&self) -> bool {
+        self.kinds.iter().any(NodeKind::tolerates_losses)
+    }
+
+    /// Whether any of its nodes take actions.
+    #[must_use]
+    pub fn has_actions(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.has_actions)
     }
 
     /// The coverage points (named places in the code) that a run can reach: the listed ones, and
@@ -292,19 +288,8 @@ pub enum Assumption {
     NoRestoredDisks,
     /// No disk loses or changes synced data.
     DurableDisks,
-    /// Every node is up again in the end, because some nodes have tasks that no other node can take
-    /// over.
-    AllNodesReturn,
     /// The error of a wall clock never exceeds its stated bound.
     BoundedClockError,
-    /// Messages and timers are late only by the faults that the system
-    /// [survives](Description::survives). A swarm then makes no stepped runs, and leaves the whole
-    /// network as the scenario states it.
-    BoundedDelays,
-    /// At most a minority of the voters is down or recovering at once, as a protocol needs that
-    /// recovers without a disk. A node is recovering between its claims `Recovering` and
-    /// `Recovered`.
-    MajorityStaysUp,
 }
 
 /// Bounds of the latencies in a cluster, and its size: upper ones for `staleness`, lower ones for
@@ -385,6 +370,8 @@ pub enum OptionKind {
     Size(u64),
     /// One of these words; the first is the default.
     OneOf(&'static [&'static str]),
+    /// One of these words. Each seed of a swarm draws one, unless the scenario states it.
+    Choice(&'static [&'static str]),
     /// Any text that is not executed.
     Text(&'static str),
     /// A text that the system executes, such as a command line; empty by default. The command line
@@ -420,7 +407,6 @@ pub enum OptionValue {
 impl OptionKind {
     /// The default value; `None` for voters and nodes.
     #[must_use]
-    #[doc(hidden)]
     pub fn default_value(self) -> Option<OptionValue> {
         Some(match self {
             Self::Duration(duration) => OptionValue::Duration(duration),
@@ -429,7 +415,7 @@ impl OptionKind {
                 OptionValue::Count(count)
             }
             Self::Size(size) => OptionValue::Size(size),
-            Self::OneOf(words) => OptionValue::Word(words[0]),
+            Self::OneOf(words) | Self::Choice(words) => OptionValue::Word(words[0]),
             Self::Text(text) => OptionValue::Text(text.to_owned()),
             Self::Command => OptionValue::Text(String::new()),
             Self::Voters | Self::Node => return None,
@@ -439,7 +425,9 @@ impl OptionKind {
     /// Whether a value is of this kind.
     fn accepts(self, value: &OptionValue) -> bool {
         match (self, value) {
-            (Self::OneOf(words), OptionValue::Word(word)) => words.contains(word),
+            (Self::OneOf(words) | Self::Choice(words), OptionValue::Word(word)) => {
+                words.contains(word)
+            }
             (Self::Voters, OptionValue::Nodes(_)) | (Self::Node, OptionValue::Node(_)) => true,
             (kind, value) => kind.default_value().is_some_and(|default| {
                 std::mem::discriminant(&default) == std::mem::discriminant(value)

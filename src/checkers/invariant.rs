@@ -12,6 +12,7 @@ use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::ids::NodeId;
@@ -27,14 +28,37 @@ use crate::{Awaited, Evidence, Property, STEADY, Verdict, Violation, When};
 /// A running node, and its memory.
 pub type NodeMemory<'a> = (NodeId, &'a dyn Any);
 
-/// Writes the memory of a node as `{:?}` does.
-pub type StateFormat = fn(&dyn Any, &mut dyn fmt::Write) -> fmt::Result;
+/// Writes the memory of a node; `None` if the node has another type.
+type WriteState = dyn Fn(&dyn Any, &mut dyn fmt::Write) -> Option<fmt::Result> + Send + Sync;
 
-/// The format of nodes of the type `N`.
-#[must_use]
-pub fn debug_format<N: fmt::Debug + 'static>() -> StateFormat {
-    |memory, text| {
-        write!(text, "{:?}", memory.downcast_ref::<N>().expect("all nodes have one type"))
+/// The way in which reports show the memory of nodes, for each of their types.
+#[derive(Clone, Default)]
+pub struct StateFormat(Vec<Arc<WriteState>>);
+
+impl StateFormat {
+    /// Shows nodes of the type `N` with this function.
+    pub fn add<N: 'static>(
+        &mut self,
+        write: impl Fn(&N, &mut dyn fmt::Write) -> fmt::Result + Send + Sync + 'static,
+    ) {
+        self.0.push(Arc::new(move |memory, text| Some(write(memory.downcast_ref()?, text))));
+    }
+
+    /// Whether it shows no node.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Writes the memory of a node; `None` if nodes of its type are not shown.
+    pub fn write(&self, memory: &dyn Any, text: &mut dyn fmt::Write) -> Option<fmt::Result> {
+        self.0.iter().find_map(|write| write(memory, text))
+    }
+}
+
+impl fmt::Debug for StateFormat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StateFormat({} types)", self.0.len())
     }
 }
 
@@ -59,8 +83,10 @@ pub struct StateDump {
     pub backtrace: Vec<String>,
 }
 
-/// The memory of the running nodes, in the order of their ids. A node that is down has no memory,
-/// so it is missing; so is one that has not started yet.
+/// The memory of the running nodes of the type `N`, in the order of their ids.
+///
+/// A node that is down has no memory, so it is missing. So is one that has not started yet, and one
+/// that is Byzantine because it has a twin.
 pub struct NodeStates<'a, N> {
     nodes: &'a [NodeMemory<'a>],
     node_type: PhantomData<&'a N>,
@@ -74,14 +100,20 @@ impl<'a, N: 'static> NodeStates<'a, N> {
 
     /// Each node, with its id. In the text of an error, an id becomes the node's name.
     pub fn with_ids(&self) -> impl Iterator<Item = (NodeId, &'a N)> + use<'a, N> {
-        let typed = |node: &'a dyn Any| node.downcast_ref().expect("all nodes have one type");
-        self.nodes.iter().map(move |&(id, node)| (id, typed(node)))
+        self.nodes.iter().filter_map(|&(id, node)| Some((id, node.downcast_ref()?)))
+    }
+
+    /// The nodes of another type, in a cluster with several kinds of nodes.
+    #[must_use]
+    pub const fn of<Other: 'static>(&self) -> NodeStates<'a, Other> {
+        NodeStates { nodes: self.nodes, node_type: PhantomData }
     }
 
     /// Each ordered pair of two different nodes: both `(a, b)` and `(b, a)`.
-    pub fn pairs(&self) -> impl Iterator<Item = (&'a N, &'a N)> {
-        self.with_ids().flat_map(|(id, one)| {
-            let others = self.with_ids().filter(move |(other, _)| *other != id);
+    pub fn pairs(&self) -> impl Iterator<Item = (&'a N, &'a N)> + use<'a, N> {
+        let all = self.of::<N>();
+        self.with_ids().flat_map(move |(id, one)| {
+            let others = all.with_ids().filter(move |(other, _)| *other != id);
             others.map(move |(_, other)| (one, other))
         })
     }
@@ -164,10 +196,14 @@ impl Invariant {
 pub struct Inspection<'a> {
     /// The time, and the event that the last handler has handled.
     pub moment: Moment,
+    /// When that handler began. It may have waited for the disk since.
+    pub input_at: Instant,
     /// The node of that handler; `None` if the simulation itself has acted.
     pub handled_by: Option<NodeId>,
     /// The running nodes.
     pub nodes: &'a [NodeMemory<'a>],
+    /// Whether a node waits for its disk inside a handler. Its memory is then ahead of the run.
+    pub is_unfinished: &'a dyn Fn(NodeId) -> bool,
     /// Dumps their states, if the run records states now.
     pub dump: &'a dyn Fn() -> Option<Box<StateDump>>,
 }
@@ -234,7 +270,7 @@ impl InvariantChecker {
                 let live =
                     run.recovery.nodes().filter(|node| run.recovery.live_since(*node).is_some());
                 let live: Vec<_> = live.map(|node| node.to_string()).collect();
-                format!("on {} while {faults}", live.join(", "))
+                format!("among {} while {faults}", live.join(", "))
             }
         };
 
@@ -260,14 +296,20 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
-        let Inspection { moment, handled_by, nodes, dump } = inspection;
+        let Inspection { moment, input_at, handled_by, nodes, is_unfinished, dump } = inspection;
         match (self.when, handled_by) {
             (When::Always, Some(node)) => {
-                self.evaluate(moment.at, nodes);
+                if nodes.iter().any(|(node, _)| is_unfinished(*node)) {
+                    let finished = nodes.iter().filter(|(node, _)| !is_unfinished(*node));
+                    self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>());
+                } else {
+                    self.evaluate(moment.at, nodes);
+                }
                 if self.is_false() {
                     let message = format!("`{}` is false after a step of {node}", self.name);
                     let violation = Violation::new(moment, self.with_problem(message));
-                    return Err(violation.because(Evidence::breaks(moment, node, self.name)));
+                    let input = Moment { at: input_at, ..moment };
+                    return Err(violation.because(Evidence::breaks(input, node, self.name)));
                 }
             }
             (When::Eventually, _) if run.recovery.has_begun() => {

@@ -31,7 +31,6 @@ mod recovery_phase;
 mod recent;
 pub mod recorded;
 pub mod registry;
-mod rule;
 mod run_state;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -49,7 +48,6 @@ pub use patience::Patience;
 pub use property::{Category, Property, Severity, When};
 pub use recovery_phase::{Awaited, RecoveryPhase, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
-pub use rule::Rule;
 
 /// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is
 /// a [`Counterexample`](recorded::Counterexample).

@@ -25,7 +25,7 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     affected.nodes.retain(|node| !span.unaffected.contains(node));
     if span.origin == FaultOrigin::RecoveryPhase {
         let outage = describe_fault(&affected.nodes, Duration::ZERO);
-        return format!("{outage} for good, to test that a majority is enough (see `tail`)");
+        return format!("{outage} for good, to test that the other nodes are enough");
     }
 
     // The run may end before a delayed power failure reaches all of its nodes.

@@ -139,6 +139,9 @@ impl<'a> Listing<'a> {
                     None => sentence,
                 }
             }
+            Step::Action { node, action } => {
+                format!("{} takes the action {action}", words.node(node))
+            }
             Step::Retry { client, to } => {
                 format!("c{client} repeats its request at {}", words.node(to))
             }
@@ -303,7 +306,9 @@ impl<'a> Listing<'a> {
 const fn node_of(step: &Step) -> Option<NodeId> {
     match *step {
         Step::Deliver(message) => Some(message.to),
-        Step::Timer { node, .. } | Step::Restart { node, .. } => Some(node),
+        Step::Timer { node, .. } | Step::Action { node, .. } | Step::Restart { node, .. } => {
+            Some(node)
+        }
         Step::Request { to, .. } | Step::Retry { to, .. } | Step::Reconfigure { to, .. } => {
             Some(to)
         }
@@ -316,6 +321,7 @@ const fn is_main_event(step: &Step, event: &Event) -> bool {
     match step {
         Step::Timer { .. } => matches!(event.fact, Fact::TimerFired { .. }),
         Step::Restart { .. } => matches!(event.fact, Fact::Stopped(_)),
+        Step::Action { .. } => matches!(event.fact, Fact::FaultBegan { .. }),
         Step::Wait(_) => false,
         _ => matches!(event.fact, Fact::Delivered { .. } | Fact::Lost { .. }),
     }

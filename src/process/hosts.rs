@@ -175,8 +175,8 @@ pub static SERVICE: Description = Description {
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     file_system: FileSystem::Ext4,
     presentation: Presentation {
-        text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. \
-            The program is the test itself.",
+        text: "The test of a service writes its scenario when it fails. The program is the \
+            test itself.",
         message_names: &[PACKET_NAMES],
         ..Presentation::NONE
     },

@@ -13,7 +13,7 @@ use std::time::Duration;
 use elara_base::history::Operation;
 use elara_base::node::context::Context;
 use elara_base::node::disk::{DiskResult, DiskTicket};
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
 use elara_base::node::kernel::{KernelHooks, Orphan};
@@ -77,10 +77,9 @@ impl ProgramSettings {
     #[must_use]
     pub fn host(self) -> Box<dyn Host> {
         let (settings, shared) = (Rc::new(self), Rc::default());
-        Box::new(
-            Nodes::new(move |id| Program::new(id, Rc::clone(&settings), Rc::clone(&shared)))
-                .with_kernel_hooks(),
-        )
+        Box::new(NodeHost::with_kernel_hooks(move |id| {
+            Program::new(id, Rc::clone(&settings), Rc::clone(&shared))
+        }))
     }
 }
 

@@ -30,7 +30,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use elara_base::node::disk::{DiskResult, DiskTicket};
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::intervention::InterventionOrder;
 use elara_base::node::kernel::{KernelHooks, Orphan};
 use elara_base::node::{Detached, Node, Request, Symptoms};
@@ -53,7 +53,7 @@ use crate::servers::setup::Setup;
 /// The machines of a run with real servers and this many clients.
 pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
     let site = Rc::new(Site::new(deployment, clients));
-    let nodes = Nodes::new(move |id| {
+    let nodes = NodeHost::with_kernel_hooks(move |id| {
         let site = Rc::clone(&site);
         if id.index() < site.deployment.size() {
             return Member::Server(Server::new(id, site));
@@ -61,7 +61,7 @@ pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
         let setup = (id == site.administrator).then(|| Setup::new(&site));
         Member::Client(ClientProgram::new(id, site, setup))
     });
-    Box::new(nodes.with_kernel_hooks())
+    Box::new(nodes)
 }
 
 /// Checks before a run that the folder and the programs of all commands exist.

@@ -4,8 +4,9 @@ use std::cell::RefCell;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::system::NodeKind;
 use elara_simulation::world::cluster::{Cluster, Region};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::codec::Codec;
 use crate::entries::{entries, read_entries};
@@ -13,8 +14,9 @@ use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, shorten};
 use crate::keys::{Keys, Object};
 use crate::schema::{self, reference};
+use crate::suggest::name_hint;
 use crate::target::{self, nodes_value};
-use crate::values::{count, expected_number, list_of, non_empty_list_of, text};
+use crate::values::{count, expected_number, non_empty_list_of, text};
 
 const NODES_MAX: u64 = 10_000;
 const REGIONS_MAX: usize = 1_000;
@@ -29,24 +31,18 @@ impl Object for Cluster {
         keys.key(
             "nodes",
             "the nodes' names, or how many there are (then they are called n1, n2 ..., for \
-             programs n0, n1 ...)",
+             programs n0, n1 ...); with several kinds of nodes, the number of each",
         )
         .synonyms(&["size", "count", "servers", "replicas"])
         .required(&mut self.names, NAMES);
         keys.publish(|context| {
+            self.add_kinds(context.kinds);
             self.add_other_hosts(context.other_hosts);
             context.nodes.set(self.clone()).expect("a scenario has one cluster");
         });
 
         keys.key("regions", "the regions, each with its nodes; a node is in at most one")
             .omit_default(&mut self.regions, REGIONS);
-
-        // A file lists only the spared members, and not the hosts that the system adds.
-        let (mut spared, hosts): (Vec<_>, Vec<_>) =
-            self.spared.iter().partition(|node| self.members().any(|member| member == **node));
-        keys.key("spared", "the nodes that the nemesis, and targets such as `any`, leave out")
-            .omit_default(&mut spared, SPARED);
-        self.spared = [spared, hosts].concat();
     }
 }
 
@@ -55,10 +51,18 @@ const NAMES: Codec<Vec<String>> = Codec::new(
         schema::any_of([
             schema::non_empty_list(&reference("name")),
             schema::number("integer", 1, NODES_MAX),
+            schema::map(None, &schema::number("integer", 1, NODES_MAX)),
         ])
     },
     |json, context| {
+        let [kind] = context.kinds else { return read_kind_sizes(json, context.kinds) };
         let names = read_names(json, context.first_node_number)?;
+        check_size(json, kind, names.len())?;
+        if let Some(name) = names.iter().find(|name| kind.twins > 0 && name.ends_with("-twin")) {
+            let problem = format!("`{name}` looks like the name of a twin");
+            return Err(Problem::at(json, problem).hint("list only the original nodes"));
+        }
+
         match context.other_hosts.iter().find(|host| names.iter().any(|name| name == host.name)) {
             Some(host) => {
                 let problem = format!("the system has a host `{}` already", host.name);
@@ -67,26 +71,10 @@ const NAMES: Codec<Vec<String>> = Codec::new(
             None => Ok(names),
         }
     },
-    |names, cluster| json!(names[..names.len() - cluster.other_hosts]),
-);
-
-pub const SPARED: Codec<Vec<NodeId>> = Codec::new(
-    || schema::list(&reference("name")),
-    |json, context| {
-        let cluster = context.cluster();
-        let named = list_of(target::read_node(cluster))(json)?;
-        if named.iter().any(|node| node.index() >= cluster.members().len()) {
-            return Err(Problem::at(json, "only nodes of `cluster.nodes` can be spared")
-                .hint("leave the other hosts out"));
-        }
-        if cluster.members().all(|node| named.contains(&node)) {
-            return Err(Problem::at(json, "all nodes are spared")
-                .hint("leave one out, or remove the nemesis"));
-        }
-
-        Ok(cluster.members().filter(|node| named.contains(node)).collect())
+    |names, cluster| match &cluster.kinds[..] {
+        [] | [_] => json!(names[..cluster.members().len()]),
+        kinds => kinds.iter().map(|kind| (kind.name.clone(), kind.nodes.len())).collect(),
     },
-    |nodes, cluster| nodes_value(nodes, cluster),
 );
 
 pub const REGIONS: Codec<Vec<Region>> = Codec::new(
@@ -97,6 +85,34 @@ pub const REGIONS: Codec<Vec<Region>> = Codec::new(
         regions.iter().map(entry).collect()
     },
 );
+
+/// Reads the number of nodes of each kind, such as `{ "broker": 3, "controller": 1 }`, and returns
+/// their names.
+fn read_kind_sizes(json: &Json, kinds: &[NodeKind]) -> Decoded<Vec<String>> {
+    let usual: Value = kinds.iter().map(|kind| (kind.name, kind.count_max)).collect();
+    if !json.is_object() {
+        let problem = Problem::expected(json, "the number of nodes of each kind");
+        return Err(problem.hint(format!("write {usual}")));
+    }
+
+    let mut sizes: Vec<usize> = kinds.iter().map(|kind| kind.count_max).collect();
+    for entry in entries(json, "the kinds of nodes")? {
+        let Some(position) = kinds.iter().position(|kind| kind.name == entry.key) else {
+            let problem = format!("the cluster has no kind of node `{}`", shorten(&entry.key));
+            let hint = name_hint(&entry.key, kinds.iter().map(|kind| kind.name));
+            return Err(Problem::at_id(entry.id, problem).hint(hint));
+        };
+        sizes[position] = count(1..=NODES_MAX)(&entry.value)? as usize;
+        check_size(&entry.value, &kinds[position], sizes[position])?;
+    }
+    Ok(Cluster::names_of_kinds(kinds, &sizes))
+}
+
+/// Rejects a number of nodes that contradicts the tolerance of their kind.
+fn check_size(json: &Json, kind: &NodeKind, size: usize) -> Decoded<()> {
+    let hint = || format!("use at least {} nodes", kind.count_min);
+    kind.check_count(size).map_err(|problem| Problem::at(json, problem).hint(hint()))
+}
 
 /// Reads the names of the nodes. If only their number is given, they count from `first_number`.
 fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {

@@ -13,7 +13,9 @@ use elara_base::primitives::time::Instant;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
 
-use crate::codec::{Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME};
+use crate::codec::{
+    Codec, DURATION, FLAG, INTERNED_TEXT, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME,
+};
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::fault::details::{
@@ -21,7 +23,7 @@ use crate::fault::details::{
 };
 pub use crate::fault::table::FAULTS;
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
-use crate::keys::{KeySchema, Keys, ObjectSchema};
+use crate::keys::{Context, KeySchema, Keys, ObjectSchema};
 use crate::maintenance::{administer_keys, damage_keys, grace_key, upgrade_keys};
 use crate::schema::{self, reference};
 use crate::suggest::{self, KnownName};
@@ -119,6 +121,7 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
         Fault::Reconfigure { members } => keys
             .key(name, "the new members, or random ones: a majority of the nodes, or most of them")
             .required(members, MEMBERS),
+        Fault::Action { target, action } => action_keys(target, action, keys),
         Fault::Restart { target } => {
             keys.key(name, "the nodes to start").required(target, TARGET);
         }
@@ -126,6 +129,31 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             keys.key(name, "the nodes to heal; `all` heals everything").required(target, TARGET);
         }
     }
+}
+
+/// The value of `action` that lets the seed choose.
+const ANY_ACTION: &str = "any";
+
+fn action_keys(target: &mut Target, action: &mut Option<&'static str>, keys: &mut Keys<'_>) {
+    let mut text = action.unwrap_or(ANY_ACTION);
+    keys.key("action", "the `Debug` text of the action, or `any`")
+        .required(&mut text, INTERNED_TEXT);
+    *action = Some(text).filter(|text| *text != ANY_ACTION);
+
+    keys.key("on", "its node; of several, one is drawn; default `all`")
+        .synonyms(&["target", "nodes", "node"])
+        .defaulted(target, TARGET);
+    keys.check(check_has_actions);
+}
+
+/// Rejects an action in a scenario whose nodes have none.
+pub(super) fn check_has_actions(json: &Json, context: &Context<'_>) -> Decoded<()> {
+    let system = context.system.get();
+    if system.has_actions() {
+        return Ok(());
+    }
+    let problem = format!("the nodes of {} have no actions", system.name);
+    Err(Problem::at(json, problem).hint("Rust nodes of your own get them with `Nodes::action`"))
 }
 
 /// Lists the key `for`, which says how long a fault lasts. `codec` reads a duration for a fault at

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{DEFAULT_DESCRIPTION, Description, OtherHost};
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeKind, OtherHost};
 use elara_simulation::world::cluster::Cluster;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
@@ -46,6 +46,8 @@ pub struct Context<'a> {
     pub functions: Cell<Functions>,
     /// The number in the name of the first node, if the cluster is given by its size.
     pub first_node_number: usize,
+    /// The system's kinds of nodes.
+    pub kinds: &'static [NodeKind],
     /// The hosts that the system adds to the cluster.
     pub other_hosts: &'static [OtherHost],
     /// The directory of the file.
@@ -72,6 +74,7 @@ impl<'a> Context<'a> {
             consistency: None,
             functions: Cell::new(Functions::Any),
             first_node_number: 1,
+            kinds: DEFAULT_DESCRIPTION.kinds,
             other_hosts: &[],
             folder: String::new(),
             client_count: Cell::new(0),

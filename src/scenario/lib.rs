@@ -282,7 +282,7 @@ impl Scenario {
     ) -> Result<Self, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let mut tree = parse_tree(&document)?;
+        let mut tree = parse_tree(&document, systems)?;
         let mut scenario = read(&mut tree, systems, Path::new(file))
             .map_err(|problem| document.error(&tree, problem))?;
 
@@ -327,7 +327,7 @@ impl Scenario {
     ) -> Result<ScenarioError, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let tree = parse_tree(&document)?;
+        let tree = parse_tree(&document, &[])?;
 
         let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
         Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
@@ -401,6 +401,7 @@ impl Scenario {
         keys.key("workload", "what the clients do").amended(|keys| self.workload.keys(keys));
         keys.publish(|context| context.client_count.set(self.workload.groups().count() as u64));
         keys.key("network", "the network").amended(|keys| self.network.keys(keys));
+        keys.check(|json, _| self.check_links(json));
         keys.key("disk", "each node's disk").amended(|keys| self.disk.keys(keys));
         keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
         keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
@@ -478,6 +479,7 @@ impl Scenario {
         let description = self.system.description;
         self.recovery = description.host.default_recovery();
         self.disk = DiskOptions::of(description.file_system);
+        self.network.ordered = description.needs_ordered_links;
 
         if context.workload.is_some() || description.host.is_defined_by_workload {
             self.workload = workload::defaults_of_kind(json, context)?;
@@ -485,6 +487,28 @@ impl Scenario {
             self.workload.operations = workload::default_operations(description);
         }
         Ok(())
+    }
+
+    /// Rejects a network on which the nodes need not work.
+    fn check_links(&self, json: &Json) -> Decoded<()> {
+        if self.system.description.needs_ordered_links && !self.network.ordered {
+            let problem = format!("{} states that it needs ordered links", self.system.name());
+            return Err(Problem::at_key(json, "network", problem).hint("leave `ordered` out"));
+        }
+        Ok(())
+    }
+
+    /// Rejects a `tail` that would leave nodes out which the system needs.
+    fn check_tail(&self, json: &Json) -> Decoded<()> {
+        if self.tail.unwrap_or_default() == HealScope::All
+            || self.system.description.tolerates_losses()
+        {
+            return Ok(());
+        }
+
+        let problem = format!("{} may lose no node, so all must be healed", self.system.name());
+        let hint = "leave `tail` out, or state `may_lose` for a kind of node of your cluster";
+        Err(Problem::at_key(json, "tail", problem).hint(hint))
     }
 
     /// Lists the keys that say which faults happen: at stated times (`faults`), at random
@@ -507,10 +531,11 @@ impl Scenario {
         .defaulted(&mut self.budget, word());
         keys.key(
             "tail",
-            "the nodes that the recovery phase heals: `all`, a `majority`, or a connected majority \
-            around which all cuts last (`core`); default: all, or drawn by a swarm",
+            "the nodes that the recovery phase heals: `all`, the `majority` that the system needs, \
+            or such a `core` around which all cuts last; default: all, or drawn by a swarm",
         )
         .omit_none(&mut self.tail, word());
+        keys.check(|json, _| self.check_tail(json));
     }
 
     /// Lists the keys that say how a run is judged, and those of lessons and recorded failures.

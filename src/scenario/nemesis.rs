@@ -94,7 +94,7 @@ const SWARM: Variant = Variant::new(
 );
 
 /// The faults that a swarm's list cannot give by their name alone.
-const NOT_IN_SWARMS: [&str; 4] = ["restart", "heal", "administer", "execute"];
+const NOT_IN_SWARMS: [&str; 5] = ["restart", "heal", "administer", "execute", "action"];
 
 /// The faults with a part that no seed can draw: a command, a version or a process.
 const STATED_IN_SWARMS: [&str; 6] =

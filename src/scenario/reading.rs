@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use elara_base::system::Description;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+use serde_json::Value;
 
 use crate::error::{Decoded, Document};
 use crate::json::{IdAllocator, Json, Origin};
@@ -11,12 +12,18 @@ use crate::servers::shipped;
 use crate::workload::read_kind;
 use crate::{Scenario, ScenarioError, blank, comment, overrides, read_version, to_value};
 
-/// Parses the file and applies the overrides.
-pub fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
+/// Parses the file, completes it if it is about a user's cluster, and applies the overrides.
+pub fn parse_tree(
+    document: &Document<'_>,
+    systems: &[&'static Description],
+) -> Result<Json, ScenarioError> {
     let mut ids = IdAllocator::default();
     let mut tree =
         Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
     expand_short_forms(&mut tree, &mut ids);
+    if let Some(keys) = default_keys(&tree, systems) {
+        add_default_keys(&mut tree, &keys, &mut ids);
+    }
 
     for (index, option) in document.overrides.iter().enumerate() {
         overrides::apply(&mut tree, index, option, &mut ids)?;
@@ -25,6 +32,38 @@ pub fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
 
     shipped::expand(&mut tree, &mut ids);
     Ok(tree)
+}
+
+/// The system that a scenario names.
+fn named_system(json: &Json, systems: &[&'static Description]) -> Option<&'static Description> {
+    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
+    systems.iter().copied().find(|system| Some(system.name) == kind)
+}
+
+/// The keys that the builder of the scenario's cluster implies. If a program has only one cluster,
+/// the scenario need not name it.
+fn default_keys(json: &Json, systems: &[&'static Description]) -> Option<Value> {
+    let is_named = json.get("system").is_some_and(|system| system.get("options").is_none());
+    let system = match systems {
+        [only] if !is_named && json.get("servers").is_none() => only,
+        _ => named_system(json, systems)?,
+    };
+    Some(serde_json::from_str(system.default_keys?).expect("the builder has written it"))
+}
+
+/// Adds the keys that an object lacks, also inside its objects.
+fn add_default_keys(object: &mut Json, defaults: &Value, ids: &mut IdAllocator) {
+    if !object.is_object() {
+        return;
+    }
+
+    let origin = object.origin;
+    for (key, default) in defaults.as_object().into_iter().flatten() {
+        match object.get_mut(key) {
+            Some(own) => add_default_keys(own, default, ids),
+            None => object.insert(key, Json::from_value(default.clone(), origin, ids), ids),
+        }
+    }
 }
 
 /// The tree of a scenario that has no text.
@@ -52,9 +91,8 @@ pub fn read(json: &mut Json, systems: &[&'static Description], file: &Path) -> D
 
     // The system is read after the cluster, because its options may name nodes. But the names of
     // the nodes and the known workloads depend on the system, so it is looked up here.
-    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
-    let system = systems.iter().find(|system| Some(system.name) == kind);
-    let workloads = elara_workloads::known(system.map_or(systems, std::slice::from_ref));
+    let system = named_system(json, systems);
+    let workloads = elara_workloads::known(system.as_ref().map_or(systems, std::slice::from_ref));
     let (workload, consistency) = read_kind(json, &workloads)?;
 
     let folder = file.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -62,6 +100,7 @@ pub fn read(json: &mut Json, systems: &[&'static Description], file: &Path) -> D
         workload,
         consistency,
         first_node_number: system.and_then(|system| system.host.first_node_number).unwrap_or(1),
+        kinds: system.unwrap_or(&DEFAULT_DESCRIPTION).kinds,
         other_hosts: system.map(|system| system.other_hosts).unwrap_or_default(),
         folder: folder.unwrap_or(Path::new(".")).to_string_lossy().into_owned(),
         ..Context::new(systems)

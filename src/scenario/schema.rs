@@ -274,7 +274,7 @@ fn option_schema(kind: OptionKind) -> Value {
         OptionKind::CountUpTo(_, max) => number("integer", 1, max),
         OptionKind::Limit(_) => number("integer", 1, u64::MAX),
         OptionKind::Size(_) => reference("size"),
-        OptionKind::OneOf(words) => one_of(words),
+        OptionKind::OneOf(words) | OptionKind::Choice(words) => one_of(words),
         OptionKind::Text(_) | OptionKind::Command => text(),
         OptionKind::Voters => non_empty_list(&reference("name")),
         OptionKind::Node => reference("name"),

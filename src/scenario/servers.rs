@@ -19,7 +19,7 @@ use elara_simulation::world::options::DiskOptions;
 use elara_workloads::commands::COMMANDS;
 use serde_json::json;
 
-use crate::cluster::{REGIONS, SPARED};
+use crate::cluster::REGIONS;
 use crate::codec::{Codec, FLAG, Named, POSITIVE_DURATION, TEXT, number32, words};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
@@ -109,13 +109,6 @@ impl Scenario {
     /// Lists the keys of `cluster`, whose nodes are the servers.
     pub(super) fn region_keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the cluster", "The regions of the servers.");
-        keys.key("spared", "not for servers, which have this key in their kind")
-            .omit_default(&mut Vec::new(), SPARED);
-        keys.check(|json, _| {
-            let Some(spared) = json.get("spared") else { return Ok(()) };
-            let hint = "write \"spared\": true in their entry of `servers`";
-            Err(Problem::at(spared, "real servers are spared by kind").hint(hint))
-        });
         keys.key("regions", "the regions, each with its servers; a server is in at most one")
             .omit_default(&mut self.cluster.regions, REGIONS);
     }

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::codec::{Codec, DURATION, FLAG, INTERNED_TEXT, number32};
 use crate::error::{Decoded, Problem};
+use crate::fault::check_has_actions;
 use crate::json::Json;
 use crate::keys::{Context, Keys, Object, join_with_and};
 use crate::script::{CLIENT, operation_keys};
@@ -65,7 +66,7 @@ const FIRINGS: Codec<Firings> = Codec::new(
 );
 
 /// Each kind of step before its keys are read, with the key that identifies it.
-fn blank_steps() -> [(&'static str, Step); 9] {
+fn blank_steps() -> [(&'static str, Step); 10] {
     let node = NodeId(0);
     let delivery =
         MessageName { from: node, to: node, kind: "", sent_in: None, skip: 0, is_copy: false };
@@ -75,6 +76,7 @@ fn blank_steps() -> [(&'static str, Step); 9] {
         ("request", Step::Request { client: 0, to: node, operation: None }),
         ("retry", Step::Retry { client: 0, to: node }),
         ("reconfigure", Step::Reconfigure { to: node, members: Vec::new() }),
+        ("action", Step::Action { node, action: "" }),
         ("crash", Step::Restart { node, loses_power: false, after_disk_waits: None }),
         ("power-failure", Step::Restart { node, loses_power: true, after_disk_waits: None }),
         ("reconnect", Step::Reconnect([node; 2])),
@@ -152,6 +154,11 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
         Step::Reconfigure { to, members } => {
             keys.key("reconfigure", "the new members").required(members, NODES);
             keys.key("to", "the node that gets the request").required(to, NODE);
+        }
+        Step::Action { node, action } => {
+            keys.key("action", "the `Debug` text of the action").required(action, INTERNED_TEXT);
+            keys.key("on", "its node").required(node, NODE);
+            keys.check(check_has_actions);
         }
         Step::Restart { node, loses_power, after_disk_waits } => {
             let key = if *loses_power { "power-failure" } else { "crash" };

@@ -88,8 +88,10 @@ pub(super) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) 
 
     let normalized = normalize(name);
     let distance = |known: &str| strsim::damerau_levenshtein(&normalized, &known.to_lowercase());
-    let distances = known.into_iter().map(|known| (distance(known), known));
-    distances.filter(|&(distance, _)| is_near(distance)).min().map(|(_, known)| known)
+    let near = known.into_iter().filter(|known| is_near(distance(known)));
+    // Typos are rare in the first letter.
+    let has_other_initial = |known: &str| known.chars().next() != normalized.chars().next();
+    near.min_by_key(|known| (distance(known), has_other_initial(known), *known))
 }
 
 /// The hint for an unknown name: "did you mean ...?", or else a list of the known names.

@@ -217,7 +217,9 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opti
         OptionKind::CountUpTo(_, max) => OptionValue::Count(count(1..=max)(json)?),
         OptionKind::Limit(_) => OptionValue::Count(count(1..=u64::MAX)(json)?),
         OptionKind::Size(_) => OptionValue::Size(size(json)?),
-        OptionKind::OneOf(words) => OptionValue::Word(one_of("word", words.to_vec())(json)?),
+        OptionKind::OneOf(words) | OptionKind::Choice(words) => {
+            OptionValue::Word(one_of("word", words.to_vec())(json)?)
+        }
         OptionKind::Text(_) | OptionKind::Command => OptionValue::Text(text(json)?.to_owned()),
         OptionKind::Voters => OptionValue::Nodes(distinct_nodes(json, cluster)?),
         OptionKind::Node => OptionValue::Node(read_node(cluster)(json)?),

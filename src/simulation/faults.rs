@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use elara_base::node::host::Input;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -238,13 +239,14 @@ impl Simulation {
         true
     }
 
-    /// Appends a fault to the schedule, and begins it at once. It is for the restarts and
+    /// Appends a fault to the schedule, and begins it at once. It is for the restarts, actions and
     /// membership changes of a stepped run, which are not planned in advance.
     pub(super) fn begin_fault_of_step(&mut self, fault: Fault) {
         let index = self.options.faults.len() as ScheduleIndex;
         self.options.faults.push(ScheduledFault::new(self.now, fault));
+        let fault_id = self.faults.spans.len();
         assert!(self.begin_fault(index), "a step names its nodes");
-        self.faults.spans.last_mut().expect("it has begun").origin = FaultOrigin::Step;
+        self.faults.spans[fault_id].origin = FaultOrigin::Step;
     }
 
     /// Carries out a fault whose targets have been resolved to `nodes`.
@@ -311,6 +313,10 @@ impl Simulation {
             }
             Fault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
             Fault::Administer { command, .. } => self.administer(fault_id, command, nodes[0]),
+            Fault::Action { action, .. } => {
+                let action = action.expect("it was drawn with its node");
+                self.deliver_input(nodes[0], self.cause, Input::Action(action));
+            }
             Fault::Heal { target } => match target {
                 Target::All => self.heal_all_but(&self.spared_by(fault_id)),
                 _ => self.heal_nodes(nodes),
@@ -361,6 +367,7 @@ impl Simulation {
             Fault::Reconfigure { .. } if lasts.is_some() => self.give_up_request(fault_id),
             Fault::Administer { .. } if lasts.is_some() => self.give_up_command(fault_id),
             Fault::Administer { .. }
+            | Fault::Action { .. }
             | Fault::Restart { .. }
             | Fault::Reconfigure { .. }
             | Fault::Heal { .. } => {}
@@ -391,9 +398,9 @@ impl Simulation {
     pub(super) fn nemesis_took_effect(&self) -> bool {
         let steps = self.observer.outcome.played.steps.as_ref();
         steps.is_some_and(|steps| !steps.is_empty())
-            || self
-                .due_faults()
-                .any(|(_, scheduled, took_effect)| took_effect && scheduled.can_be_held_back)
+            || self.due_faults().any(|(_, scheduled, took_effect)| {
+                took_effect && scheduled.can_be_held_back && scheduled.fault.is_disturbance()
+            })
     }
 
     /// Records that a fault begins, because of the trace event `cause`.

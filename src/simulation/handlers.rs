@@ -11,7 +11,7 @@ use elara_base::node::script::RETURNED;
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
-use elara_base::trace::{Fact, Stop};
+use elara_base::trace::{Fact, Moment, Stop};
 
 use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
@@ -79,7 +79,21 @@ impl Simulation {
             self.adopt_orphans(node);
         }
         if self.observer.checkers.has_invariants() {
-            self.check_invariants(Some(node), cause);
+            self.check_invariants_when_finished(node, cause);
+        }
+    }
+
+    /// Checks the invariants after a handler: now, or when it has stopped waiting for the disk.
+    fn check_invariants_when_finished(&mut self, node: NodeId, cause: u64) {
+        let machine = &mut self.machines[node.index()];
+        // A real process publishes its state itself, when it has reached it.
+        let waits_for_disk = machine.busy_until > self.now + machine.handler_time
+            && !self.options.host.has_processes;
+
+        let input = Moment { at: self.now, event: cause };
+        machine.unfinished_input = waits_for_disk.then_some(input);
+        if !waits_for_disk {
+            self.check_invariants(Some(node), input);
         }
     }
 
@@ -200,6 +214,11 @@ impl Simulation {
                 return;
             }
 
+            if let Some(input) = machine.unfinished_input.take() {
+                self.check_invariants(Some(node), input);
+                continue;
+            }
+
             let Some(QueuedInput { cause, input }) = machine.mailbox.pop_front() else { return };
             if let Input::Timer(timer) = input
                 && !machine.timers.take_waiting(timer)
@@ -225,7 +244,9 @@ impl Simulation {
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
             Effect::Claim(group, claim) => {
                 self.track_claim(node, group, claim);
-                self.record_in_group(cause, node, group, Fact::Claimed(claim));
+                if !self.options.cluster.is_byzantine(node) {
+                    self.record_in_group(cause, node, group, Fact::Claimed(claim));
+                }
                 self.check_claim_triggers(node, claim);
             }
             Effect::CoveragePoint(point) => {

@@ -1,11 +1,12 @@
 //! Runs a simulation up to a time, to look inside its machines instead of judging them.
 
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use elara_base::node::Detached;
 use elara_base::node::disk::DiskDriver;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 
 use crate::Simulation;
@@ -20,7 +21,67 @@ pub struct RunDisks {
     pub at_end: SortedMap<NodeId, SimulatedDisk>,
 }
 
+/// The times by which the nodes of a cluster work while nothing fails.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeTimes {
+    /// The delay of the shortest timer, which is above zero.
+    pub shortest_timer: Duration,
+    /// The delay of the longest timer.
+    pub longest_timer: Duration,
+    /// The time until the first leader, or else until the first message. For nodes that count
+    /// ticks, only this shows their timeouts.
+    pub first_reaction: Duration,
+}
+
+/// [`Simulation::measure_times`] ends after this many events, or this many messages between nodes.
+const MEASURED_EVENTS_MAX: u32 = 5_000;
+const MEASURED_MESSAGES_MAX: u64 = 100;
+
 impl Simulation {
+    /// Watches the beginning of the run. `None` if no node sets a timer in it.
+    #[must_use]
+    pub fn measure_times(mut self) -> Option<NodeTimes> {
+        let mut delays = SortedSet::new();
+        let mut first_message = None;
+
+        // If a node panics, the real runs will report that.
+        let _ = catch_node_panic(|| {
+            let mut seen = SortedSet::new();
+            self.begin();
+            for _ in 0..MEASURED_EVENTS_MAX {
+                for machine in &self.machines {
+                    for (timer, deadline) in machine.timers.deadlines() {
+                        if deadline > self.now && seen.insert((machine.id, timer, deadline)) {
+                            delays.insert(deadline.since(self.now));
+                        }
+                    }
+                }
+
+                let messages = self.observer.outcome.node_messages;
+                if messages > 0 {
+                    first_message.get_or_insert(self.now);
+                }
+                match self.queue.pop() {
+                    Some((at, event))
+                        if at < self.options.recovery_start()
+                            && messages < MEASURED_MESSAGES_MAX =>
+                    {
+                        self.dispatch(at, event);
+                    }
+                    _ => return,
+                }
+            }
+        });
+        self.drop_nodes();
+
+        let first_leader = self.observer.outcome.leaders.first().map(|span| span.from);
+        Some(NodeTimes {
+            shortest_timer: *delays.first()?,
+            longest_timer: *delays.last()?,
+            first_reaction: first_leader.or(first_message).unwrap_or_default().since(Instant::ZERO),
+        })
+    }
+
     /// Runs all events up to a time, and then gives up the real processes of a node for a debugger.
     /// `None` if the node has none then, or if the run ends before.
     #[must_use]

@@ -66,11 +66,11 @@ mod states;
 mod steps;
 pub mod world;
 
-use elara_base::node::Node;
 use elara_base::node::disk::DiskTicket;
 use elara_base::node::effects::Effects;
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::timers::TimerKey;
+use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::queue::EventQueue;
 use elara_base::primitives::time::Instant;
@@ -187,12 +187,12 @@ pub struct Simulation {
 impl Simulation {
     /// Creates a cluster of nodes of one type. `factory` builds a node at each start and restart.
     #[must_use]
-    pub fn new<N: Node>(
+    pub fn new<N: Node<Message: Message>>(
         options: SimulationOptions,
         factory: impl Fn(NodeId) -> N + 'static,
         checkers: Checkers,
     ) -> Self {
-        Self::with_host(options, Box::new(Nodes::new(factory)), checkers)
+        Self::with_host(options, Box::new(NodeHost::new(factory)), checkers)
     }
 
     /// Creates a cluster whose processes `host` runs.

@@ -235,6 +235,7 @@ impl Simulation {
         let nemesis_took_effect = self.nemesis_took_effect();
         let unfinished_reads =
             self.clients.iter().map(|slot| slot.client.unfinished_reads() as u64).sum();
+        let message_counts = self.host.message_counts();
         self.drop_nodes();
         self.end_schedules();
 
@@ -249,6 +250,7 @@ impl Simulation {
             silent_losses: self.faults.silent_losses,
             power_losses: self.faults.power_losses,
             waiting,
+            message_counts,
             ..observed
         };
         self.recovery.suggest_repair(&mut outcome);

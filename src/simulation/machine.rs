@@ -14,6 +14,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::primitives::traced::Traced;
+use elara_base::trace::Moment;
 
 use crate::faults::FaultId;
 use crate::options::SimulationOptions;
@@ -93,6 +94,9 @@ pub(super) struct SimulatedMachine {
     /// The trace event that caused the handler whose effects are pending.
     pub pending_cause: u64,
     pub busy_until: Instant,
+    /// The input of a handler that still waits for the disk. The node's memory is already as that
+    /// handler will leave it, which a crash may yet prevent.
+    pub unfinished_input: Option<Moment>,
     /// The time of the queued wake-up; others are stale.
     pub wake_at: Option<Instant>,
     /// When the connections of earlier processes are polled next; `None` if there are none.
@@ -175,6 +179,7 @@ impl SimulatedMachine {
             pending: VecDeque::new(),
             pending_cause: 0,
             busy_until: Instant::ZERO,
+            unfinished_input: None,
             wake_at: None,
             orphan_poll: None,
             paused_since: None,
@@ -289,6 +294,7 @@ impl SimulatedMachine {
         self.timers = Timers::default();
         self.wake_at = None;
         self.busy_until = Instant::ZERO;
+        self.unfinished_input = None;
         self.paused_since = None;
         self.paused_by.clear();
         self.sync_causes.clear();

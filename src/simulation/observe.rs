@@ -396,18 +396,27 @@ impl Outcome {
 }
 
 impl Simulation {
-    /// Shows the memory of the nodes to the invariants, after a node has handled `event`.
-    pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, event: u64) {
+    /// Shows the memory of the honest nodes to the invariants, after a node has handled `input`.
+    pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, input: Moment) {
         let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
         let nodes: Vec<_> = running
+            .filter(|machine| !self.options.cluster.is_byzantine(machine.id))
             .filter_map(|machine| Some((machine.id, self.host.memory(machine.id)?)))
             .collect();
 
-        let moment = Moment { at: self.now, event };
+        let moment = Moment { at: self.now, ..input };
         let states = &self.states;
         let dump =
             &|| if states.has_budget() { states.dump(moment.at, &nodes, None) } else { None };
-        let inspection = Inspection { moment, handled_by, nodes: &nodes, dump };
+        let is_unfinished = &|node: NodeId| self.machines[node.index()].unfinished_input.is_some();
+        let inspection = Inspection {
+            moment,
+            input_at: input.at,
+            handled_by,
+            nodes: &nodes,
+            is_unfinished,
+            dump,
+        };
 
         // An invariant catches its own panics. As node code, it does not print them.
         let observer = &mut self.observer;

@@ -16,7 +16,7 @@ use elara_checkers::invariant::StateFormat;
 use crate::client::step::Steps;
 use crate::client::workload::{Repair, WorkloadOptions};
 use crate::world::assumptions::Assumptions;
-use crate::world::cluster::Cluster;
+use crate::world::cluster::{Cluster, KindTolerance};
 use crate::world::fault::{EventFilter, ScheduledFault, Trigger};
 use crate::world::nemesis::HealScope;
 use crate::world::nemesis::swarm::Swarm;
@@ -62,8 +62,8 @@ pub struct SimulationOptions {
     pub steps: Option<Steps>,
     /// The assumptions that random faults must not break; `None`: they may break anything.
     pub budget: Option<Assumptions>,
-    /// The voters, if the system relies on a majority of them staying up.
-    pub majority_of: Option<Vec<NodeId>>,
+    /// The failures that each kind of node tolerates. Without an entry, all nodes must return.
+    pub tolerance: Vec<KindTolerance>,
     /// The time until the recovery phase. No fault begins after it.
     pub duration: Duration,
     /// The nodes that the recovery phase heals.
@@ -89,8 +89,8 @@ pub struct SimulationOptions {
     pub states_from: Option<Instant>,
     /// Later times in which no snapshots are taken.
     pub snapshots_skipped: Vec<Range<Instant>>,
-    /// The format of those states, if the nodes have one.
-    pub state_format: Option<StateFormat>,
+    /// The format of those states.
+    pub state_format: StateFormat,
     /// The reader of system calls and packets.
     pub tap: Option<Arc<dyn Tap>>,
 }
@@ -114,7 +114,7 @@ impl Default for SimulationOptions {
             swarm: None,
             steps: None,
             budget: None,
-            majority_of: None,
+            tolerance: Vec::new(),
             tail: HealScope::All,
             duration: Duration::from_secs(10),
             recovery: HostProfile::RUST_NODES.default_recovery(),
@@ -127,7 +127,7 @@ impl Default for SimulationOptions {
             recording: RecordingLevel::Digest,
             states_from: None,
             snapshots_skipped: Vec::new(),
-            state_format: None,
+            state_format: StateFormat::default(),
             tap: None,
         }
     }

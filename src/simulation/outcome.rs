@@ -26,6 +26,8 @@ use crate::world::network::NetworkStatistics;
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
+    /// The number of messages that a user's nodes have sent, by kind. A kind may occur twice.
+    pub message_counts: Vec<(&'static str, u64)>,
     /// The violations in the order in which they were found, each with its property.
     pub violations: Vec<(Property, Violation)>,
     /// How many of them were found while the run was under way. The checkers found the others at
@@ -106,7 +108,7 @@ pub struct Outcome {
     /// How often a disk lost something unsynced before the recovery phase.
     pub lossy_power_failures: u64,
     /// When a majority was first down or recovering, if the system relies on the opposite.
-    pub majority_down: Option<Instant>,
+    pub too_many_down: Option<Instant>,
     /// The number of final reads that were left when their clients gave up.
     pub unfinished_reads: u64,
     /// How often each command of a fault has succeeded.

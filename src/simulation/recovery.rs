@@ -28,7 +28,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Fact, Milestone, Stage};
+use elara_base::trace::{Fact, Milestone, Moment, Stage};
 use elara_checkers::registry::PROGRESS;
 use elara_checkers::{Awaited, STEADY};
 use elara_workloads::generator::Probe;
@@ -119,7 +119,7 @@ impl Simulation {
         self.end_backlog();
         self.note_shortened_faults();
         // Idle nodes may never run a handler again.
-        self.check_invariants(None, self.cause);
+        self.check_invariants(None, Moment { at: self.now, event: self.cause });
         self.cause = 0;
 
         let mut steps = self.plan_steps();
@@ -263,7 +263,7 @@ impl Simulation {
     /// Heals the cuts under which the system has shown progress, to see it converge.
     fn repeat_without_cuts(&mut self) {
         self.heal_cuts();
-        self.check_invariants(None, 0);
+        self.check_invariants(None, Moment { at: self.now, event: 0 });
         self.begin_judging_convergence();
         self.continue_with(self.plan_steps());
     }

@@ -12,6 +12,7 @@ use elara_base::node::backtrace::own_frames;
 use elara_base::node::effects::Effect;
 use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::excerpt::TraceText;
@@ -36,13 +37,18 @@ pub(super) struct StateRecorder {
     from: Option<Instant>,
     /// Times without snapshots, which leave the budget to the moments that matter.
     skipped: Vec<Range<Instant>>,
-    format: Option<StateFormat>,
+    format: StateFormat,
     formatted_bytes: Cell<usize>,
     kept_bytes: usize,
     /// The node whose handler is running.
     running: Option<NodeId>,
-    /// The state before the latest handler, and that handler's notes.
-    before: Option<String>,
+    last_handlers: SortedMap<NodeId, LastHandler>,
+}
+
+/// The latest handler of a node.
+#[derive(Default)]
+struct LastHandler {
+    state_before: Option<String>,
     notes: Vec<Text>,
 }
 
@@ -51,7 +57,7 @@ impl StateRecorder {
         Self {
             from: options.states_from,
             skipped: options.snapshots_skipped.clone(),
-            format: options.state_format,
+            format: options.state_format.clone(),
             ..Self::default()
         }
     }
@@ -72,11 +78,12 @@ impl StateRecorder {
     /// Formats the memory of a node. Looking must not change the verdict, so a panic of `Debug` is
     /// only shown.
     fn text(&self, node: NodeId, memory: &dyn Any) -> Option<String> {
-        let format = self.format?;
         let mut text = LimitedText::default();
-        let text = match catch_node_panic(|| run_node_code(node, || format(memory, &mut text))) {
-            Ok(Ok(())) => text.0,
-            Ok(Err(fmt::Error)) => text.0 + "...",
+        let write = || run_node_code(node, || self.format.write(memory, &mut text));
+        let text = match catch_node_panic(write) {
+            Ok(None) => return None,
+            Ok(Some(Ok(()))) => text.0,
+            Ok(Some(Err(fmt::Error))) => text.0 + "...",
             Err(panic) => format!("its `Debug` panicked: {}", panic.message),
         };
 
@@ -99,10 +106,10 @@ impl StateRecorder {
             nodes.iter().filter_map(|&(node, memory)| Some((node, self.text(node, memory)?)));
         let mut dump =
             StateDump { at, states: states.collect(), handled_by, ..StateDump::default() };
-        if handled_by.is_some() {
-            dump.before.clone_from(&self.before);
-            dump.notes.clone_from(&self.notes);
-            dump.is_late = self.before.is_none() && !self.has_budget();
+        if let Some(handler) = handled_by.and_then(|node| self.last_handlers.get(&node)) {
+            dump.before.clone_from(&handler.state_before);
+            dump.notes.clone_from(&handler.notes);
+            dump.is_late = handler.state_before.is_none() && !self.has_budget();
         }
         Some(Box::new(dump))
     }
@@ -148,30 +155,31 @@ impl Simulation {
         }
 
         self.states.running = Some(node);
-        self.states.before = if self.states.has_budget() { self.state_of(node) } else { None };
+        let state_before = if self.states.has_budget() { self.state_of(node) } else { None };
+        self.states.last_handlers.insert(node, LastHandler { state_before, notes: Vec::new() });
     }
 
     #[cold]
     pub(super) fn after_watched_handler(&mut self, node: NodeId) {
         self.states.running = None;
-        self.keep_notes();
+        self.keep_notes(node);
         self.take_snapshot(node, self.effects.now);
     }
 
     /// Saves the notes that the latest handler has written, to show them if it has caused a
     /// violation.
-    fn keep_notes(&mut self) {
+    fn keep_notes(&mut self, node: NodeId) {
         let notes = self.effects.list.iter().filter_map(|(_, effect)| match effect {
             Effect::Note(_, note) if note.kind != NoteKind::State => Some(note.text.clone()),
             _ => None,
         });
-        self.states.notes = notes.collect();
+        self.states.last_handlers.entry(node).or_default().notes = notes.collect();
     }
 
     /// The state of a node that has panicked. It includes the notes of the handler, which never
     /// reach the trace.
     pub(super) fn dump_at_panic(&mut self, panic: &NodePanic) -> Option<Box<StateDump>> {
-        self.keep_notes();
+        self.keep_notes(panic.node);
         let memory =
             Vec::from_iter(self.host.memory(panic.node).map(|memory| (panic.node, memory)));
         let mut dump = self.states.dump(self.now, &memory, self.states.running)?;

@@ -18,8 +18,8 @@ pub mod partition_log;
 pub mod txn_kv;
 
 pub use elara_base::book::ShippedSystem;
-use elara_base::node::Node;
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
+use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SystemConfig;
 
@@ -82,7 +82,7 @@ pub static SYSTEMS: &[ShippedSystem] = &[
 
 /// Without a leader, nothing is left of a protocol that has one, so that ablation has nodes of
 /// another type.
-fn led_or<N: Node, L: Node>(
+fn led_or<N: Node<Message: Message>, L: Node<Message: Message>>(
     node: fn(NodeId, &SystemConfig) -> N,
     leaderless_node: fn(NodeId, &SystemConfig) -> L,
     config: SystemConfig,
@@ -91,6 +91,9 @@ fn led_or<N: Node, L: Node>(
     if is_leaderless { nodes(leaderless_node, config) } else { nodes(node, config) }
 }
 
-fn nodes<N: Node>(node: fn(NodeId, &SystemConfig) -> N, config: SystemConfig) -> Box<dyn Host> {
-    Box::new(Nodes::new(move |id| node(id, &config)))
+fn nodes<N: Node<Message: Message>>(
+    node: fn(NodeId, &SystemConfig) -> N,
+    config: SystemConfig,
+) -> Box<dyn Host> {
+    Box::new(NodeHost::new(move |id| node(id, &config)))
 }

@@ -11,7 +11,8 @@ use elara_checkers::{Checker, ClientCall, ClientCalls, Property, Verdict, Violat
 use crate::Workload;
 use crate::level::Level;
 
-pub(crate) static UNIQUE_IDS: Workload = Workload {
+/// Clients call `generate`, and no two of them may get the same value.
+pub static UNIQUE_IDS: Workload = Workload {
     functions: &[(&GENERATE, 1)],
     levels: || {
         vec![Level::new("unique", "No id is generated twice.", |_| Box::<Unique>::default())]

@@ -25,7 +25,8 @@ pub static REGISTER: Workload = Workload {
     ..Workload::new("register", "Values that are read and written; nil until they are written.")
 };
 
-pub(crate) static CAS_REGISTER: Workload = Workload {
+/// The workload `cas-register`.
+pub static CAS_REGISTER: Workload = Workload {
     name: "cas-register",
     alias: Some("lin-kv"),
     about: "A key-value store with compare-and-set.",

@@ -12,7 +12,7 @@ pub mod commands;
 mod counter;
 mod echo;
 pub mod generator;
-mod ids;
+pub mod ids;
 pub mod key_value;
 pub mod level;
 mod lock;

@@ -17,7 +17,8 @@ use crate::generator::{Choices, OperationGenerator, RunPlan};
 use crate::level::{Level, Method};
 use crate::messages::value_of;
 
-pub(crate) static LIST_APPEND: Workload = Workload {
+/// Transactions that append to lists and read them, as in Elle.
+pub static LIST_APPEND: Workload = Workload {
     alias: Some("txn-list-append"),
     functions: &[(&ON_LISTS, 1)],
     keys: 10,

@@ -37,7 +37,7 @@ macro_rules! machine_methods {
             self.machine_ref().group
         }
 
-        /// The number of declared nodes, including this one.
+        /// The number of nodes of all kinds, including this one.
         #[must_use]
         pub fn cluster_size(&self) -> usize {
             self.machine_ref().nodes as usize
@@ -120,9 +120,8 @@ macro_rules! machine_methods {
         }
 
         /// Whether a fault of the scenario makes this point in the code fail now: an early timeout,
-        /// a full buffer, a rare path. List the name in the system's
-        /// [`fault_points`](crate::system::Description::fault_points). It becomes a coverage point
-        /// when it fires.
+        /// a full buffer, a rare path. Declare the name with `fault_point` of the cluster. It
+        /// becomes a coverage point when it fires.
         #[must_use]
         pub fn fault_point(&mut self, name: &'static str) -> bool {
             let fires = self.machine_ref().fault_points.iter().any(|(_, point)| *point == name);
@@ -210,6 +209,13 @@ impl<'a, M, T> PartContext<'a, M, T> {
     pub fn send(&mut self, to: NodeId, message: M) {
         self.machine.effects.push(Effect::Send(to));
         self.outbox.messages.push(message);
+    }
+
+    /// [Sends](Self::send) each message to its receiver, which is a [`NodeId`] or its number.
+    pub fn send_all(&mut self, messages: impl IntoIterator<Item = (impl Into<NodeId>, M)>) {
+        for (to, message) in messages {
+            self.send(to.into(), message);
+        }
     }
 
     /// Sends a message to all peers.

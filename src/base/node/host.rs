@@ -2,23 +2,27 @@
 //!
 //! The event loop does not depend on the type of the nodes. It calls a [`Host`], which stores the
 //! processes of the cluster and their messages, and refers to messages and timers by small keys. So
-//! the loop is compiled once for all systems. [`Nodes`] is the host for any type of [`Node`].
+//! the loop is compiled once for all systems. [`NodeHost`] is the host for any [`Node`].
+
+mod actions;
+mod messages;
+mod processes;
+mod twins;
 
 use std::any::Any;
 use std::fmt;
 
-use slab::Slab;
-
-use crate::node::context::{Context, Machine};
+use crate::node::context::Machine;
 use crate::node::disk::{DiskError, DiskTicket};
-use crate::node::effects::Outbox;
+pub use crate::node::host::actions::{Actions, DrawnAction};
+pub use crate::node::host::messages::{MessageStore, MessageTraits, Naming};
+pub use crate::node::host::processes::{AnyProcesses, Processes, RoleOf};
 use crate::node::intervention::InterventionOrder;
 use crate::node::kernel::{KernelHooks, Orphan};
 use crate::node::timers::{TimerKey, Timers};
 use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
-use crate::primitives::digest::Digest;
-use crate::primitives::ids::{Generation, NodeId};
-use crate::primitives::role::Role;
+use crate::primitives::ids::NodeId;
+use crate::primitives::sorted::SortedMap;
 use crate::primitives::text::Text;
 use crate::primitives::time::{Instant, LocalTime};
 
@@ -50,6 +54,8 @@ pub enum Input {
     Request(Box<Request>),
     /// The client on this machine invokes an operation for this server.
     Invocation(NodeId, Box<Request>),
+    /// The node takes the action with this text.
+    Action(&'static str),
     /// The connection to a peer has changed.
     Link(NodeId, LinkState),
     /// The wall clock was set.
@@ -113,6 +119,12 @@ pub trait Host {
     /// `timers`.
     fn handle(&mut self, input: Input, machine: Machine<'_>, timers: &mut Timers);
 
+    /// The text of one of a node's actions, chosen by a random number; `None` if it has none.
+    fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str>;
+
+    /// Whether a node has an action with this text.
+    fn has_action(&self, node: NodeId, text: &str) -> bool;
+
     /// The memory of a running process, for invariants.
     fn memory(&self, node: NodeId) -> Option<&dyn Any>;
 
@@ -132,6 +144,9 @@ pub trait Host {
     /// The name of a message's type. Call it only if the name is needed: it may have to format the
     /// message.
     fn kind(&self, message: MessageKey) -> &'static str;
+
+    /// The number of messages that the nodes have sent, by kind; empty if they are not counted.
+    fn message_counts(&self) -> Vec<(&'static str, u64)>;
 
     /// Encodes a message as Ethernet frames: see [`Message::frames`].
     fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>>;
@@ -163,110 +178,88 @@ pub trait Host {
     fn clear(&mut self);
 }
 
-/// A cluster of nodes of one type.
-pub struct Nodes<N: Node> {
-    factory: Box<dyn Fn(NodeId) -> N>,
-    processes: Vec<Process<N>>,
-    messages: Slab<N::Message>,
-    /// The messages and timers of the running handler.
-    outbox: Outbox<N::Message, N::Timer>,
-    role_of: Option<RoleOf<N>>,
-    kernel: Option<KernelAccess<N>>,
+/// The host of nodes that implement [`Node`], and that exchange messages of the type `M`.
+pub struct NodeHost<M> {
+    kinds: Vec<Box<dyn AnyProcesses<M>>>,
+    /// The index into `kinds` of each machine. Those that are not listed have the first kind.
+    kind_of: Vec<usize>,
+    messages: MessageStore<M>,
+    /// The connections of each machine's earlier processes.
+    orphans: SortedMap<NodeId, Vec<Box<dyn Orphan<M>>>>,
 }
 
-/// Casts a node to its [`KernelHooks`], which not every `N` has.
-struct KernelAccess<N: Node> {
-    shared: fn(&N) -> &dyn KernelHooks<N>,
-    exclusive: fn(&mut N) -> &mut dyn KernelHooks<N>,
-}
-
-/// Reads the generation and the role of a node from its state.
-pub type RoleOf<N> = fn(&N) -> (u64, Role);
-
-/// The state that the host keeps for one node.
-struct Process<N: Node> {
-    /// `None` while the node is down.
-    node: Option<N>,
-    timers: TimerKeys<N::Timer>,
-    /// The last result of [`RoleOf`].
-    role: Option<(u64, Role)>,
-    /// The connections of earlier processes.
-    orphans: Vec<Box<dyn Orphan<N::Message>>>,
-}
-
-impl<N: Node> Nodes<N> {
-    /// A cluster that is down. `factory` builds a node at each of its starts.
+impl<M: Message> NodeHost<M> {
+    /// A cluster of one kind of node. `factory` builds a node at each of its starts.
     #[must_use]
-    pub fn new(factory: impl Fn(NodeId) -> N + 'static) -> Self {
-        Self {
-            factory: Box::new(factory),
-            processes: Vec::new(),
-            messages: Slab::default(),
-            outbox: Outbox::default(),
-            role_of: None,
-            kernel: None,
-        }
+    pub fn new<N: Node<Message = M>>(factory: impl Fn(NodeId) -> N + 'static) -> Self {
+        let processes = Box::new(Processes::new(factory));
+        Self::of_kinds(vec![processes], Vec::new(), MessageTraits::of_trait())
     }
 
-    /// Makes nodes report their Raft-style role (leader, follower ...) to the checkers whenever a
-    /// handler has changed it. `role_of` reads the term and the role from a node; `None` turns this
-    /// off.
+    /// Like [`new`](Self::new), but also calls the nodes' [`KernelHooks`]: the extra handlers of
+    /// nodes that simulate an operating system, with processes or TCP connections.
     #[must_use]
-    pub fn with_roles(self, role_of: Option<RoleOf<N>>) -> Self {
-        Self { role_of, ..self }
-    }
-
-    /// Also calls the nodes' [`KernelHooks`]: the extra handlers of nodes that simulate an
-    /// operating system, with processes or TCP connections.
-    #[must_use]
-    pub fn with_kernel_hooks(self) -> Self
+    pub fn with_kernel_hooks<N>(factory: impl Fn(NodeId) -> N + 'static) -> Self
     where
-        N: KernelHooks<N>,
+        N: Node<Message = M> + KernelHooks<N>,
     {
-        Self { kernel: Some(KernelAccess { shared: |node| node, exclusive: |node| node }), ..self }
-    }
-
-    /// The node's handlers for operating-system events. `None` if the node is down, or has none.
-    fn kernel_of(&mut self, node: NodeId) -> Option<&mut dyn KernelHooks<N>> {
-        let node = self.processes.get_mut(node.index())?.node.as_mut()?;
-        Some((self.kernel.as_ref()?.exclusive)(node))
+        let processes = Box::new(Processes::new(factory).with_kernel_hooks());
+        Self::of_kinds(vec![processes], Vec::new(), MessageTraits::of_trait())
     }
 }
 
-impl<N: Node> Host for Nodes<N> {
+impl<M: fmt::Debug> NodeHost<M> {
+    /// A cluster of several kinds of nodes. `kind_of` has the index of each machine's kind.
+    #[must_use]
+    pub fn of_kinds(
+        kinds: Vec<Box<dyn AnyProcesses<M>>>,
+        kind_of: Vec<usize>,
+        traits: MessageTraits<M>,
+    ) -> Self {
+        Self { kinds, kind_of, messages: MessageStore::new(traits), orphans: SortedMap::new() }
+    }
+
+    #[inline]
+    fn kind_index(&self, node: NodeId) -> usize {
+        self.kind_of.get(node.index()).copied().unwrap_or(0)
+    }
+
+    fn processes(&self, node: NodeId) -> &dyn AnyProcesses<M> {
+        &*self.kinds[self.kind_index(node)]
+    }
+
+    fn processes_mut(&mut self, node: NodeId) -> &mut dyn AnyProcesses<M> {
+        let index = self.kind_index(node);
+        &mut *self.kinds[index]
+    }
+}
+
+impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
     fn start(&mut self, node: NodeId) {
-        while self.processes.len() <= node.index() {
-            let timers = TimerKeys::default();
-            self.processes.push(Process { node: None, timers, role: None, orphans: Vec::new() });
-        }
-        self.processes[node.index()].node = Some((self.factory)(node));
+        self.processes_mut(node).start(node);
     }
 
     fn stop(&mut self, node: NodeId) {
-        let process = &mut self.processes[node.index()];
-        process.timers = TimerKeys::default();
-        process.role = None;
-        process.node = None;
+        self.processes_mut(node).stop(node);
     }
 
     fn kill(&mut self, node: NodeId) {
-        if let Some(kernel) = self.kernel_of(node) {
-            kernel.kill();
-        }
+        self.processes_mut(node).kill(node);
     }
 
     fn adopt_orphans(&mut self, node: NodeId) -> bool {
-        let Some(kernel) = self.kernel_of(node) else { return false };
-        let mut orphans = kernel.take_orphans(node);
-        let has_any = !orphans.is_empty();
-        self.processes[node.index()].orphans.append(&mut orphans);
-        has_any
+        let mut orphans = self.processes_mut(node).take_orphans(node);
+        if orphans.is_empty() {
+            return false;
+        }
+        self.orphans.entry(node).or_default().append(&mut orphans);
+        true
     }
 
     fn deliver_to_orphan(&mut self, node: NodeId, message: MessageKey, now: Instant) -> bool {
-        let content = &self.messages[message as usize];
-        let orphans = &mut self.processes[node.index()].orphans;
-        let is_taken = orphans.iter_mut().any(|orphan| orphan.receive(content, now));
+        let content = self.messages.get(message);
+        let mut orphans = self.orphans.get_mut(&node).into_iter().flatten();
+        let is_taken = orphans.any(|orphan| orphan.receive(content, now));
         if is_taken {
             self.discard(message);
         }
@@ -274,10 +267,10 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn poll_orphans(&mut self, node: NodeId, now: Instant) -> OrphanOutput {
-        let orphans = &mut self.processes[node.index()].orphans;
+        let orphans = self.orphans.entry(node).or_default();
         let mut messages = Vec::new();
         for (to, message) in orphans.iter_mut().flat_map(|orphan| orphan.poll(now)) {
-            messages.push((to, handle_of(&mut self.messages, message)));
+            messages.push((to, self.messages.send(message)));
         }
 
         orphans.retain(|orphan| orphan.next_poll().is_some());
@@ -286,120 +279,77 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn forget_orphans(&mut self, node: NodeId) {
-        self.processes[node.index()].orphans.clear();
+        self.orphans.remove(&node);
     }
 
     fn withdraw(&mut self, node: NodeId, message: MessageKey) {
-        let content = self.messages.remove(message as usize);
-        for orphan in &mut self.processes[node.index()].orphans {
+        let content = self.messages.remove(message);
+        for orphan in self.orphans.get_mut(&node).into_iter().flatten() {
             orphan.withdraw(&content);
         }
     }
 
     fn refusal(&mut self, message: MessageKey) -> Option<MessageHandle> {
-        let refusal = self.messages[message as usize].refusal()?;
-        Some(handle_of(&mut self.messages, refusal))
+        let refusal = self.messages.refusal(message)?;
+        Some(self.messages.send(refusal))
     }
 
-    fn handle(&mut self, input: Input, mut machine: Machine<'_>, timers: &mut Timers) {
-        let Self { processes, messages, outbox, role_of, kernel, .. } = self;
-        let process = &mut processes[machine.node.index()];
-        let node = process.node.as_mut().expect("the event loop calls only running processes");
-        let mut context = Context::<N>::new(machine.for_group(machine.group), outbox);
-        match input {
-            Input::Start => node.on_start(&mut context),
-            Input::Message(from, key) => {
-                node.on_message(from, messages.remove(key as usize), &mut context);
-            }
-            Input::Timer(key) => node.on_timer(process.timers.timer(key), &mut context),
-            Input::Request(request) => node.on_request(*request, &mut context),
-            Input::Invocation(server, request) => match kernel {
-                Some(kernel) => {
-                    (kernel.exclusive)(node).on_invocation(server, *request, &mut context);
-                }
-                None => node.on_request(*request, &mut context),
-            },
-            Input::Link(peer, state) => node.on_link(peer, state, &mut context),
-            Input::ClockStep => node.on_clock_step(&mut context),
-            Input::Disk(ticket, result) => node.on_disk(ticket, result, &mut context),
-            Input::Stop => node.on_stop(&mut context),
-            Input::Intervention(fault, order) => {
-                if let Some(kernel) = kernel {
-                    (kernel.exclusive)(node).on_intervention(fault, *order, &mut context);
-                }
-            }
-        }
-
-        // The checkers learn of each change of the node's term or role (leader, follower ...).
-        if let Some(role_of) = role_of {
-            let (generation, role) = role_of(node);
-            if process.role.replace((generation, role)) != Some((generation, role)) {
-                context.claim_role(Generation(generation), role);
-            }
-        }
-
-        drain_each(&mut outbox.messages, |message| {
-            machine.effects.messages.push(handle_of(messages, message));
-        });
-        drain_each(&mut outbox.timers, |(timer, deadline)| match deadline {
-            Some(deadline) => {
-                let key = process.timers.key(timer, timers);
-                timers.set(key, deadline);
-            }
-            None => {
-                if let Some(key) = process.timers.find(timer) {
-                    timers.cancel(key);
-                }
-            }
-        });
+    fn handle(&mut self, input: Input, machine: Machine<'_>, timers: &mut Timers) {
+        let index = self.kind_index(machine.node);
+        self.kinds[index].handle(input, machine, timers, &mut self.messages);
     }
 
-    /// The state of a running node, for invariants. A node that hosts other code chooses the part
-    /// that they see.
+    fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str> {
+        self.processes(node).choose_action(node, word)
+    }
+
+    fn has_action(&self, node: NodeId, text: &str) -> bool {
+        self.processes(node).has_action(node, text)
+    }
+
     fn memory(&self, node: NodeId) -> Option<&dyn Any> {
-        let node = self.processes.get(node.index())?.node.as_ref()?;
-        match &self.kernel {
-            Some(kernel) => (kernel.shared)(node).memory(),
-            None => Some(node),
-        }
+        self.processes(node).memory(node)
     }
 
     fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)> {
-        self.processes[node.index()].node.as_ref().map(Node::variables).unwrap_or_default()
+        self.processes(node).variables(node)
     }
 
     fn waits_for(&self, node: NodeId) -> String {
-        self.processes[node.index()].node.as_ref().map(Node::waits_for).unwrap_or_default()
+        self.processes(node).waits_for(node)
     }
 
     fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms> {
-        let node = self.processes[node.index()].node.as_ref()?;
-        (self.kernel.as_ref()?.shared)(node).symptoms(now)
+        self.processes(node).symptoms(node, now)
     }
 
     fn detach(&mut self, node: NodeId) -> Option<Detached> {
-        self.kernel_of(node)?.detach()
+        self.processes_mut(node).detach(node)
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {
-        self.messages[message as usize].kind()
+        self.messages.kind(self.messages.get(message))
+    }
+
+    fn message_counts(&self) -> Vec<(&'static str, u64)> {
+        self.messages.counts()
     }
 
     fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
-        self.messages[message as usize].frames(ends)
+        self.messages.frames(message, ends)
     }
 
     fn duplicate(&mut self, message: MessageKey) -> MessageKey {
-        let copy = self.messages[message as usize].clone();
-        store(&mut self.messages, copy)
+        let copy = self.messages.get(message).clone();
+        self.messages.insert(copy)
     }
 
     fn discard(&mut self, message: MessageKey) {
-        self.messages.remove(message as usize);
+        self.messages.remove(message);
     }
 
     fn describe_message(&self, message: MessageKey, text: &mut dyn fmt::Write) -> fmt::Result {
-        write!(text, "{:?}", self.messages[message as usize])
+        write!(text, "{:?}", self.messages.get(message))
     }
 
     fn describe_timer(
@@ -408,87 +358,15 @@ impl<N: Node> Host for Nodes<N> {
         timer: TimerKey,
         text: &mut dyn fmt::Write,
     ) -> fmt::Result {
-        write!(text, "{:?}", self.processes[node.index()].timers.timer(timer))
+        self.processes(node).describe_timer(node, timer, text)
     }
 
     fn clear(&mut self) {
-        self.outbox.messages.extend(self.messages.drain());
         // One at a time: if dropping one panics, the others remain for the next call.
-        while self.outbox.messages.pop().is_some() {}
-    }
-}
-
-/// Stores a message, and returns the event loop's handle for it.
-#[inline]
-fn handle_of<M: Message>(messages: &mut Slab<M>, message: M) -> MessageHandle {
-    MessageHandle {
-        digest: Digest::of(&message),
-        size: message.size().clamp(1, u32::MAX as usize) as u32,
-        message: store(messages, message),
-    }
-}
-
-#[inline]
-fn store<M>(messages: &mut Slab<M>, message: M) -> MessageKey {
-    MessageKey::try_from(messages.insert(message)).expect("fewer than 2^32 messages at a time")
-}
-
-/// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a
-/// fast path, because `drain` would be half of the cost of such a handler.
-#[inline]
-fn drain_each<T>(values: &mut Vec<T>, mut consume: impl FnMut(T)) {
-    if values.len() > 1 {
-        values.drain(..).for_each(consume);
-    } else if let Some(value) = values.pop() {
-        consume(value);
-    }
-}
-
-/// The keys of one process's timers.
-struct TimerKeys<T> {
-    /// Sorted by timer.
-    keys: Vec<(T, TimerKey)>,
-    /// The timer of each key.
-    timers: Vec<T>,
-}
-
-impl<T> Default for TimerKeys<T> {
-    fn default() -> Self {
-        Self { keys: Vec::new(), timers: Vec::new() }
-    }
-}
-
-impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
-    fn timer(&self, key: TimerKey) -> T {
-        self.timers[key as usize]
-    }
-
-    fn find(&self, timer: T) -> Option<TimerKey> {
-        let found = self.keys.binary_search_by(|(other, _)| other.cmp(&timer));
-        found.ok().map(|index| self.keys[index].1)
-    }
-
-    /// The small number by which the event loop knows this timer. A timer without one gets a new
-    /// key, which may be the freed key of an idle timer.
-    fn key(&mut self, timer: T, timers: &mut Timers) -> TimerKey {
-        if let Some(key) = self.find(timer) {
-            return key;
+        self.kinds.iter_mut().for_each(|processes| processes.clear());
+        let keys: Vec<usize> = self.messages.by_key.iter().map(|(key, _)| key).collect();
+        for key in keys {
+            self.messages.by_key.remove(key);
         }
-
-        // One-off timers (named after a request, say) must not accumulate.
-        if timers.begin_sweep() {
-            self.keys.retain(|&(_, key)| !timers.free_if_idle(key));
-        }
-
-        let key = timers.add(Digest::of(&timer));
-        let index = self.keys.partition_point(|(other, _)| *other < timer);
-        self.keys.insert(index, (timer, key));
-
-        if self.timers.len() == key as usize {
-            self.timers.push(timer);
-        } else {
-            self.timers[key as usize] = timer;
-        }
-        key
     }
 }

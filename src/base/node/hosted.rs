@@ -15,15 +15,11 @@
 //! them.
 
 use std::any::Any;
-use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use scoped_tls_hkt::{ReborrowMut, scoped_thread_local};
 
-use crate::node::Message;
 use crate::node::context::Machine;
-use crate::primitives::digest::Digest;
 
 /// The reason with which [`Machine::enter_or_exit`] stops a node.
 pub const PANICKED: &str = "it panicked";
@@ -83,34 +79,4 @@ impl Machine<'_> {
 pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
-}
-
-/// Makes a [`Message`] of a value without `Hash`, such as a message of another crate. Its digest is
-/// that of its `Debug` text, which must depend only on the value.
-///
-/// ```
-/// # use elara_base::node::{Message, hosted::Unhashed};
-///
-/// #[derive(Clone, Debug)]
-/// enum ForeignMessage {
-///     Load(f64),
-/// }
-///
-/// assert_eq!(Unhashed(ForeignMessage::Load(0.5)).kind(), "load");
-/// ```
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Unhashed<T>(pub T);
-
-impl<T: fmt::Debug> fmt::Debug for Unhashed<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl<T: Clone + fmt::Debug + 'static> Message for Unhashed<T> {}
-
-impl<T: fmt::Debug> Hash for Unhashed<T> {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(Digest::of_debug(&self.0));
-    }
 }

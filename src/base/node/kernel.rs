@@ -12,7 +12,7 @@ use crate::primitives::ids::NodeId;
 use crate::primitives::time::{Instant, LocalTime};
 
 /// The kernel's side of a node `N`, which implements this itself. Its host must be built
-/// [`with_kernel_hooks`](super::host::Nodes::with_kernel_hooks).
+/// [`with_kernel_hooks`](super::host::NodeHost::with_kernel_hooks).
 pub trait KernelHooks<N: Node> {
     /// The client on this machine invokes an operation, which is meant for `server`. Only the
     /// machines of the clients of [real servers](crate::system::deployment) get this input. Answer

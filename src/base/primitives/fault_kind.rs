@@ -52,6 +52,8 @@ pub enum FaultKind {
     Reconfigure,
     /// An administrator runs a command against the servers.
     Administer,
+    /// A node takes one of its actions.
+    Action,
     /// A stopped node starts.
     Restart,
     /// Faults end.
@@ -86,6 +88,7 @@ impl FaultKind {
             Self::Clock => "clock",
             Self::Reconfigure => "reconfigure",
             Self::Administer => "administer",
+            Self::Action => "action",
             Self::Restart => "restart",
             Self::Heal => "heal",
         }

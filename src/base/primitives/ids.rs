@@ -48,6 +48,12 @@ id! {
     GroupId(u32), "group "
 }
 
+impl From<u32> for NodeId {
+    fn from(number: u32) -> Self {
+        Self(number)
+    }
+}
+
 impl NodeId {
     /// The index in per-node tables.
     #[must_use]
@@ -128,5 +134,23 @@ impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let read = if self.session & Self::READ == 0 { "" } else { "r" };
         write!(f, "s{}.{read}{}", self.client_session(), self.sequence)
+    }
+}
+
+/// The twins of a cluster. Their machines follow those of all identities.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Twins {
+    /// The number of identities.
+    pub identities: u32,
+    /// The identity of each twin.
+    pub originals: Vec<NodeId>,
+}
+
+impl Twins {
+    /// The id that the node on this machine has for itself and for its peers.
+    #[must_use]
+    pub fn identity(&self, machine: NodeId) -> NodeId {
+        let twin = machine.0.checked_sub(self.identities);
+        twin.and_then(|twin| self.originals.get(twin as usize)).copied().unwrap_or(machine)
     }
 }

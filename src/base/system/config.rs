@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::primitives::ids::NodeId;
+use crate::primitives::ids::Twins;
 use crate::system::deployment::Deployment;
 use crate::system::{Description, OptionKind, OptionValue, Replacement};
 
@@ -15,6 +16,9 @@ pub struct SystemConfig {
     options: Vec<(String, OptionValue)>,
     off: Vec<String>,
     node_names: Vec<String>,
+    /// The number of nodes of each kind.
+    kind_sizes: Vec<usize>,
+    twins: Twins,
     workload: &'static str,
     fifo_tasks: bool,
     /// The real servers, and the number of their clients.
@@ -57,6 +61,8 @@ impl SystemConfig {
             options: Vec::new(),
             off: Vec::new(),
             node_names: Vec::new(),
+            kind_sizes: Vec::new(),
+            twins: Twins { identities: 0, originals: Vec::new() },
             workload: "",
             fifo_tasks: false,
             deployment: None,
@@ -68,6 +74,25 @@ impl SystemConfig {
     #[doc(hidden)]
     pub fn with_node_names(self, node_names: Vec<String>) -> Self {
         Self { node_names, ..self }
+    }
+
+    /// Sets the number of nodes of each kind, and the nodes that have a twin.
+    #[must_use]
+    pub fn with_kinds(self, kind_sizes: Vec<usize>, originals: Vec<NodeId>) -> Self {
+        let identities = kind_sizes.iter().sum::<usize>() as u32;
+        Self { kind_sizes, twins: Twins { identities, originals }, ..self }
+    }
+
+    /// The number of nodes of each kind, without twins.
+    #[must_use]
+    pub fn kind_sizes(&self) -> &[usize] {
+        &self.kind_sizes
+    }
+
+    /// The nodes that have a twin.
+    #[must_use]
+    pub const fn twins(&self) -> &Twins {
+        &self.twins
     }
 
     /// Sets the name of the workload.
@@ -213,6 +238,6 @@ impl SystemConfig {
     }
 
     fn no_option(&self, name: &str, kind: &str) -> ! {
-        panic!("the description of {:?} has no option `{name}` that is a {kind}", self.system)
+        panic!("{:?} has no setting `{name}` that is a {kind}", self.system)
     }
 }

@@ -184,6 +184,7 @@ impl HostProfile {
             FaultKind::Administer => self.has_client_programs,
             // The code of a node asks the simulator for them, which another process cannot do.
             FaultKind::FaultPoint => !self.has_processes,
+            FaultKind::Action => self.can_be_stepped(),
             FaultKind::Partition
             | FaultKind::Link
             | FaultKind::DropMessage

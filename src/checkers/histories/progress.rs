@@ -126,7 +126,7 @@ impl Progress {
         let but = if is_clock_wrong { " but those of clocks" } else { "" };
         let lasting_faults = run.recovery.lasting_faults();
         let though = match lasting_faults {
-            Some(_) => "though a majority is up and connected".to_owned(),
+            Some(_) => "though enough nodes are up and connected".to_owned(),
             None => format!("though all faults{but} are over"),
         };
         let fate = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {

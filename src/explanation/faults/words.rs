@@ -85,6 +85,8 @@ pub(super) fn describe_fault(
             // The system decides whether these are members, or stand for groups.
             format!("the administrator requests a reconfiguration, and names {names}")
         }
+        Fault::Action { action: Some(action), .. } => format!("{names} takes the action {action}"),
+        Fault::Action { action: None, .. } => format!("{names} takes an action"),
         Fault::Heal { .. } => format!("all faults on {names} end"),
     }
 }

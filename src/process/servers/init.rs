@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use elara_base::node::disk::{DiskResult, DiskTicket, OpenMode};
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::{Node, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
@@ -32,7 +32,7 @@ pub fn host(deployment: &Deployment) -> (Box<dyn Host>, UnreadyDisks) {
         let (site, unready) = (Rc::clone(&site), Rc::clone(&shared));
         Installer { id, site, unready, guest: Guest::default() }
     };
-    (Box::new(Nodes::new(installer)), unready)
+    (Box::new(NodeHost::new(installer)), unready)
 }
 
 struct Installer {

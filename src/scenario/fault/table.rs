@@ -12,7 +12,7 @@ use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 25] = [
+pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -284,6 +284,14 @@ pub const FAULTS: [FaultSpec; 25] = [
         ),
         has_duration: true,
         default_fault: || Fault::Administer { server: Target::Any, command: String::new() },
+    },
+    FaultSpec {
+        name: "action",
+        synonyms: &["input", "propose"],
+        about: "A Rust node takes one of the actions that its cluster defines. It is no fault.",
+        example: r#"{ "at": "2s", "action": "Compact { keep: 2 }", "on": "leader" }"#,
+        has_duration: false,
+        default_fault: || Fault::Action { target: Target::All, action: None },
     },
     FaultSpec {
         name: "restart",

@@ -59,6 +59,13 @@ pub enum Step {
         /// The new members.
         members: Vec<NodeId>,
     },
+    /// A node takes one of its actions.
+    Action {
+        /// The node.
+        node: NodeId,
+        /// The `Debug` text of the action.
+        action: &'static str,
+    },
     /// A node stops, and starts again a moment later.
     Restart {
         /// The node.
@@ -127,7 +134,9 @@ impl Step {
             Self::Deliver(MessageName { from, to, .. }) | Self::Reconnect([from, to]) => {
                 vec![from, to]
             }
-            Self::Timer { node, .. } | Self::Restart { node, .. } => vec![node],
+            Self::Timer { node, .. } | Self::Action { node, .. } | Self::Restart { node, .. } => {
+                vec![node]
+            }
             Self::Request { to, .. } | Self::Retry { to, .. } => vec![to],
             Self::Reconfigure { to, members } => members.iter_mut().chain([to]).collect(),
             Self::Wait(_) => Vec::new(),

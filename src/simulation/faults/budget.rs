@@ -6,7 +6,7 @@ use elara_base::primitives::time::Instant;
 use crate::Simulation;
 use crate::faults::ScheduleIndex;
 use crate::outcome::{FaultSpan, HeldBackFault};
-use crate::world::assumptions::{Assumptions, MAJORITY_DOWN, PastFault, exclusion_reason};
+use crate::world::assumptions::{Assumptions, PastFault, TOO_MANY_DOWN, exclusion_reason};
 use crate::world::fault::{Fault, ProcessEffect, ScheduledFault};
 
 impl Simulation {
@@ -22,7 +22,7 @@ impl Simulation {
         let reason = match exclusion_reason(assumptions.relies_on, fault) {
             Some(reason) => Some(reason.to_owned()),
             None if fault.traits().process == ProcessEffect::Stopped && !self.may_stop(nodes) => {
-                Some(MAJORITY_DOWN.to_owned())
+                Some(TOO_MANY_DOWN.to_owned())
             }
             None if fault.traits().threatens_majority() => {
                 self.broken_assumption(assumptions, fault, nodes)
@@ -36,7 +36,7 @@ impl Simulation {
         true
     }
 
-    /// Whether these nodes may stop now, as far as `Assumption::MajorityStaysUp` is concerned.
+    /// Whether these nodes may stop now, within the limit `may_stop` of their kinds.
     pub(crate) fn may_stop(&self, nodes: &[NodeId]) -> bool {
         // A fault that has begun may not have reached its nodes yet.
         let will_stop = |node| {
@@ -45,23 +45,25 @@ impl Simulation {
                 span.fault.traits().process == ProcessEffect::Stopped && span.nodes.contains(&node)
             })
         };
-        self.keeps_majority_without(|node| nodes.contains(&node) || will_stop(node))
+        self.tolerates_stop_of(|node| nodes.contains(&node) || will_stop(node))
     }
 
-    /// Notes if a fault has just broken `Assumption::MajorityStaysUp`.
-    pub(super) fn check_majority_up(&mut self) {
-        if !self.keeps_majority_without(|_| false) {
-            self.observer.outcome.majority_down.get_or_insert(self.now);
+    /// Notes if a fault has just stopped more nodes than the system tolerates.
+    pub(super) fn check_stopped_nodes(&mut self) {
+        if !self.tolerates_stop_of(|_| false) {
+            self.observer.outcome.too_many_down.get_or_insert(self.now);
         }
     }
 
-    /// Whether a majority of the voters is up and has recovered, or the system needs none.
-    pub(super) fn keeps_majority_without(&self, is_excluded: impl Fn(NodeId) -> bool) -> bool {
-        let Some(voters) = &self.options.majority_of else { return true };
-        let is_available = |node: &&NodeId| {
-            !self.machines[node.index()].is_down_or_recovering() && !is_excluded(**node)
+    /// Whether each kind stays within its limit `may_stop` if these nodes are down, besides those
+    /// that are down or recovering now.
+    pub(super) fn tolerates_stop_of(&self, is_stopped: impl Fn(NodeId) -> bool) -> bool {
+        let is_away = |node: &&NodeId| {
+            self.machines[node.index()].is_down_or_recovering() || is_stopped(**node)
         };
-        2 * voters.iter().filter(is_available).count() > voters.len()
+        self.options.tolerance.iter().all(|kind| {
+            kind.nodes.iter().filter(is_away).count() <= kind.may_stop.of(kind.nodes.len())
+        })
     }
 
     /// The assumption that this fault would violate now, together with the faults before it.

@@ -71,7 +71,7 @@ impl Simulation {
         machine.drop_process(&mut *self.host);
         self.keep_down(node, fault_id);
         if fault_id.is_some() {
-            self.check_majority_up();
+            self.check_stopped_nodes();
         }
 
         // The faults that acted on the process end with it.

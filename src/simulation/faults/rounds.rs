@@ -60,7 +60,8 @@ impl Simulation {
         self.note_suspect(client, event);
 
         // A `drop-message` fault harms nothing while it waits for its message.
-        let harms = |fault: &Fault| !fault.is_repair() && !matches!(fault, Fault::DropMessage(_));
+        let harms =
+            |fault: &Fault| fault.is_disturbance() && !matches!(fault, Fault::DropMessage(_));
         let mut spans =
             self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
         let is_among_steps =

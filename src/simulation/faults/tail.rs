@@ -1,11 +1,11 @@
 //! The start of the recovery phase: which nodes are healed, and which stay unavailable (`tail` in a
 //! scenario).
 //!
-//! A replicated system must work with a majority, so a healed majority is enough to check liveness.
-//! A random *core* of nodes is healed. Each other node is switched off with probability 1/2.
-//! Otherwise it stays as it is: running, down, paused or isolated. Faults that only degrade a node
-//! (a slow disk, a drifting clock) end everywhere, because a correct design may wait for such a
-//! node. Source: the liveness phase of `TigerBeetle`'s simulator.
+//! A system states how many nodes of each kind it may lose, so the rest is enough to check
+//! liveness. A random *core* of that size is healed. Each other node is switched off with
+//! probability 1/2. Otherwise it stays as it is: running, down, paused or isolated. Faults that
+//! only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may
+//! wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
 //! With `tail: core`, the faults that remain outlast the probes, and include each cut that spares
 //! the links within the core. That finds the leader that can send but not hear (Howard and
@@ -20,12 +20,12 @@ use elara_base::node::effects::Effect;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
-use elara_base::system::Assumption;
 use elara_base::trace::{Endpoint, Fact, LinkSet};
 use elara_checkers::STEADY;
 
 use crate::faults::{FaultState, ScheduleIndex};
 use crate::outcome::{Aftermath, FaultOrigin, FaultSpan};
+use crate::world::cluster::KindTolerance;
 use crate::world::fault::{
     Fault, FaultEnd, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target,
 };
@@ -42,7 +42,7 @@ const SWITCH_OFF: Probability = Probability::per_million(500_000);
 
 impl Simulation {
     /// Heals the cluster for the recovery phase. Depending on the scenario's `tail`, it heals only
-    /// the core, a majority that must then make progress alone, and switches some other nodes off.
+    /// the core, which must then make progress alone, and switches some other nodes off.
     pub(crate) fn end_faults(&mut self) {
         self.faults.armed.clear();
         for machine in &mut self.machines {
@@ -139,9 +139,9 @@ impl Simulation {
         self.lifecycle.is_in_recovery() && self.options.tail == HealScope::Core
     }
 
-    /// Chooses the nodes that the recovery phase heals: a random majority of the voters, a node in
-    /// each region that has clients, and the nodes of clients that can ask no other. `None`: all
-    /// nodes must be healed.
+    /// Chooses the nodes that the recovery phase heals: as few of each kind as the system needs, a
+    /// node in each region that has clients, and the nodes of clients that can ask no other.
+    /// `None`: all nodes must be healed.
     fn pick_core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
         let spans = &self.faults.spans;
         let needs_all_nodes = |span: &FaultSpan| {
@@ -151,20 +151,13 @@ impl Simulation {
         if self.options.tail == HealScope::All || spans.iter().any(needs_all_nodes) {
             return None;
         }
-        let relies_on = self.options.budget.as_ref().map_or(&[][..], |budget| budget.relies_on);
-        if relies_on.contains(&Assumption::AllNodesReturn) {
-            return None;
-        }
 
-        let mut nodes: Vec<NodeId> = match &self.options.budget {
-            Some(assumptions) => assumptions.voters.iter().copied().collect(),
-            None => self.options.cluster.nodes().collect(),
-        };
-        let majority = nodes.len() / 2 + 1;
-        stream.shuffle(&mut nodes);
-        let mut core = nodes[..majority].to_vec();
-        if self.options.tail == HealScope::Core {
-            core = connected(&nodes, majority, &self.network.severed()).unwrap_or(core);
+        let mut core = Vec::new();
+        for kind in &self.options.tolerance {
+            core.extend(self.pick_needed(kind, stream));
+        }
+        if core.is_empty() {
+            return None;
         }
 
         for clients in &self.options.workload.clients {
@@ -180,16 +173,36 @@ impl Simulation {
             let cluster = &self.options.cluster;
             core.extend(self.options.workload.fixed_nodes(cluster.served().count()));
             // No other node can take over the work of a proxy, say.
-            core.extend(cluster.nodes().skip(cluster.served().count()));
+            core.extend(cluster.nodes().skip(cluster.size() - cluster.other_hosts));
         }
         core.sort_unstable();
         core.dedup();
 
-        // A node that has lost its memory needs a majority of others to get it back.
-        self.keeps_majority_without(|node| !core.contains(&node)).then_some(core)
+        // A node that has lost its memory needs enough others to get it back.
+        self.tolerates_stop_of(|node| !core.contains(&node)).then_some(core)
     }
 
-    /// Heals and starts the nodes of `core`, the majority that must make progress. Faults that only
+    /// Chooses the nodes of one kind without which the system need not make progress. A node with a
+    /// twin is faulty already, so it is the first to be lost.
+    fn pick_needed(&self, kind: &KindTolerance, stream: &mut Stream) -> Vec<NodeId> {
+        let needed = kind.nodes.len() - kind.may_lose.of(kind.nodes.len());
+        let mut nodes = kind.nodes.clone();
+        stream.shuffle(&mut nodes);
+
+        let is_byzantine = |node: &NodeId| self.options.cluster.is_byzantine(*node);
+        nodes.sort_by_key(is_byzantine);
+        nodes.truncate(nodes.partition_point(|node| !is_byzantine(node)).max(needed));
+
+        if self.options.tail == HealScope::Core
+            && let Some(connected) = connected(&nodes, needed, &self.network.severed())
+        {
+            return connected;
+        }
+        nodes.truncate(needed);
+        nodes
+    }
+
+    /// Heals and starts the nodes of `core`, which must make progress. Faults that only
     /// keep other nodes unavailable stay active.
     fn heal_core(&mut self, core: &[NodeId]) {
         // The endpoints after the nodes are clients, which must reach the core.

@@ -11,6 +11,7 @@ use elara_base::system::deployment::ServerKind;
 
 use crate::Simulation;
 use crate::faults::{EFFECT_STREAM, ScheduleIndex, TARGET_STREAM};
+use crate::panics::run_node_code;
 use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::network::shape::draw_shape;
 
@@ -76,8 +77,12 @@ impl Simulation {
             | Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
                 nodes.retain(|&node| self.can_hit(index, &fault, node));
             }
-            Fault::Reconfigure { members } if cluster.other_hosts > 0 => {
-                nodes.retain(|node| node.index() < cluster.members().len());
+            Fault::Action { .. } => {
+                nodes.retain(|&node| self.can_hit(index, &fault, node));
+                (fault, nodes) = self.draw_action(&fault, &nodes, &mut stream)?;
+            }
+            Fault::Reconfigure { members } if cluster.served().count() < cluster.size() => {
+                nodes.retain(|node| node.index() < cluster.served().count());
                 *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
             }
             Fault::Administer { server, .. } => {
@@ -105,6 +110,7 @@ impl Simulation {
             Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => {
                 machine.is_up && machine.paused_by.is_empty()
             }
+            Fault::Action { action, .. } => machine.is_up && self.has_action(node, *action),
             Fault::Stop { .. } => stays_up,
             Fault::Restart { .. } => !stays_up,
             Fault::PowerFailure(_) => machine.outage.is_none(),
@@ -118,6 +124,34 @@ impl Simulation {
             | Fault::Reconfigure { .. }
             | Fault::Heal { .. } => true,
         }
+    }
+
+    /// Whether a node has this action, or with `None` any.
+    pub(crate) fn has_action(&self, node: NodeId, action: Option<&str>) -> bool {
+        run_node_code(node, || match action {
+            Some(text) => self.host.has_action(node, text),
+            None => self.host.choose_action(node, 0).is_some(),
+        })
+    }
+
+    /// Picks the node of an action among these, and then the action unless `fault` states it. Many
+    /// actions do something only at a leader, so leaders get half of them.
+    fn draw_action(
+        &self,
+        fault: &Fault,
+        nodes: &[NodeId],
+        stream: &mut Stream,
+    ) -> Option<(Fault, Vec<NodeId>)> {
+        let Fault::Action { action, .. } = *fault else {
+            unreachable!("the caller has matched it")
+        };
+        let prefers_leader = stream.one_in(2);
+        let prefers = |node| !prefers_leader || self.leads(node);
+        let node = NodeChoice { taken: &[], prefers: &prefers }.pick(nodes.to_vec(), stream)?;
+
+        let word = stream.word();
+        let action = action.or_else(|| run_node_code(node, || self.host.choose_action(node, word)));
+        Some((Fault::Action { target: Target::Node(node), action }, vec![node]))
     }
 
     /// Whether this node alone is one end of a network fault. It has no link to itself, so it

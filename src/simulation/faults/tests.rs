@@ -7,7 +7,7 @@ use std::time::Duration;
 use elara_base::node::Node;
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
-use elara_base::node::host::Nodes;
+use elara_base::node::host::NodeHost;
 use elara_base::node::intervention::{InterventionOrder, InterventionResult};
 use elara_base::node::kernel::KernelHooks;
 use elara_base::primitives::distribution::Distribution;
@@ -25,6 +25,7 @@ use crate::Simulation;
 use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
 use crate::world::cluster::Cluster;
+use crate::world::cluster::KindTolerance;
 use crate::world::fault::{
     ClockFault, DamageKind, DiskFault, DropMessage, Fault, FaultEnd, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
@@ -32,6 +33,7 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, Network};
+use elara_base::system::AtMost;
 
 const NODES: u32 = 5;
 
@@ -197,6 +199,7 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
         }
         FaultKind::Reconfigure => Fault::Reconfigure { members: target },
         FaultKind::Administer => unreachable!("it needs real servers"),
+        FaultKind::Action => unreachable!("it harms nothing"),
         FaultKind::Restart => Fault::Restart { target },
         FaultKind::Heal => Fault::Heal { target },
     }
@@ -243,6 +246,11 @@ fn options(kind: FaultKind) -> impl Strategy<Value = SimulationOptions> {
             cluster: Cluster::of_size(NODES as usize),
             faults,
             duration: 20 * STEP,
+            tolerance: vec![KindTolerance {
+                nodes: (0..NODES).map(NodeId).collect(),
+                may_lose: AtMost::Minority,
+                may_stop: AtMost::All,
+            }],
             tail: if core { HealScope::Core } else { HealScope::All },
             ..SimulationOptions::default()
         };
@@ -355,7 +363,7 @@ fn health_agrees_with_the_machines_and_the_network_after_every_event() {
 }
 
 fn compare_health(options: SimulationOptions) {
-    let host = Box::new(Nodes::new(|_| Busy).with_kernel_hooks());
+    let host = Box::new(NodeHost::with_kernel_hooks(|_| Busy));
     let mut simulation = Simulation::with_host(options, host, Checkers::default());
     let mut answers = Vec::new();
     simulation.run_to(Instant::MAX, &mut |simulation| {

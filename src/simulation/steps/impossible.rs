@@ -1,9 +1,11 @@
 //! Says why a listed step cannot happen, and what could happen in its place.
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::join_list;
 
 use crate::client::step::{MessageName, Step};
+use crate::panics::run_node_code;
 use crate::steps::messages::HeldMessage;
 use crate::steps::stepper::Stepper;
 
@@ -35,7 +37,20 @@ impl Stepper<'_> {
             Step::Retry { client, .. } => {
                 format!("client {client} has no request that it may repeat")
             }
-            Step::Restart { node, .. } => format!("{} is down", self.name(node)),
+            Step::Action { node, action } if self.simulation.machines[node.index()].is_up => {
+                let host = &self.simulation.host;
+                let draws = (0..NAMED_MAX as u64).filter_map(|word| host.choose_action(node, word));
+                let examples: SortedSet<&str> = run_node_code(node, || draws.collect());
+                let examples = examples.iter().map(|text| format!("`{text}`")).collect();
+                let examples = list_or_none(examples);
+                format!(
+                    "{} has no action `{action}`. Among its actions: {examples}",
+                    self.name(node)
+                )
+            }
+            Step::Action { node, .. } | Step::Restart { node, .. } => {
+                format!("{} is down", self.name(node))
+            }
             Step::Reconnect([one, other]) => {
                 format!("{} or {} is down", self.name(one), self.name(other))
             }

@@ -41,6 +41,7 @@ mod traffic;
 use elara_base::claim::Role;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
+use elara_base::system::AtMost;
 
 use crate::client::step::Step;
 use crate::steps::messages::MessageId;
@@ -105,6 +106,8 @@ struct Scheduler<'a, 'b> {
     free_ticks: u32,
     /// The nodes that take part.
     cast: Vec<NodeId>,
+    /// Those of them that have actions.
+    actors: Vec<NodeId>,
     /// The nodes that hear each other now.
     group: Vec<NodeId>,
     leader: NodeId,
@@ -148,7 +151,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         let options = &stepper.simulation.options;
         let mut cast: Vec<NodeId> = options.cluster.nodes().collect();
         // Only with an even number of members can two changes of one node have disjoint majorities.
-        if theme.has_even_members && cast.len() > 3 && cast.len() % 2 == 1 {
+        let is_odd = cast.len() > 3 && cast.len() % 2 == 1;
+        if theme.has_even_members && is_odd && options.cluster.is_uniform() {
             cast.pop();
         }
 
@@ -158,6 +162,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             members: cast.clone(),
             ticks_max: SILENT_TICKS_MAX,
         };
+        let mut actors = cast.clone();
+        actors.retain(|node| stepper.simulation.has_action(*node, None));
+
         let leader = stepper.simulation.leader().unwrap_or(cast[0]);
         Self {
             theme,
@@ -165,6 +172,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             steps_left: 0,
             longest_silence: 0,
             free_ticks: FREE_TICKS,
+            actors,
             group: cast.clone(),
             leader,
             former_leader: leader,
@@ -265,7 +273,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
-    /// The nodes that reach each other in an election: all, or a bare majority with the candidate.
+    /// The nodes that reach each other in an election: all, or a bare quorum with the candidate.
     /// It often prefers those that have heard no leader for longest, whose logs are likely stale.
     fn choose_voters(&mut self, candidate: NodeId) -> Vec<NodeId> {
         if self.chance(self.theme.everybody) {
@@ -276,7 +284,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         let is_changed = self.chance(CHANGED_MEMBERS);
         let members = if is_changed { &self.views[candidate.index()].members } else { &self.cast };
         let mut voters = members.clone();
-        let majority = voters.len() / 2 + 1;
+        let quorum = self.quorum_sizes(&voters);
 
         voters.retain(|&node| node != candidate);
         self.random.shuffle(&mut voters);
@@ -284,8 +292,40 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             voters.sort_by_key(|node| self.views[node.index()].heard_leader);
         }
         voters.insert(0, candidate);
-        voters.truncate(majority);
-        voters
+        self.first_quorum(voters, quorum)
+    }
+
+    /// For each kind, how many of these nodes make a quorum: those that remain after the losses
+    /// that the kind tolerates, or a majority if it states none.
+    fn quorum_sizes(&self, nodes: &[NodeId]) -> Vec<usize> {
+        let options = &self.stepper.simulation.options;
+        let mut sizes = vec![0; options.cluster.kinds.len().max(1)];
+        for &node in nodes.iter().filter(|node| options.cluster.identity(**node) == **node) {
+            sizes[options.cluster.kind_of(node)] += 1;
+        }
+
+        for (kind, size) in sizes.iter_mut().enumerate() {
+            let stated = options.tolerance.get(kind).map_or(0, |kind| kind.may_lose.of(*size));
+            let missing = if stated > 0 { stated } else { AtMost::Minority.of(*size) };
+            *size = (*size - missing).max(1);
+        }
+        sizes
+    }
+
+    /// Keeps the first `sizes` nodes of each kind. Of two twins, only the first counts.
+    fn first_quorum(&self, nodes: Vec<NodeId>, mut sizes: Vec<usize>) -> Vec<NodeId> {
+        let cluster = &self.stepper.simulation.options.cluster;
+        let mut quorum: Vec<NodeId> = Vec::new();
+        for node in nodes {
+            let vacancies = &mut sizes[cluster.kind_of(node)];
+            let is_new =
+                quorum.iter().all(|other| cluster.identity(*other) != cluster.identity(node));
+            if *vacancies > 0 && is_new {
+                *vacancies -= 1;
+                quorum.push(node);
+            }
+        }
+        quorum
     }
 
     /// Plays a step at this node, if the budget has one left.
@@ -361,19 +401,23 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     /// Partitions the network anew: only this node and some random others, often a minority, still
     /// reach each other.
     fn cut_around(&mut self, node: NodeId) {
-        let majority = self.cast.len() / 2 + 1;
+        let quorum = self.quorum_sizes(&self.cast);
+        let quorum_size = quorum.iter().sum::<usize>().max(2);
         let size = if self.chance(self.theme.minority) {
-            1 + self.random.below(majority as u64 - 1) as usize
+            Some(1 + self.random.below(quorum_size as u64 - 1) as usize)
         } else if self.chance(self.theme.everybody) {
-            self.cast.len()
+            Some(self.cast.len())
         } else {
-            majority
+            None
         };
 
         let mut group = self.cast.clone();
         self.random.shuffle(&mut group);
         group.sort_by_key(|&other| other != node);
-        group.truncate(size);
+        match size {
+            Some(size) => group.truncate(size),
+            None => group = self.first_quorum(group, quorum),
+        }
         self.regroup(group);
     }
 

@@ -137,6 +137,7 @@ impl<'a> Stepper<'a> {
             Step::Request { .. } | Step::Retry { .. } | Step::Reconfigure { .. } => {
                 self.request(step)
             }
+            Step::Action { node, action } => self.act(step, node, action),
             Step::Restart { node, loses_power, .. } => self.restart(step, node, loses_power),
             Step::Wait(length) => {
                 self.advance_to(self.simulation.now + length);
@@ -274,6 +275,18 @@ impl<'a> Stepper<'a> {
                 waits -= 1;
             }
         }
+    }
+
+    /// Lets a node take an action. Returns false if the step cannot happen.
+    fn act(&mut self, step: Step, node: NodeId, action: &'static str) -> bool {
+        let is_up = self.simulation.machines[node.index()].is_up;
+        if !is_up || !self.simulation.has_action(node, Some(action)) || !self.record(step) {
+            return false;
+        }
+
+        let input = Fault::Action { target: Target::Node(node), action: Some(action) };
+        self.simulation.begin_fault_of_step(input);
+        true
     }
 
     /// Stops a node for [`DOWNTIME`]. Returns false if the step cannot happen.

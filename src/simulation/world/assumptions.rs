@@ -36,9 +36,9 @@ const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated b
 const LYING_DISK: &str = "a disk that lies about syncs may lose acknowledged data when power \
     fails, and no node can notice that";
 
-/// The reason of a broken [`Assumption::MajorityStaysUp`].
-pub const MAJORITY_DOWN: &str = "half of the voters or more were down or recovering at once, but \
-    the system relies on a majority that stays up";
+/// The reason why a run breaks the limit `may_stop` of a kind of node.
+pub const TOO_MANY_DOWN: &str =
+    "more nodes were down or recovering at once than `may_stop` of their kind allows";
 
 /// The limits for random faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::system::OtherHost;
 use elara_base::system::deployment::Deployment;
+use elara_base::system::{AtMost, NodeKind, OtherHost};
 
 use crate::world::fault::Target;
 
@@ -56,6 +56,17 @@ pub struct Region {
     pub nodes: Vec<NodeId>,
 }
 
+/// The nodes of one kind in a run, and how many of them may fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KindTolerance {
+    /// The nodes that count, without twins. Of the first kind, these are the initial voters.
+    pub nodes: Vec<NodeId>,
+    /// How many may be lost for good.
+    pub may_lose: AtMost,
+    /// How many may be down or recovering at once.
+    pub may_stop: AtMost,
+}
+
 /// The declared nodes and regions.
 ///
 /// Invariant: names are unique; a node is in at most one region.
@@ -65,7 +76,8 @@ pub struct Cluster {
     pub names: Vec<String>,
     /// The regions.
     pub regions: Vec<Region>,
-    /// If the nodes are real servers: their kinds. Clients use the servers of the first.
+    /// The kinds of nodes, if there are several or the nodes are real servers. Clients use the
+    /// nodes of the first.
     pub kinds: Vec<Region>,
     /// The names that get their nodes during the run, in the order of their times.
     pub roles: Vec<NamedRole>,
@@ -73,6 +85,8 @@ pub struct Cluster {
     pub spared: Vec<NodeId>,
     /// How many of the last nodes are the system's [other hosts](OtherHost).
     pub other_hosts: usize,
+    /// The nodes that have a twin. The twins follow the members, in this order.
+    pub twinned: Vec<NodeId>,
 }
 
 impl Cluster {
@@ -103,6 +117,85 @@ impl Cluster {
         Self { names, spared, kinds: kinds.collect(), ..Self::default() }
     }
 
+    /// The names of this many nodes of each kind, such as `broker1`.
+    #[must_use]
+    pub fn names_of_kinds(kinds: &[NodeKind], sizes: &[usize]) -> Vec<String> {
+        let mut names = Vec::new();
+        for (kind, &size) in kinds.iter().zip(sizes) {
+            names.extend((1..=size).map(|number| format!("{}{number}", kind.name)));
+        }
+        names
+    }
+
+    /// Sorts the nodes into a system's kinds by their names, and appends their twins.
+    pub fn add_kinds(&mut self, kinds: &[NodeKind]) {
+        let members: Vec<NodeId> = self.nodes().collect();
+        for kind in kinds {
+            let mut nodes = members.clone();
+            if kinds.len() > 1 {
+                let is_digit = |letter: char| letter.is_ascii_digit();
+                nodes.retain(|node| self.name(*node).trim_end_matches(is_digit) == kind.name);
+                self.kinds.push(Region { name: kind.name.to_owned(), nodes: nodes.clone() });
+            }
+
+            if kind.is_spared {
+                self.spared.extend(&nodes);
+            }
+            for &original in nodes.iter().take(kind.twins) {
+                self.names.push(format!("{}-twin", self.name(original)));
+                self.twinned.push(original);
+            }
+        }
+    }
+
+    /// A cluster with fewer nodes of these kinds, and without regions.
+    #[must_use]
+    pub fn resized(&self, kinds: &[NodeKind], sizes: &[usize]) -> Self {
+        let names = match sizes {
+            [size] => self.names[..*size].to_vec(),
+            _ => Self::names_of_kinds(kinds, sizes),
+        };
+        let mut cluster = Self { names, ..Self::default() };
+        cluster.add_kinds(kinds);
+        cluster
+    }
+
+    /// The number of nodes of each kind, without twins and other hosts.
+    #[must_use]
+    pub fn kind_sizes(&self) -> Vec<usize> {
+        if self.kinds.is_empty() {
+            return vec![self.members().len()];
+        }
+        self.kinds.iter().map(|kind| kind.nodes.len()).collect()
+    }
+
+    /// The index of a node's kind.
+    #[must_use]
+    pub fn kind_of(&self, node: NodeId) -> usize {
+        let identity = self.identity(node);
+        self.kinds.iter().position(|kind| kind.nodes.contains(&identity)).unwrap_or(0)
+    }
+
+    /// Whether all members are alike, so that any can take the place of another.
+    #[must_use]
+    pub const fn is_uniform(&self) -> bool {
+        self.kinds.len() <= 1 && self.twinned.is_empty()
+    }
+
+    /// The node of which this one is the twin, or else the node itself.
+    #[must_use]
+    pub fn identity(&self, node: NodeId) -> NodeId {
+        let twin = node.index().checked_sub(self.members().len());
+        twin.and_then(|twin| self.twinned.get(twin)).copied().unwrap_or(node)
+    }
+
+    /// Whether a node shares its identity with another. Invariants and checkers ignore both.
+    #[must_use]
+    #[inline]
+    pub fn is_byzantine(&self, node: NodeId) -> bool {
+        !self.twinned.is_empty() && self.twinned.contains(&self.identity(node))
+    }
+
     /// Appends the hosts that are not members of the cluster, such as a proxy. Random faults leave
     /// a host alone if it runs the script of a test.
     pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
@@ -115,13 +208,13 @@ impl Cluster {
         self.other_hosts += hosts.len();
     }
 
-    /// The nodes that count for a majority: all but auxiliary hosts such as a proxy.
+    /// The nodes that count for a quorum: all but twins, and auxiliary hosts such as a proxy.
     pub fn members(&self) -> impl ExactSizeIterator<Item = NodeId> + use<> {
-        (0..(self.size() - self.other_hosts) as u32).map(NodeId)
+        (0..(self.size() - self.other_hosts - self.twinned.len()) as u32).map(NodeId)
     }
 
     /// The nodes to which clients send their operations: all members, or only those of the first
-    /// kind if there are several kinds of servers.
+    /// kind if there are several kinds.
     pub fn served(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.members().take(self.kinds.first().map_or(usize::MAX, |kind| kind.nodes.len()))
     }

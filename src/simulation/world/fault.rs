@@ -141,6 +141,14 @@ pub enum Fault {
         /// The new members.
         members: Target,
     },
+    /// A node takes one of its actions. That is an input and harms nothing, but it is scheduled,
+    /// recorded and shrunk like a fault.
+    Action {
+        /// The node. Of several, one is drawn.
+        target: Target,
+        /// The `Debug` text of the action; `None`: it is drawn too.
+        action: Option<&'static str>,
+    },
     /// Ends all active faults that affect the target (partitions, links, pauses, disks, clock
     /// drift), and starts its stopped nodes.
     Heal {
@@ -168,6 +176,7 @@ impl Fault {
             Self::Administer { .. } => FaultKind::Administer,
             Self::Machine { effect, .. } => effect.kind(),
             Self::Reconfigure { .. } => FaultKind::Reconfigure,
+            Self::Action { .. } => FaultKind::Action,
             Self::Heal { .. } => FaultKind::Heal,
         }
     }
@@ -177,6 +186,13 @@ impl Fault {
     #[doc(hidden)]
     pub fn is_repair(&self) -> bool {
         self.traits().role == FaultRole::Repair
+    }
+
+    /// Whether it disturbs the system, as opposed to a repair or an action.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_disturbance(&self) -> bool {
+        !matches!(self.traits().role, FaultRole::Repair | FaultRole::Input)
     }
 
     /// The delay until its nodes restart: `None` if this kind of fault has no such setting, and
@@ -197,6 +213,7 @@ impl Fault {
             | Self::Machine { .. }
             | Self::Administer { .. }
             | Self::Reconfigure { .. }
+            | Self::Action { .. }
             | Self::Restart { .. }
             | Self::Heal { .. } => None,
         }

@@ -113,7 +113,8 @@ pub enum HealScope {
     /// All nodes.
     #[default]
     All,
-    /// A random majority. The other nodes may stay down, paused or isolated, or are switched off.
+    /// As few as the system's tolerance allows, such as a random majority. The other nodes may stay
+    /// down, paused or isolated, or are switched off.
     Majority,
     /// A majority that is connected already, if there is one. Whatever is wrong outside it stays
     /// wrong, including one-way and partial cuts.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
-    ServedBy, SystemConfig,
+    Ablation, Assumption, AtMost, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Presentation, ServedBy, SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -30,7 +30,8 @@ pub static DESCRIPTION: Description = Description {
         "progress",
     ]),
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
+    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks],
+    kinds: &[NodeKind { may_lose: AtMost::Count(0), ..NodeKind::MAJORITY }],
     staleness: |_, _| Duration::ZERO,
     coverage_points: &[
         storage::COVERAGE_POINTS,

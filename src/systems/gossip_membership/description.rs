@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
-    SystemConfig,
+    Ablation, Assumption, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Presentation, SystemConfig,
 };
 
 use crate::components::membership;
@@ -40,7 +40,7 @@ pub static DESCRIPTION: Description = Description {
         functions::WRITE,
     ],
     ablations: &Ablation::list(&ablations::TABLE),
-    nodes_min: Some(3),
+    kinds: &[NodeKind::REPLICAS],
     presentation: Presentation {
         synonyms: &["membership", "serf", "memberlist"],
         text: "Each node announces itself, and gossip spreads the announcement to all nodes. A \

@@ -3,7 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, Presentation, ServedBy, SessionSupport, SystemConfig,
+    Ablation, Assumption, Description, NodeKind, Presentation, ServedBy, SessionSupport,
+    SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -66,7 +67,7 @@ pub static DESCRIPTION: Description = Description {
     coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, COVERAGE_POINTS],
     standard_functions: &[],
     ablations: &Ablation::list(&ablations::TABLE),
-    nodes_min: Some(3),
+    kinds: &[NodeKind::REPLICAS],
     presentation: Presentation {
         synonyms: &["apache-kafka"],
         text: "Producers send events to the leader, which streams them to its followers on one \

@@ -3,7 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, Presentation, ServedBy, SessionSupport, SystemConfig,
+    Ablation, Assumption, Description, NodeKind, Presentation, ServedBy, SessionSupport,
+    SystemConfig,
 };
 
 use crate::components::paxos::{self, PaxosSettings};
@@ -38,7 +39,7 @@ pub static DESCRIPTION: Description = Description {
     ],
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
-    nodes_min: Some(3),
+    kinds: &[NodeKind::REPLICAS],
     presentation: Presentation {
         synonyms: &["multi-paxos"],
         text: "Each update is the value of one instance of Paxos, and the nodes apply the \

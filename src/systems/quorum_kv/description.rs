@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
-    SystemConfig,
+    Ablation, Assumption, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Presentation, SystemConfig,
 };
 
 use crate::options;
@@ -62,7 +62,7 @@ pub static DESCRIPTION: Description = Description {
     staleness: |_, _| Duration::ZERO,
     standard_functions: &[functions::READ, functions::WRITE, functions::DELETE],
     ablations: &Ablation::list(&ablations::TABLE),
-    nodes_min: Some(3),
+    kinds: &[NodeKind::REPLICAS],
     presentation: Presentation {
         synonyms: &["dynamo", "riak", "cassandra", "leaderless"],
         text: "A client sends its request to any node, which reads from a majority and writes to a \

@@ -3,7 +3,7 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, Presentation, ServedBy,
+    Ablation, Assumption, Description, NodeKind, OptionKind, OptionSchema, Presentation, ServedBy,
     SessionSupport, SystemConfig,
 };
 
@@ -41,7 +41,7 @@ pub static DESCRIPTION: Description = Description {
     ],
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
-    nodes_min: Some(3),
+    kinds: &[NodeKind::REPLICAS],
     presentation: Presentation {
         synonyms: &["raft", "etcd"],
         text: "Nodes elect a leader (pre-vote, check-quorum, randomised time-outs), which orders \

@@ -1,14 +1,21 @@
-//! Chooses the requests of clients, and the changes of the members.
+//! Chooses the requests of clients, the actions, and the changes of the members.
 
 use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
+use crate::panics::run_node_code;
 use crate::steps::reigns::Scheduler;
 use crate::steps::reigns::time::Advance;
 use crate::world::nemesis::swarm::theme::Percent;
 
 /// The chance that a reign ends with the return of all members.
 const RESTORE_MEMBERS: Percent = 25;
+
+/// The share of actions among the inputs, if there are clients too.
+const ACTION: Percent = 30;
+
+/// The chance that an action goes to any node that has some, and not to the chosen one.
+const OTHER_ACTOR: Percent = 25;
 
 /// The chance that a client repeats its request, if it can.
 const RETRY: Percent = 30;
@@ -20,14 +27,17 @@ const REMOVE_MEMBERS: Percent = 90;
 const REMOVE_UNREACHABLE: Percent = 80;
 
 impl Scheduler<'_, '_> {
-    /// Sends this node a membership change, a client's new operation or a retry, and follows one
-    /// redirection. A client that is bound to a node sends to that one instead.
+    /// Sends this node a membership change, an action, a client's new operation or a retry, and
+    /// follows one redirection. A client that is bound to a node sends to that one instead.
     pub(super) fn request(&mut self, node: NodeId) {
         if self.chance(self.theme.reconfigure) {
             return self.reconfigure(node);
         }
 
         let count = self.stepper.simulation.clients.of_workload().len() as u32;
+        if !self.actors.is_empty() && (count == 0 || self.chance(ACTION)) {
+            return self.act(node);
+        }
         if count == 0 {
             return;
         }
@@ -39,7 +49,7 @@ impl Scheduler<'_, '_> {
         let idle = clients.find(|&client| !self.stepper.client(client).awaits_reply());
         let client = if is_retry { any } else { idle.unwrap_or(any) };
 
-        let to = self.stepper.client(client).home().unwrap_or(node);
+        let to = self.stepper.client(client).home().unwrap_or_else(|| self.server_for(node));
         if is_retry {
             self.step(to, Step::Retry { client, to });
         } else {
@@ -48,6 +58,29 @@ impl Scheduler<'_, '_> {
         if let Some(to) = self.stepper.client(client).redirected_to() {
             self.step(to, Step::Retry { client, to });
         }
+    }
+
+    /// The node itself if it serves clients, or else one that does.
+    fn server_for(&mut self, node: NodeId) -> NodeId {
+        let servers = self.servers();
+        if servers.contains(&node) { node } else { self.random.one_of(&servers) }
+    }
+
+    /// The nodes that serve clients, and can be members.
+    fn servers(&self) -> Vec<NodeId> {
+        let served = self.stepper.simulation.options.cluster.served();
+        served.filter(|node| self.cast.contains(node)).collect()
+    }
+
+    /// Lets a node take a random action: mostly this one, if it has any.
+    fn act(&mut self, mut node: NodeId) {
+        if !self.actors.contains(&node) || self.chance(OTHER_ACTOR) {
+            node = self.random.one_of(&self.actors);
+        }
+
+        let word = self.random.word();
+        let action = run_node_code(node, || self.stepper.simulation.host.choose_action(node, word));
+        self.step(node, Step::Action { node, action: action.expect("it is an actor") });
     }
 
     /// Now and then takes all nodes back as members, so that the next leaders have a choice. Faults
@@ -60,7 +93,8 @@ impl Scheduler<'_, '_> {
         let calm = self.theme.calm();
         let theme = std::mem::replace(&mut self.theme, calm);
         self.regroup(self.cast.clone());
-        self.step(self.leader, Step::Reconfigure { to: self.leader, members: self.cast.clone() });
+        let to = self.server_for(self.leader);
+        self.step(to, Step::Reconfigure { to, members: self.servers() });
         self.advance(self.leader, Advance::ToNextTimer);
         self.deliver_within_group();
         self.theme = theme;
@@ -75,13 +109,14 @@ impl Scheduler<'_, '_> {
     /// Sends the node `to` a membership change that keeps at least a majority of the nodes. Like an
     /// operator, it mostly removes those that cannot be reached.
     fn reconfigure(&mut self, to: NodeId) {
-        let mut members = self.cast.clone();
+        let to = self.server_for(to);
+        let mut members = self.servers();
         self.random.shuffle(&mut members);
         if self.chance(REMOVE_UNREACHABLE) {
             members.sort_by_key(|node| !self.group.contains(node));
         }
 
-        let majority = members.len() / 2 + 1;
+        let majority = self.quorum_sizes(&members)[0];
         if members.len() > majority && self.chance(REMOVE_MEMBERS) {
             let spare = (members.len() - majority) as u64;
             members.truncate(majority + self.random.below(spare) as usize);
@@ -91,6 +126,9 @@ impl Scheduler<'_, '_> {
         let sent_before = self.messages_sent();
         self.step(to, Step::Reconfigure { to, members: members.clone() });
         if self.messages_sent() > sent_before {
+            // Other kinds of nodes, and twins, are not affected.
+            let servers = self.servers();
+            members.extend(self.cast.iter().filter(|node| !servers.contains(node)));
             self.views[to.index()].members = members;
         }
     }

@@ -58,7 +58,9 @@ impl Scheduler<'_, '_> {
     /// Crashes a node or cuts its power, if the system and the budget allow it. Returns whether
     /// they do. With `after_disk_waits`, it stops inside its handler, after this many disk waits.
     fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
-        if !self.stepper.simulation.may_stop(&[node]) || !self.spend_step() {
+        let simulation = &self.stepper.simulation;
+        let is_spared = simulation.options.cluster.spared.contains(&node);
+        if is_spared || !simulation.may_stop(&[node]) || !self.spend_step() {
             return false;
         }
 

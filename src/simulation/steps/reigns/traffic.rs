@@ -197,7 +197,9 @@ impl Scheduler<'_, '_> {
 
     fn is_within_group(&self, id: MessageId) -> bool {
         let message = self.message(id);
-        self.group.contains(&message.from) && self.group.contains(&message.to)
+        let spared = &self.stepper.simulation.options.cluster.spared;
+        let is_inside = |node| self.group.contains(node) || spared.contains(node);
+        is_inside(&message.from) && is_inside(&message.to)
     }
 
     fn message(&self, id: MessageId) -> &HeldMessage {

@@ -158,6 +158,7 @@ macro_rules! targets {
             | Fault::Damage(FileDamage { target, .. })
             | Fault::Administer { server: target, .. }
             | Fault::Machine { target, .. }
+            | Fault::Action { target, .. }
             | Fault::Reconfigure { members: target }
             | Fault::Heal { target } => vec![target],
         }
@@ -172,10 +173,10 @@ impl Fault {
     }
 
     /// Narrows the target `all` so that it leaves out the nodes that are exempt from random faults.
-    /// Repairs, and faults with several targets, stay as they are.
+    /// Repairs, actions, and faults with several targets stay as they are.
     pub fn spare(&mut self, cluster: &Cluster) {
         if !cluster.spared.is_empty()
-            && !self.is_repair()
+            && self.is_disturbance()
             && let [target] = &mut self.targets_mut()[..]
         {
             target.replace(&Target::All, &cluster.exposed());

@@ -49,6 +49,7 @@ pub struct FaultTraits {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "most classes have one kind of fault, and its name")]
 pub enum FaultClass {
+    Action,
     Administer,
     Clock,
     Damage,
@@ -78,6 +79,8 @@ pub enum FaultRole {
     Harm,
     /// It only ends other faults.
     Repair,
+    /// It is an input of a node.
+    Input,
     /// An administrator runs a command.
     Command,
     /// An administrator changes the members.
@@ -236,6 +239,7 @@ impl Fault {
                 may_miss: true,
             },
             Self::Reconfigure { .. } => request(Class::Reconfigure, FaultRole::MembershipChange),
+            Self::Action { .. } => request(Class::Action, FaultRole::Input),
             Self::Restart { .. } | Self::Heal { .. } => request(Class::Restart, FaultRole::Repair),
         }
     }
@@ -446,6 +450,7 @@ impl FaultClass {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Action => "action",
             Self::Administer => "administer",
             Self::Clock => "clock",
             Self::Damage => "damage",

@@ -52,12 +52,13 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
+use elara_base::primitives::time::Instant;
+use elara_base::system::Description;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{Assumption, Description};
 use elara_base::trace::FaultKind;
 
 use crate::world::cluster::{Cluster, Region};
-use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
+use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target, Trigger};
 use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
 pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
@@ -95,6 +96,12 @@ const REPLICAS_WEIGHT: usize = 6;
 const NODE_REACTION: Duration = millis(400);
 /// The initial estimate of the reaction time of real programs, whose timeouts are seconds.
 const PROGRAM_REACTION: Duration = millis(1_500);
+
+/// The longest time without faults that a scenario gets by default.
+const USUAL_CALM_MAX: Duration = millis(1_000);
+
+/// The possible numbers of actions in a timed run.
+const ACTION_COUNTS: [u64; 3] = [8, 32, 96];
 
 /// One seed in this many has a link or a disk that is slow throughout the fault window.
 const PERMANENT_SLOWDOWN_ONE_IN: u64 = 6;
@@ -178,10 +185,27 @@ impl SwarmScope {
         kinds
     }
 
+    /// The nodes that faults may hit, of this kind or with `None` of all.
+    fn pool_of(&self, kind: Option<&Region>) -> Vec<NodeId> {
+        let mut nodes = self.cluster.exposed();
+        if let Some(kind) = kind {
+            nodes.retain(|node| kind.nodes.contains(&self.cluster.identity(*node)));
+        }
+        nodes
+    }
+
     /// The initial estimate of the *reaction time*: how long the cluster needs to recover from the
     /// loss of a node. It is capped so that even a short window has room for several failovers.
     fn reaction(&self) -> Duration {
-        let usual = if self.system.host.has_processes { PROGRAM_REACTION } else { NODE_REACTION };
+        // A scenario leaves time for the first election, so a long wait shows long timeouts.
+        let calm = self.window.from.since(Instant::ZERO);
+        let usual = if self.system.host.has_processes {
+            PROGRAM_REACTION
+        } else if calm > USUAL_CALM_MAX {
+            calm * 4 / 5
+        } else {
+            NODE_REACTION
+        };
         usual.min(self.span() / 4).max(Duration::from_micros(1))
     }
 
@@ -269,9 +293,12 @@ impl Swarm {
         }
 
         let stream = &mut stream_of(seed, "the pace");
-        // The recovery phase may heal only a majority, and switch the other nodes off for good.
-        let may_lose_nodes =
+        // The recovery phase may heal only the nodes that the system needs, and switch the others
+        // off for good. A swarm with its own list of faults does so only if these stop nodes.
+        let stops_nodes =
             choices.iter().any(|choice| choice.kind == SwarmKind::Crash || choice.cuts_power());
+        let may_lose_nodes =
+            scope.system.tolerates_losses() && (stops_nodes || named.contains(&DEFAULT_KINDS));
         let tail = match stream.one_in(2) && may_lose_nodes {
             false => HealScope::All,
             true if scope.system.survives_lasting_cuts => HealScope::Core,
@@ -318,7 +345,7 @@ impl Swarm {
             rounds,
             weather,
             outage,
-            pool: server_kind.map_or_else(|| scope.cluster.exposed(), |kind| kind.nodes.clone()),
+            pool: scope.pool_of(server_kind),
             pace,
             rest_quarters_max: pace.draw_rest(stream),
             tail,
@@ -344,12 +371,7 @@ impl Swarm {
     /// does, and make timers late as a pause does, so both faults must be allowed.
     #[must_use]
     pub fn obstacle_to_steps(&self) -> Option<String> {
-        let SwarmScope { system, cluster, .. } = &self.scope;
-        if system.relies_on.contains(&Assumption::BoundedDelays) {
-            Some("the system relies on `BoundedDelays`".to_owned())
-        } else if cluster.exposed().len() < cluster.size() {
-            Some("`cluster.spared` exempts nodes from faults".to_owned())
-        } else if cluster.size() > STEPPED_NODES_MAX {
+        if self.scope.cluster.size() > STEPPED_NODES_MAX {
             Some(format!("the cluster has more than {STEPPED_NODES_MAX} nodes"))
         } else if !self.allows(SwarmKind::Sides) || !self.allows(SwarmKind::Pause) {
             Some("the swarm's faults do not include both `partition` and `pause`".to_owned())
@@ -367,7 +389,7 @@ impl Swarm {
     /// Whether the nodes and the kinds of faults allow loss, duplication and delay on all links.
     #[must_use]
     pub fn allows_bad_network(&self) -> bool {
-        Weather::is_allowed(&self.scope, &self.choices)
+        Weather::is_allowed(&self.choices)
     }
 
     /// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.
@@ -389,6 +411,12 @@ impl Swarm {
         Some(Theme::draw(self.seed, allowed))
     }
 
+    /// Whether this seed adds loss, duplication and delay to all links between nodes.
+    #[must_use]
+    pub const fn has_bad_network(&self) -> bool {
+        self.weather.is_some()
+    }
+
     /// Removes the *weather*: the loss, duplication and delay that some seeds add to all links
     /// between nodes. The other network faults stay.
     pub const fn clear_weather(&mut self) {
@@ -408,8 +436,8 @@ impl Swarm {
         length
     }
 
-    /// The faults that are scheduled before the run: the kinds that require it, and in some seeds
-    /// one link or disk that is always slow.
+    /// The faults that are scheduled before the run: the kinds that require it, the actions, and in
+    /// some seeds one link or disk that is always slow.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
@@ -457,6 +485,14 @@ impl Swarm {
             let mut sampler = FaultSampler::new(scope, stream.word(), &victim, millis(1));
             let at = scope.window.from + scope.span().saturating_sub(millis(1));
             faults.push(ScheduledFault::new(at, cut.draw(&mut sampler).swap_remove(0).fault));
+        }
+
+        if scope.system.has_actions() {
+            for _ in 0..stream.one_of(&ACTION_COUNTS) {
+                let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
+                let action = Fault::Action { target: Target::All, action: None };
+                faults.push(ScheduledFault::new(at, action));
+            }
         }
 
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
-use elara_base::system::Assumption;
 
 use crate::world::fault::{Fault, LinkChange, LinkFault, Target};
 use crate::world::nemesis::swarm::SwarmScope;
@@ -35,7 +34,7 @@ impl Weather {
     /// Picks a random loss, duplication and delay for all links between nodes. `None` if this seed
     /// leaves the network as the scenario states it, as most do.
     pub fn draw(scope: &SwarmScope, choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
-        let is_legal = !scope.keeps_settings && Self::is_allowed(scope, choices);
+        let is_legal = !scope.keeps_settings && Self::is_allowed(choices);
         if !is_legal || !stream.one_in(BAD_ONE_IN) {
             return None;
         }
@@ -48,9 +47,8 @@ impl Weather {
     }
 
     /// Whether the system must survive a bad network.
-    pub fn is_allowed(scope: &SwarmScope, choices: &[FaultChoice]) -> bool {
+    pub fn is_allowed(choices: &[FaultChoice]) -> bool {
         choices.iter().any(|choice| choice.kind == SwarmKind::Link)
-            && !scope.system.relies_on.contains(&Assumption::BoundedDelays)
     }
 
     /// The fault that puts this loss, duplication and delay on the links between nodes. The median

@@ -1,0 +1,73 @@
+//! Actions: typed inputs that the seed draws for a node, such as a leader transfer.
+//!
+//! Scenarios name an action by its `Debug` text, as they name a timer. Its type needs no parser for
+//! that: the user's generator is only ever called with one of [`DRAWS`] random streams, so a text
+//! is found by trying them in order. An action that the generator no longer yields, for example
+//! because the shrinker has removed the node that it names, cannot happen.
+
+use std::fmt::Debug;
+
+use crate::node::Node;
+use crate::node::context::Context;
+use crate::primitives::ids::NodeId;
+use crate::primitives::names::interned;
+use crate::primitives::random::{Purpose, Stream};
+use crate::primitives::sorted::SortedMap;
+
+/// The number of times that a generator is sampled. More would slow down the replay of actions that
+/// are all different.
+const DRAWS: u64 = 4_096;
+
+/// Draws an action for a node.
+type DrawAction<N> = dyn Fn(NodeId, &mut Stream) -> Box<dyn DrawnAction<N>>;
+
+/// An action, with its handler.
+pub trait DrawnAction<N: Node>: Debug {
+    /// Calls the handler.
+    fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>);
+}
+
+/// The actions of the nodes of one kind.
+pub struct Actions<N> {
+    draw: Box<DrawAction<N>>,
+    tables: SortedMap<NodeId, ActionTable>,
+}
+
+/// The actions of one node that have been looked at.
+#[derive(Default)]
+struct ActionTable {
+    /// The first draw that has each text.
+    draws: SortedMap<String, u64>,
+    next_draw: u64,
+}
+
+impl<N: Node> Actions<N> {
+    /// The actions that this generator yields.
+    #[must_use]
+    pub fn new(draw: impl Fn(NodeId, &mut Stream) -> Box<dyn DrawnAction<N>> + 'static) -> Self {
+        Self { draw: Box::new(draw), tables: SortedMap::new() }
+    }
+
+    /// The text of a random action. `word` is a random number.
+    pub(super) fn choose(&self, node: NodeId, word: u64) -> &'static str {
+        interned(&format!("{:?}", self.of_draw(node, word % DRAWS)))
+    }
+
+    /// The action with this text, if the generator yields one.
+    pub(super) fn find(&mut self, node: NodeId, text: &str) -> Option<Box<dyn DrawnAction<N>>> {
+        let mut table = self.tables.remove(&node).unwrap_or_default();
+        while !table.draws.contains_key(text) && table.next_draw < DRAWS {
+            let action = self.of_draw(node, table.next_draw);
+            table.draws.entry(format!("{action:?}")).or_insert(table.next_draw);
+            table.next_draw += 1;
+        }
+
+        let draw = table.draws.get(text).copied();
+        self.tables.insert(node, table);
+        Some(self.of_draw(node, draw?))
+    }
+
+    fn of_draw(&self, node: NodeId, draw: u64) -> Box<dyn DrawnAction<N>> {
+        (self.draw)(node, &mut Stream::new(0, Purpose::Fault, draw, 0))
+    }
+}

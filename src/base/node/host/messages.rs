@@ -1,0 +1,174 @@
+//! The messages in flight, and the functions that describe them to the event loop.
+
+use std::fmt::Debug;
+use std::mem::{Discriminant, discriminant};
+
+use slab::Slab;
+
+use crate::node::Message;
+use crate::node::host::{MessageHandle, MessageKey};
+use crate::node::variant::variant_of;
+use crate::primitives::digest::Digest;
+use crate::primitives::ids::NodeId;
+use crate::primitives::names::interned;
+
+/// The functions of [`Message`] as values, because a user cannot implement our trait for the type
+/// of another crate.
+pub struct MessageTraits<M> {
+    /// The digest of the content.
+    pub digest: fn(&M) -> u64,
+    /// The source of its kind.
+    pub naming: Naming<M>,
+    /// See [`Message::size`].
+    pub size: fn(&M) -> usize,
+    refusal: fn(&M) -> Option<M>,
+    frames: fn(&M, [NodeId; 2]) -> Vec<Vec<u8>>,
+}
+
+/// Where the kind of a message comes from.
+pub enum Naming<M> {
+    /// The first word of its `Debug` text.
+    Variant,
+    /// The `Debug` text of this part of it.
+    Part(fn(&M) -> &dyn Debug),
+    /// This function. Such messages are not counted.
+    Stated(fn(&M) -> &'static str),
+}
+
+impl<M> Clone for MessageTraits<M> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<M> Copy for MessageTraits<M> {}
+
+impl<M> Clone for Naming<M> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<M> Copy for Naming<M> {}
+
+impl<M> MessageTraits<M> {
+    /// For messages that are named by their variants, and have the default size.
+    #[must_use]
+    pub fn with_digest(digest: fn(&M) -> u64) -> Self {
+        Self {
+            digest,
+            naming: Naming::Variant,
+            size: |_| crate::node::MESSAGE_BYTES,
+            refusal: |_| None,
+            frames: |_, _| Vec::new(),
+        }
+    }
+
+    pub(super) fn of_trait() -> Self
+    where
+        M: Message,
+    {
+        Self {
+            digest: Digest::of,
+            naming: Naming::Stated(M::kind),
+            size: M::size,
+            refusal: M::refusal,
+            frames: M::frames,
+        }
+    }
+}
+
+/// How many messages of one kind and one variant were sent.
+struct SentCount<M> {
+    variant: Discriminant<M>,
+    kind: &'static str,
+    count: u64,
+}
+
+/// The messages that have been sent, and have neither arrived nor been lost.
+pub struct MessageStore<M> {
+    pub(super) by_key: Slab<M>,
+    traits: MessageTraits<M>,
+    sent: Vec<SentCount<M>>,
+    /// Whether the variant alone decides the kind. Only two different variants prove that `M` is
+    /// an enum, and not a wrapper such as `Box`.
+    is_named_by_variant: bool,
+}
+
+impl<M: Debug> MessageStore<M> {
+    pub(super) fn new(traits: MessageTraits<M>) -> Self {
+        Self { by_key: Slab::default(), traits, sent: Vec::new(), is_named_by_variant: false }
+    }
+
+    /// Stores a new message, and returns the event loop's handle for it.
+    #[inline]
+    pub(super) fn send(&mut self, message: M) -> MessageHandle {
+        if !matches!(self.traits.naming, Naming::Stated(_)) {
+            self.count(&message);
+        }
+        MessageHandle {
+            digest: (self.traits.digest)(&message),
+            size: (self.traits.size)(&message).clamp(1, u32::MAX as usize) as u32,
+            message: self.insert(message),
+        }
+    }
+
+    #[inline]
+    pub(super) fn insert(&mut self, message: M) -> MessageKey {
+        let key = self.by_key.insert(message);
+        MessageKey::try_from(key).expect("fewer than 2^32 messages at a time")
+    }
+
+    #[inline]
+    pub(super) fn remove(&mut self, key: MessageKey) -> M {
+        self.by_key.remove(key as usize)
+    }
+
+    pub(super) fn get(&self, key: MessageKey) -> &M {
+        &self.by_key[key as usize]
+    }
+
+    pub(super) fn kind(&self, message: &M) -> &'static str {
+        match self.traits.naming {
+            Naming::Variant => variant_of(message).unwrap_or("message"),
+            Naming::Part(part_of) => {
+                let part = part_of(message);
+                variant_of(&part).unwrap_or_else(|| interned(format!("{part:?}").trim_matches('"')))
+            }
+            Naming::Stated(kind_of) => kind_of(message),
+        }
+    }
+
+    pub(super) fn refusal(&self, key: MessageKey) -> Option<M> {
+        (self.traits.refusal)(self.get(key))
+    }
+
+    pub(super) fn frames(&self, key: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        (self.traits.frames)(self.get(key), ends)
+    }
+
+    /// The number of messages that were sent, by kind. A kind may occur several times.
+    pub(super) fn counts(&self) -> Vec<(&'static str, u64)> {
+        self.sent.iter().map(|sent| (sent.kind, sent.count)).collect()
+    }
+
+    /// Counts a message. Reading its kind costs a fifth of a delivery, so that is avoided if the
+    /// variant is enough.
+    fn count(&mut self, message: &M) {
+        let variant = discriminant(message);
+        if self.is_named_by_variant
+            && let Some(sent) = self.sent.iter_mut().find(|sent| sent.variant == variant)
+        {
+            sent.count += 1;
+            return;
+        }
+
+        let kind = self.kind(message);
+        match self.sent.iter_mut().find(|sent| sent.variant == variant && sent.kind == kind) {
+            Some(sent) => sent.count += 1,
+            None => self.sent.push(SentCount { variant, kind, count: 1 }),
+        }
+        self.is_named_by_variant = matches!(self.traits.naming, Naming::Variant)
+            && self.sent.iter().any(|sent| sent.variant != variant);
+    }
+}

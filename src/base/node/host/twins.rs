@@ -1,0 +1,41 @@
+//! Twins: two nodes with one identity. Both run honest code, but together they equivocate: each
+//! may vote or propose once.
+//!
+//! The event loop sees two machines, which faults and steps treat separately. Nodes see only
+//! identities: a message to one goes to both machines, and theirs have the same sender.
+//!
+//! Source: Bano et al. 2021, *Twins: BFT Systems Made Robust*.
+
+use std::mem::take;
+
+use crate::node::effects::{Effect, Effects};
+use crate::primitives::ids::{NodeId, Twins};
+
+impl Twins {
+    fn twin_of(&self, original: NodeId) -> Option<NodeId> {
+        let position = self.originals.iter().position(|node| *node == original)?;
+        Some(NodeId(self.identities + position as u32))
+    }
+
+    /// Addresses the messages of a handler to machines. A message to the node's own identity stays
+    /// on its machine.
+    pub(super) fn route<M: Clone>(&self, from: NodeId, effects: &mut Effects, sent: &mut Vec<M>) {
+        let mut messages = take(sent).into_iter();
+        for (at, effect) in take(&mut effects.list) {
+            let Effect::Send(mut to) = effect else {
+                effects.list.push((at, effect));
+                continue;
+            };
+
+            let message = messages.next().expect("each send has its message");
+            if to == self.identity(from) {
+                to = from;
+            } else if let Some(twin) = self.twin_of(to) {
+                effects.list.push((at, Effect::Send(twin)));
+                sent.push(message.clone());
+            }
+            effects.list.push((at, Effect::Send(to)));
+            sent.push(message);
+        }
+    }
+}

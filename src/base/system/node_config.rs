@@ -1,0 +1,99 @@
+//! The settings of a run, as one node of a user's cluster sees them.
+
+use std::sync::Arc;
+
+use crate::primitives::ids::NodeId;
+use crate::system::SystemConfig;
+
+/// The argument of the function that builds a node: the node's place in the cluster, and the
+/// settings that the seed or the scenario has chosen. It stays the same throughout a run.
+#[derive(Clone, Debug)]
+pub struct NodeConfig {
+    machine: NodeId,
+    system: Arc<SystemConfig>,
+}
+
+impl NodeConfig {
+    /// The configuration of the node on this machine.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn new(machine: NodeId, system: Arc<SystemConfig>) -> Self {
+        Self { machine, system }
+    }
+
+    /// The node's id. Ids count from 0, through all kinds in the order in which they were added.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.system.twins().identity(self.machine)
+    }
+
+    /// Whether this is the twin of another node with the same id. It can use that to propose other
+    /// values.
+    #[must_use]
+    pub fn is_twin(&self) -> bool {
+        self.id() != self.machine
+    }
+
+    /// The number of nodes of all kinds, without twins.
+    #[must_use]
+    pub fn cluster_size(&self) -> usize {
+        self.system.kind_sizes().iter().sum()
+    }
+
+    /// The ids of the nodes of a kind, in order.
+    ///
+    /// # Panics
+    /// If the cluster has no such kind.
+    #[must_use]
+    #[track_caller]
+    pub fn nodes_of(&self, kind: &str) -> Vec<NodeId> {
+        let kinds = self.system.system.kinds;
+        let Some(position) = kinds.iter().position(|known| known.name == kind) else {
+            let names: Vec<&str> = kinds.iter().map(|known| known.name).collect();
+            panic!("the cluster has no kind of node `{kind}`, only `{}`", names.join("`, `"));
+        };
+
+        let sizes = self.system.kind_sizes();
+        let first: usize = sizes[..position].iter().sum();
+        (first..first + sizes[position]).map(|index| NodeId(index as u32)).collect()
+    }
+
+    /// Whether a safeguard or a switch is on.
+    ///
+    /// # Panics
+    /// If the cluster has neither with this name.
+    #[must_use]
+    #[track_caller]
+    pub fn is_on(&self, name: &str) -> bool {
+        let description = self.system.system;
+        if description.ablations.iter().any(|safeguard| safeguard.name == name) {
+            return !self.system.is_off(name);
+        }
+
+        let is_switch = description.options.iter().any(|option| option.name == name)
+            && SWITCH.contains(&self.system.word(name));
+        assert!(is_switch, "the cluster has no safeguard or switch `{name}`");
+        self.system.word(name) == SWITCH[0]
+    }
+
+    /// The value of a limit, which is at least 1.
+    ///
+    /// # Panics
+    /// If the cluster has no such limit.
+    #[must_use]
+    pub fn limit(&self, name: &str) -> u64 {
+        self.system.number(name)
+    }
+
+    /// The value of a choice.
+    ///
+    /// # Panics
+    /// If the cluster has no such choice.
+    #[must_use]
+    pub fn choice(&self, name: &str) -> &'static str {
+        self.system.word(name)
+    }
+}
+
+/// The values of a switch.
+pub const SWITCH: &[&str] = &["on", "off"];
