@@ -38,6 +38,10 @@ pub struct SweepReport {
     /// A sentence for each setting that has ruled out a kind of search.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub searches_off: Vec<String>,
+    /// A sentence for each common kind of fault that the cluster does not claim to survive.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub faults_off: Vec<String>,
     /// The values of `--vary` with which it ran, each as `PATH=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]

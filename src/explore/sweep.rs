@@ -301,6 +301,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         system: scenario.subject().to_owned(),
         without: scenario.patterns_off_with(&options.without),
         searches_off: elara_run::searches_off(scenario),
+        faults_off: elara_run::faults_off(scenario),
         seeds: options.seeds,
         shard: options.shard,
         checkers: declared.collect(),

@@ -13,14 +13,17 @@ use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 use std::{env, fs};
 
 use elara_base::system::Description;
+use elara_base::words::count_of;
 use elara_checkers::When;
 pub use elara_crash_test::this_test::command_of_this_test;
+pub use elara_run::faults_off;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
-pub use elara_run::report::Tolerance;
+pub use elara_run::report::{Exposure, Tolerance};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
 use elara_run::{run_explained, run_on, searches_off};
@@ -28,8 +31,8 @@ use elara_scenario::book::descriptions;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
 
-use crate::seeds::Seeds;
-use crate::summary::UnknownReason;
+use crate::seeds::{SEEDS_MAX, Seeds};
+use crate::summary::{Stopped, UnknownReason};
 use crate::sweep::{AbortedSweep, SweepObserver, SweepOptions, is_run_twice, sweep_with_observer};
 pub use crate::testing::counterexample::ShrinkBudget;
 use crate::testing::counterexample::explain_run;
@@ -95,6 +98,28 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
 /// reached a `sometimes` of the system, or if there are no seeds.
 #[track_caller]
 pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclusive<u64>) {
+    expect_ok_until(system, scenario, seeds, &|| None);
+}
+
+/// Like [`expect_ok_on`], for as many seeds from 1 on as fit into this real time.
+///
+/// # Panics
+/// As [`expect_ok_on`], and if no run ends in time.
+#[track_caller]
+#[allow(clippy::disallowed_types, reason = "the budget of a test is real time")]
+pub fn expect_ok_for(system: &dyn System, scenario: &Scenario, time: Duration) {
+    let start = std::time::Instant::now();
+    let stop = || (start.elapsed() >= time).then_some(Stopped::Time);
+    expect_ok_until(system, scenario, 1..=SEEDS_MAX, &stop);
+}
+
+#[track_caller]
+fn expect_ok_until(
+    system: &dyn System,
+    scenario: &Scenario,
+    seeds: RangeInclusive<u64>,
+    stop: &(dyn Fn() -> Option<Stopped> + Sync),
+) {
     if let Some(seed) = chosen_seed() {
         let run =
             check_case(system, &Scenario { seed, ..scenario.clone() }, ShrinkBudget::default());
@@ -115,7 +140,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
     };
 
     let name = &scenario.name;
-    let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+    let mut observer = SweepObserver { stop, ended: &mut |_| {} };
     let mut report = match sweep_with_observer(system, scenario, &options, &mut observer) {
         Ok(report) => report,
         Err(AbortedSweep { error, report }) => {
@@ -133,6 +158,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
         panic!("{}", not_deterministic(system, seed, difference));
     }
     let runs = report.runs;
+    assert!(runs > 0, "no run of {name} has ended in time, so the test has tested nothing");
     if let Some((text, reason)) = report.untolerated_unknowns().next() {
         let UnknownReason { runs: unknown, first_seed: seed, .. } = reason;
         panic!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}");
@@ -140,6 +166,17 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
 
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
+    print_summary(name, report.ok, &report.exposure, &report.faults_off);
+}
+
+/// Says what a test has tested, in which this many runs were ok. The test harness shows that with
+/// `--nocapture`.
+pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, faults_off: &[String]) {
+    let mut lines = vec![format!("{name}: {} ok", count_of(runs, "run"))];
+    for (label, text) in exposure.summary(faults_off) {
+        lines.push(format!("  {label:<11} {text}"));
+    }
+    println!("{}", lines.join("\n"));
 }
 
 /// Runs a scenario with its own seed, as a sweep would, for one case of a property test. The
@@ -153,7 +190,7 @@ pub fn check_case(
     scenario: &Scenario,
     budget: ShrinkBudget,
 ) -> Result<RunReport, String> {
-    let record = chosen_record().map(|file| load_for(system, &file));
+    let record = recorded_scenario(system);
     let scenario = &expecting_ok(record.as_ref().unwrap_or(scenario));
     print_searches_off(scenario);
     let options = &RunOptions::default();
@@ -233,6 +270,15 @@ pub fn chosen_seed() -> Option<u64> {
     let text = env::var_os(SEED_VARIABLE).filter(|text| !text.is_empty())?;
     let seed = text.to_str().and_then(seed::parse);
     Some(seed.unwrap_or_else(|| panic!("{SEED_VARIABLE} must be {}", seed::EXPECTED)))
+}
+
+/// The scenario that `ELARA_RECORD` names, which replaces that of a test.
+///
+/// # Panics
+/// As [`load_for`].
+#[must_use]
+pub fn recorded_scenario(system: &dyn System) -> Option<Scenario> {
+    chosen_record().map(|file| load_for(system, &file))
 }
 
 /// The file that `ELARA_RECORD` names.

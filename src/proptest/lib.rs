@@ -1,21 +1,21 @@
 //! Property tests of distributed protocols: elara's simulation as a strategy of `proptest`.
 //!
 //! ```no_run
-//! use elara_proptest::cases;
+//! use elara_proptest::cases_of;
 //!
 //! proptest::proptest! {
 //! #   /*
 //!     #[test]
 //! #   */
-//!     fn raft_is_safe(nodes in 3..=5, case in cases("scenarios/raft-kv/swarm.json")) {
+//!     fn raft_is_safe(nodes in 3..=5, case in cases_of("scenarios/raft-kv/swarm.json")) {
 //!         case.set(format!("cluster.nodes={nodes}")).check(elara::book::system("raft-kv"))?;
 //!     }
 //! }
 //! ```
 //!
-//! A [`Case`] is a scenario with a random seed. The seed draws the faults and the operations as in
-//! a sweep, so a property test finds what a sweep finds, and injects only the faults that the
-//! scenario and the system allow.
+//! A [`Case`] is a scenario with a random seed: that of a file, or with [`cases`] the default one
+//! of your cluster. The seed draws the faults and the operations as in a sweep, so a property test
+//! finds what a sweep finds, and injects only the faults that the scenario and the system allow.
 //!
 //! proptest counts the cases, shrinks the other arguments of the test, and saves a failure in
 //! `proptest-regressions`, to try it first the next time. The run itself is shrunk by elara, which
@@ -30,44 +30,51 @@ use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
-    ShrinkBudget, Tolerance, check_case, chosen_seed, coverage_points, expect_reached,
+    Exposure, ShrinkBudget, Tolerance, check_case, chosen_seed, coverage_points, expect_reached,
+    faults_off, print_summary, recorded_scenario,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 
-/// The cases of a scenario file: each has another seed. Under `cargo test`, the path is relative to
-/// the root of the package. If the environment variable `ELARA_SEED` is set, all have that seed.
+/// The cases of a cluster's default scenario: each has another seed. If the environment variable
+/// `ELARA_SEED` is set, all have that seed.
+pub fn cases() -> Cases {
+    Cases::new(None)
+}
+
+/// As [`cases`], for a scenario file. Under `cargo test`, the path is relative to the root of the
+/// package.
 ///
 /// # Panics
 /// If the file cannot be read.
 #[track_caller]
-pub fn cases(file: &str) -> Cases {
+pub fn cases_of(file: &str) -> Cases {
     match fs::read(file) {
-        Ok(text) => Cases::new(file, text),
+        Ok(text) => Cases::new(Some(ScenarioFile { path: file.to_owned(), text })),
         Err(error) => panic!("cannot read {file}: {error}"),
     }
-}
-
-/// As [`cases`], for a scenario that is not in a file.
-pub fn cases_of(scenario: &Scenario) -> Cases {
-    Cases::new(&scenario.name, scenario.to_json().into_bytes())
 }
 
 /// The strategy of [`cases`].
 ///
 /// # Panics
 /// When it is dropped at the end of a test that has passed all its cases, if no case has reached
-/// some [`sometimes`](elara::system::OwnSystem::sometimes) of the system.
+/// some [`sometimes`](elara::Cluster::sometimes) of the system.
 #[derive(Debug)]
 #[must_use]
 pub struct Cases(Arc<SharedByCases>);
 
 #[derive(Debug)]
 struct SharedByCases {
-    file: String,
-    text: Vec<u8>,
+    file: Option<ScenarioFile>,
     tally: Mutex<CaseTally>,
+}
+
+#[derive(Clone, Debug)]
+struct ScenarioFile {
+    path: String,
+    text: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +88,10 @@ struct CaseTally {
     reached: BTreeMap<&'static str, bool>,
     /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
     first_rejection: Option<String>,
+    /// The name of the scenario, the faults that it lacks, and all that its runs have been through.
+    name: String,
+    faults_off: Vec<String>,
+    exposure: Exposure,
 }
 
 /// The share of unknown cases is judged as if this many more had passed, because the first few may
@@ -94,8 +105,8 @@ impl SharedByCases {
 }
 
 impl Cases {
-    fn new(file: &str, text: Vec<u8>) -> Self {
-        Self(Arc::new(SharedByCases { file: file.to_owned(), text, tally: Mutex::default() }))
+    fn new(file: Option<ScenarioFile>) -> Self {
+        Self(Arc::new(SharedByCases { file, tally: Mutex::default() }))
     }
 }
 
@@ -124,6 +135,9 @@ impl Drop for Cases {
         if tally.passed >= tally.required && !thread::panicking() {
             let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
             expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
+            if tally.passed > 0 {
+                print_summary(&tally.name, tally.passed, &tally.exposure, &tally.faults_off);
+            }
         }
     }
 }
@@ -182,11 +196,11 @@ impl Case {
     /// A run that is *unknown* proves nothing. If a sweep would tolerate it as bad luck, it is a
     /// rejection, and proptest draws another case. Otherwise it is a failure too.
     pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
-        let SharedByCases { file, text, .. } = &*self.shared;
-        let mut scenario = Scenario::parse_with(&[system.description()], file, text, &self.set)?;
-        scenario.mark_as_fixed(&self.set);
-        scenario.seed = self.seed;
-        scenario.without = scenario.patterns_off_with(&self.without);
+        // A replay runs the nodes only once, and the default scenario would run them too.
+        let scenario = match recorded_scenario(system) {
+            Some(record) => record,
+            None => self.scenario(system)?,
+        };
         let run = check_case(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
 
         let mut tally = self.shared.tally();
@@ -206,6 +220,11 @@ impl Case {
             return Err(TestCaseError::reject(reason.clone()));
         }
         tally.passed += 1;
+        tally.exposure.add(&run.exposure);
+        if tally.passed == 1 {
+            tally.faults_off = faults_off(&scenario);
+            tally.name = scenario.name;
+        }
         for name in coverage_points(system) {
             // The scenario may have left it out.
             let has_held = run.held.iter().any(|held| held == name);
@@ -215,11 +234,31 @@ impl Case {
         }
         Ok(run)
     }
+
+    fn scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
+        let ScenarioFile { path, text } = if let Some(file) = &self.shared.file {
+            file.clone()
+        } else {
+            let problem = "this system has no default scenario; use `cases_of(FILE)`";
+            let default =
+                system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
+            ScenarioFile { text: default.to_json().into_bytes(), path: default.name }
+        };
+
+        let mut scenario = Scenario::parse_with(&[system.description()], &path, &text, &self.set)?;
+        scenario.mark_as_fixed(&self.set);
+        scenario.seed = self.seed;
+        scenario.without = scenario.patterns_off_with(&self.without);
+        Ok(scenario)
+    }
 }
 
 /// One line, because proptest prints it, and writes it into its file of regressions.
 impl fmt::Debug for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} --seed {}", self.shared.file, self.seed)
+        match &self.shared.file {
+            Some(file) => write!(f, "{} --seed {}", file.path, self.seed),
+            None => write!(f, "seed {}", self.seed),
+        }
     }
 }

@@ -261,6 +261,7 @@ fn overview() -> Overview {
             roles: Vec::new(),
             spared: Vec::new(),
             other_hosts: 0,
+            twinned: Vec::new(),
             kinds: Vec::new(),
             names: ["e1", "e2", "w1"].map(str::to_owned).to_vec(),
             regions: vec![region("east", &[0, 1]), region("west", &[2])],

@@ -12,12 +12,12 @@ use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
+use crate::metrics;
 use crate::shrink::explanation_text;
 use crate::text::{
     Detail, Page, Style, TextColor, comma_list, count_of, notices, numbers, one_line, span,
     with_thousands_separators, wrapped,
 };
-use crate::{chaos, metrics};
 
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for
 /// unknown verdicts.
@@ -46,8 +46,10 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     }
 
     runs(sweep, &mut page);
-    page.wrapped_field("In all", &chaos::injected(&sweep.exposure));
-    page.wrapped_line(&chaos::untested(&sweep.exposure));
+    for (label, text) in sweep.exposure.summary(&sweep.faults_off) {
+        // The table of faults follows.
+        page.wrapped_field(if label == "Faults" { "In all" } else { label }, &text);
+    }
     table("Faults", &sweep.faults, &mut page);
     table("Held back", &sweep.held_back, &mut page);
     table("Coverage", &sweep.coverage, &mut page);

@@ -326,10 +326,10 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
         programs::unreached_coverage_points(run, &mut page);
     }
     if run.verdict == RunVerdict::Ok && !run.exposure.faults.is_empty() {
-        page.wrapped_field("Survived", &chaos::injected(&run.exposure));
+        page.wrapped_field("Survived", &run.exposure.injected());
         // The course of the run shows who has led.
         let exposure = Exposure { leader_changes: None, ..run.exposure.clone() };
-        page.wrapped_line(&chaos::untested(&exposure));
+        page.wrapped_line(&exposure.untested());
     }
     if run.verdict != RunVerdict::Violation || is_verbose {
         page.wrapped_field("Not checked", run.overview.unchecked_property().unwrap_or_default());

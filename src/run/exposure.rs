@@ -1,13 +1,31 @@
 //! The faults that a system was exposed to in some runs. An *ok* is worth only as much as they are.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use elara_base::node::variant::variant_of;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::FaultKind;
+use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_simulation::outcome::{FaultOrigin, Outcome};
+use elara_simulation::world::fault::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::report::Overview;
+
+/// A kind of search that a swarm makes. A run may belong to several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Search {
+    /// A scheduler chooses the order of all messages and timers.
+    Stepped,
+    /// Faults begin and end at random times.
+    Timed,
+    /// All links lose, duplicate or delay messages.
+    BadNetwork,
+    /// The recovery phase heals only the nodes that the system needs.
+    LostNodes,
+}
 
 /// The faults of a run or a sweep, and how much they mattered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,19 +45,33 @@ pub struct Exposure {
     /// How often each command of a fault has succeeded.
     #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     pub command_successes: SortedMap<String, u64>,
+    /// The number of runs of each kind of search.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub searches: BTreeMap<Search, u64>,
+    /// The number of messages of each kind that a user's Rust nodes have sent.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub messages: BTreeMap<String, u64>,
+    /// The number of actions of each kind.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub actions: BTreeMap<String, u64>,
 }
 
 impl Exposure {
     /// Summarizes the faults of one run. `possible` has the kinds that could have been injected at
     /// random. They are listed even if none occurred, so that a report can show what was not
     /// tested.
-    pub(crate) fn of(overview: &Overview, possible: &[FaultKind], outcome: &Outcome) -> Self {
+    pub(crate) fn of(
+        overview: &Overview,
+        possible: &[FaultKind],
+        searches: &[Search],
+        outcome: &Outcome,
+    ) -> Self {
         let mut faults = BTreeMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
         let begun = begun.map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
-            // These two only undo faults.
-            if !matches!(kind, FaultKind::Restart | FaultKind::Heal) {
+            // These disturb nothing.
+            if !matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Action) {
                 *faults.entry(kind.to_string()).or_default() += count;
             }
         }
@@ -54,8 +86,29 @@ impl Exposure {
         }
         let can_fail_over = !overview.leaders.is_empty() && overview.cluster.size() > 1;
 
+        let mut searches: BTreeMap<_, _> = searches.iter().map(|search| (*search, 1)).collect();
+        if !searches.is_empty() && overview.health.core().is_some() {
+            searches.insert(Search::LostNodes, 1);
+        }
+
+        let mut messages = BTreeMap::new();
+        for &(kind, count) in &outcome.message_counts {
+            *messages.entry(kind.to_owned()).or_default() += count;
+        }
+
+        let mut actions = BTreeMap::new();
+        for span in &overview.faults {
+            if let Fault::Action { action: Some(text), .. } = span.fault {
+                let kind = variant_of(&format_args!("{text}")).unwrap_or("action");
+                *actions.entry(kind.to_owned()).or_default() += 1;
+            }
+        }
+
         Self {
             faults,
+            searches,
+            messages,
+            actions,
             leader_changes: can_fail_over.then_some(leader_changes),
             operations_in_faults: outcome.operations_in_faults,
             command_successes: outcome.command_successes.clone(),
@@ -86,9 +139,10 @@ impl Exposure {
 
     /// Adds the exposure of other runs.
     pub fn add(&mut self, other: &Self) {
-        for (kind, count) in &other.faults {
-            *self.faults.entry(kind.clone()).or_default() += count;
-        }
+        add_counts(&mut self.faults, &other.faults);
+        add_counts(&mut self.searches, &other.searches);
+        add_counts(&mut self.messages, &other.messages);
+        add_counts(&mut self.actions, &other.actions);
         for (command, count) in &other.command_successes {
             *self.command_successes.entry(command.clone()).or_default() += count;
         }
@@ -99,5 +153,133 @@ impl Exposure {
         self.steps += other.steps;
         self.operations_in_faults += other.operations_in_faults;
         self.lossy_power_failures += other.lossy_power_failures;
+    }
+}
+
+#[doc(hidden)]
+impl Exposure {
+    /// The lines that say what a sweep or a test has tested, each with its label. `off` has the
+    /// result of [`faults_off`](crate::faults_off). Lines without content are left out.
+    #[must_use]
+    pub fn summary(&self, off: &[String]) -> Vec<(&'static str, String)> {
+        let mut lines = vec![
+            ("Searches", self.searches_in_words()),
+            ("Faults", self.injected()),
+            ("", self.untested()),
+            ("Messages", by_frequency(&self.messages)),
+            ("Actions", by_frequency(&self.actions)),
+        ];
+        lines.extend(off.iter().map(|sentence| ("Not tested", sentence.clone())));
+        lines.retain(|(_, text)| !text.is_empty());
+        lines
+    }
+
+    /// Each run is stepped or timed. The other searches are parts of those.
+    fn searches_in_words(&self) -> String {
+        let runs = |search| self.searches.get(&search).map(|runs| count_of(*runs, "run"));
+
+        let mut parts = Vec::new();
+        if let Some(stepped) = runs(Search::Stepped) {
+            parts.push(format!("{stepped} in a chosen order of steps"));
+        }
+        if let Some(timed) = runs(Search::Timed) {
+            let bad =
+                self.searches.get(&Search::BadNetwork).copied().map(with_thousands_separators);
+            let some =
+                bad.map_or_else(String::new, |bad| format!(" ({bad} of them on a bad network)"));
+            parts.push(format!("{timed} with timed faults{some}"));
+        }
+
+        let all = join_list(parts);
+        match runs(Search::LostNodes) {
+            Some(lost) => format!("{all}; in {lost}, nodes could stay down for good"),
+            None => all,
+        }
+    }
+
+    /// The faults that the system has been through, in words.
+    #[must_use]
+    pub fn injected(&self) -> String {
+        let mut faults = Vec::new();
+        for (kind, &count) in self.faults.iter().filter(|(_, count)| **count > 0) {
+            let noun = &nouns(kind)[usize::from(count > 1)];
+            faults.push(format!("{} {noun}", with_thousands_separators(count)));
+        }
+        if self.steps > 0 {
+            faults.push(format!("{} in a chosen order", count_of(self.steps, "step")));
+        }
+
+        let mut parts = vec![if faults.is_empty() { "none".to_owned() } else { join_list(faults) }];
+        if let Some(changes @ 1..) = self.leader_changes {
+            parts.push(format!("{} of leader", count_of(changes, "change")));
+        }
+        if self.operations_in_faults > 0 {
+            let operations = count_of(self.operations_in_faults, "operation");
+            parts.push(format!("{operations} overlapped a fault"));
+        }
+        parts.join("; ")
+    }
+
+    /// A sentence about what it has not been through; empty if nothing is missing.
+    #[must_use]
+    pub fn untested(&self) -> String {
+        // Steps cut links and delay nodes without such faults.
+        let implied =
+            [FaultKind::Link, FaultKind::Partition, FaultKind::Pause].map(FaultKind::name);
+        let mut missing = Vec::new();
+        for (kind, &count) in &self.faults {
+            if count == 0 && !(self.steps > 0 && implied.contains(&kind.as_str())) {
+                missing.push(format!("no {}", nouns(kind)[0]));
+            }
+        }
+
+        if self.lacks_failover() {
+            missing.push("no other leader".to_owned());
+        }
+        if self.operations_in_faults == 0
+            && self.actions.is_empty()
+            && self.faults.values().any(|count| *count > 0)
+        {
+            missing.push("no operation during a fault".to_owned());
+        }
+        if self.lacks_losses() {
+            missing.push("no loss of unsynced data".to_owned());
+        }
+        missing.extend(self.failing_commands().map(|command| format!("no success of `{command}`")));
+
+        if missing.is_empty() {
+            String::new()
+        } else {
+            format!("There was {}.", join_list(missing))
+        }
+    }
+}
+
+/// A list such as `1,204 append, 3 snapshot`, with the rarest kind last.
+fn by_frequency(counts: &BTreeMap<String, u64>) -> String {
+    let mut kinds: Vec<_> = counts.iter().collect();
+    kinds.sort_by_key(|(_, count)| Reverse(**count));
+    let phrase =
+        |(kind, count): (&String, &u64)| format!("{} {kind}", with_thousands_separators(*count));
+    kinds.into_iter().map(phrase).collect::<Vec<_>>().join(", ")
+}
+
+fn add_counts<K: Clone + Ord>(sum: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {
+    for (key, count) in counts {
+        *sum.entry(key.clone()).or_default() += count;
+    }
+}
+
+/// One fault of a kind, and several.
+fn nouns(kind: &str) -> [String; 2] {
+    let known = [
+        (FaultKind::Crash, ["crash", "crashes"]),
+        (FaultKind::Partition, ["partition", "partitions"]),
+        (FaultKind::Pause, ["pause", "pauses"]),
+        (FaultKind::PowerFailure, ["power failure", "power failures"]),
+    ];
+    match known.iter().find(|(known, _)| known.name() == kind) {
+        Some((_, nouns)) => nouns.map(str::to_owned),
+        None => [format!("{kind} fault"), format!("{kind} faults")],
     }
 }

@@ -5,6 +5,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod exposure;
+pub mod default_scenario;
 mod checker_selection;
 pub mod inputs;
 pub mod minimize;
@@ -38,8 +39,9 @@ use std::ops::ControlFlow;
 
 use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::system::Assumption;
+use elara_base::system::SystemConfig;
 use elara_base::trace::{Endpoint, FaultKind};
 use elara_base::words::Words;
 use elara_checkers::PANIC;
@@ -51,10 +53,11 @@ use elara_simulation::Simulation;
 use elara_simulation::inspection::RunDisks;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::world::assumptions::{Assumptions, Budget};
+use elara_simulation::world::cluster::KindTolerance;
 
 pub use crate::checker_selection::broken_rules;
 use crate::nemesis::Experiment;
-pub use crate::nemesis::ruled_out::searches_off;
+pub use crate::nemesis::ruled_out::{faults_off, searches_off};
 pub use crate::nemesis::{expand, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
@@ -344,18 +347,12 @@ fn simulate<T>(
 ) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let commands = scenario.commands_of_faults();
-    let Experiment { scenario, swarm, steps, lines, possible_kinds } =
+    let Experiment { scenario, swarm, steps, lines, possible_kinds, searches } =
         Experiment::draw(scenario, seed)?;
     let scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
 
     let without = scenario.patterns_off_with(&options.without);
-    let mut config = scenario.system.config(&without).map_err(RunError::new)?;
-    config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
-    config = config.with_node_names(scenario.cluster.names.clone());
-    config = config.with_fifo_tasks(scenario.cpu.fifo_tasks);
-    if let Some(deployment) = &scenario.system.deployment {
-        config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
-    }
+    let config = system_config(&scenario, &without)?;
     let scenario = &scenario;
 
     let scheduled_kinds = scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
@@ -400,9 +397,7 @@ fn simulate<T>(
     let mut simulation = simulation_options(system, scenario, options);
     simulation.swarm = swarm;
     simulation.steps = steps;
-    if assumptions.relies_on.contains(&Assumption::MajorityStaysUp) {
-        simulation.majority_of = Some(assumptions.voters.iter().copied().collect());
-    }
+    simulation.tolerance = tolerance(scenario, &assumptions.voters);
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
@@ -416,11 +411,41 @@ fn simulate<T>(
         checker_options,
         drawn: lines,
         possible_kinds,
+        searches,
         assumptions,
         cannot_work,
     };
     let simulation = Simulation::with_host(simulation, system.host(config), checkers);
     Ok(then(simulation.with_first_disks(&first_disks), context))
+}
+
+/// The settings of a scenario that its nodes can read, with these patterns off.
+fn system_config(scenario: &Scenario, without: &[String]) -> Result<SystemConfig, RunError> {
+    let cluster = &scenario.cluster;
+    let mut config = scenario.system.config(without).map_err(RunError::new)?;
+    config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
+    config = config.with_node_names(cluster.names.clone());
+    config = config.with_kinds(cluster.kind_sizes(), cluster.twinned.clone());
+    config = config.with_fifo_tasks(scenario.cpu.fifo_tasks);
+    if let Some(deployment) = &scenario.system.deployment {
+        config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
+    }
+    Ok(config)
+}
+
+/// The nodes of each of the system's kinds, with their tolerance. Of the first kind, only the
+/// voters count.
+fn tolerance(scenario: &Scenario, voters: &SortedSet<NodeId>) -> Vec<KindTolerance> {
+    let further = scenario.cluster.kinds.iter().skip(1).map(|kind| kind.nodes.clone());
+    let nodes = [voters.iter().copied().collect()].into_iter().chain(further);
+    let kinds = scenario.system.description.kinds.iter().zip(nodes);
+    kinds
+        .map(|(kind, nodes)| KindTolerance {
+            nodes,
+            may_lose: kind.may_lose,
+            may_stop: kind.may_stop,
+        })
+        .collect()
 }
 
 /// Translates a scenario for the simulator, and decides how much of the run it records.
@@ -434,7 +459,7 @@ fn simulation_options(
     let explains_steps = (options.keep_trace || options.keep_events) && scenario.steps.is_some();
     let states_from = if is_lesson || explains_steps {
         Some(Instant::ZERO)
-    } else if scenario.host().has_processes && system.state_format().is_none() {
+    } else if scenario.host().has_processes && system.state_format().is_empty() {
         None
     } else {
         options.states_from

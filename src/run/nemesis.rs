@@ -8,18 +8,19 @@ pub mod ruled_out;
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::system::{OptionKind, OptionSchema, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
-use elara_scenario::nemesis::swarm_kinds;
-use elara_scenario::{Scenario, duration_text, name_hint};
+use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::step::Steps;
 use elara_simulation::world::nemesis::swarm::theme::Theme;
 use elara_simulation::world::nemesis::swarm::{
-    DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmScope, obstacle,
+    DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmScope, obstacle, stream_of,
 };
 use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry};
 
 use crate::RunError;
+use crate::exposure::Search;
 use crate::notices::has_patient_clients;
 use crate::report::RunReport;
 
@@ -42,6 +43,8 @@ pub(super) struct Experiment {
     pub lines: Vec<String>,
     /// The kinds of faults that the nemesis has in any seed.
     pub possible_kinds: Vec<FaultKind>,
+    /// The swarm's kinds of search that this run belongs to.
+    pub searches: Vec<Search>,
 }
 
 /// The parts of a scenario that limit its swarm, the random mix of faults that each seed chooses.
@@ -71,8 +74,14 @@ impl Experiment {
         }
 
         let steps = scenario.steps.clone().map(Steps::Listed);
-        let mut experiment =
-            Self { scenario, steps, swarm: None, lines: Vec::new(), possible_kinds: Vec::new() };
+        let mut experiment = Self {
+            scenario,
+            steps,
+            swarm: None,
+            lines: Vec::new(),
+            possible_kinds: Vec::new(),
+            searches: Vec::new(),
+        };
         match nemesis {
             Nemesis::Generators(generators) => experiment.draw_generated(generators, seed)?,
             Nemesis::Swarm(kinds) => experiment.draw_swarm(&kinds, seed)?,
@@ -142,6 +151,7 @@ impl Experiment {
         }
 
         let scenario = &mut self.scenario;
+        changes.extend(draw_choices(scenario, seed));
         if environment::may_randomize(scenario, "duration") {
             scenario.duration += swarm.make_room_for_outage();
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
@@ -159,9 +169,12 @@ impl Experiment {
             changes.push("no delays or losses but those of the steps".to_owned());
             self.lines = vec![theme.to_string()];
             self.steps = Some(Steps::Scheduled(theme));
+            self.searches.push(Search::Stepped);
         } else {
             scenario.faults.extend(swarm.fixed_faults());
             self.lines = swarm.describe();
+            self.searches.push(Search::Timed);
+            self.searches.extend(swarm.has_bad_network().then_some(Search::BadNetwork));
             self.swarm = Some(swarm);
         }
 
@@ -175,6 +188,22 @@ impl Experiment {
         }
         Ok(())
     }
+}
+
+/// Draws a word for each of the system's choices that the scenario does not state. Returns a phrase
+/// for each.
+fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
+    let mut phrases = Vec::new();
+    for &OptionSchema { name, kind, .. } in scenario.system.description.options {
+        if let OptionKind::Choice(words) = kind
+            && scenario.system.options.iter().all(|(stated, _)| stated != name)
+        {
+            let word = stream_of(seed, &format!("the choice {name}")).one_of(words);
+            scenario.system.options.push((name.to_owned(), OptionValue::Word(word)));
+            phrases.push(format!("{name} {word}"));
+        }
+    }
+    phrases
 }
 
 /// Whether the system of a scenario must stay correct under any order of messages and timers, so
@@ -227,8 +256,8 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
         if let SwarmObstacle::Assumption(assumption) = obstacle {
             return Err(RunError::new(format!(
                 "the swarm cannot inject `{kind}`, which would break the assumption \
-                 `{assumption:?}` of {}; remove `{kind}` from the swarm, or, for your own system, \
-                 the assumption from `relies_on` in its description",
+                 `{assumption:?}` of {}; remove `{kind}` from the swarm, or, for your own cluster, \
+                 add that kind of fault with `survives`",
                 scenario.system.name()
             )));
         }
@@ -241,15 +270,6 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
 fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
     let system = scenario.system.description;
     let name = system.name;
-    let known = [&swarm_kinds(), system.fault_points].concat();
-    if let Some(kind) = system.survives.iter().find(|kind| !known.contains(kind)) {
-        let hint = name_hint(kind, known);
-        return Err(RunError::new(format!(
-            "`survives` in the description of {name} has `{kind}`, which is no kind of fault; \
-             {hint}"
-        )));
-    }
-
     let mut scope = scope_of(scenario);
     scope.keeps_settings = size::is_whole(scenario, seed);
     let mut kinds = if entries.is_empty() { vec![DEFAULT_KINDS] } else { Vec::new() };

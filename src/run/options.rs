@@ -8,6 +8,7 @@ use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_checkers::Observation;
 
 use crate::report::{RunReport, ViolationReport};
 
@@ -69,7 +70,16 @@ impl RunOptions {
     pub fn explaining(self, run: &RunReport) -> Self {
         // The states that violate an `eventually` may be much older than its deadline.
         let needed_from = |violation: &ViolationReport| {
-            if violation.property.is_liveness() { Instant::ZERO } else { violation.found.at }
+            if violation.property.is_liveness() {
+                return Instant::ZERO;
+            }
+            // The handler that breaks an invariant may have begun earlier.
+            let handler = violation
+                .found
+                .evidence
+                .iter()
+                .find(|it| matches!(it.observation, Observation::Breaks(_)));
+            handler.and_then(|evidence| evidence.at).unwrap_or(violation.found.at)
         };
         Self {
             keep_events: true,

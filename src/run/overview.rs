@@ -15,8 +15,9 @@ use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, V
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
-use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, MAJORITY_DOWN};
+use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
 
+use crate::exposure::Search;
 use crate::overview::partitions::sides;
 use crate::report::{
     Exposure, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, ViolationReport,
@@ -37,6 +38,7 @@ pub(super) struct RunContext<'a> {
     pub drawn: Vec<String>,
     /// The kinds of faults that the nemesis has in any seed; none without a nemesis.
     pub possible_kinds: Vec<FaultKind>,
+    pub searches: Vec<Search>,
     pub assumptions: Assumptions,
     /// A setting with which even a correct system may never answer.
     pub cannot_work: Option<Warning>,
@@ -75,7 +77,7 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
         system: scenario.subject().to_owned(),
         seed: context.seed,
         without: context.without,
-        exposure: Exposure::of(&overview, &context.possible_kinds, &outcome),
+        exposure: Exposure::of(&overview, &context.possible_kinds, &context.searches, &outcome),
         setup_ns: overview.setup_end.map(Instant::as_nanos),
         roles: overview.roles.iter().map(|role| overview.role_names(role)).collect(),
         digest: format!("{:016x}", outcome.digest),
@@ -118,7 +120,7 @@ fn broken_assumption(
         assumptions.broken_by(&FaultSpan::past_faults(&overview.faults, &overview.health));
     let by_loss = outcome.silent_losses.first().map(BrokenAssumption::from);
     let by_outage =
-        outcome.majority_down.map(|at| BrokenAssumption { at, reason: MAJORITY_DOWN.to_owned() });
+        outcome.too_many_down.map(|at| BrokenAssumption { at, reason: TOO_MANY_DOWN.to_owned() });
     by_loss.into_iter().chain(by_fault).chain(by_outage).min_by_key(|broken| broken.at)
 }
 

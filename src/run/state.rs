@@ -4,6 +4,7 @@ mod message;
 mod readable;
 mod tree;
 
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{Words, format_duration};
@@ -50,7 +51,18 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
             sections.push((format!("In its last step, {name} changed"), selected(rows.collect())));
         }
     }
-    sections.push(states(&dump, words));
+
+    // Nodes of different types have no fields in common.
+    let is_same_type =
+        |(_, one): &(_, String), (_, other): &(_, String)| type_of(one) == type_of(other);
+    let mut types: Vec<Vec<(NodeId, String)>> = Vec::new();
+    for state in &dump.states {
+        match types.iter_mut().find(|known| is_same_type(&known[0], state)) {
+            Some(known) => known.push(state.clone()),
+            None => types.push(vec![state.clone()]),
+        }
+    }
+    sections.extend(types.iter().map(|nodes| states(nodes, dump.at, words)));
 
     let mut lines = Vec::new();
     for (heading, rows) in sections {
@@ -90,12 +102,18 @@ pub fn changes(before: &str, after: &str, words: &Words<'_>) -> Vec<String> {
     selected(rows)
 }
 
-/// The heading and the rows about the states of all nodes. Short states are shown whole.
-fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {
-    let names: Vec<String> = dump.states.iter().map(|(node, _)| words.node(*node)).collect();
-    let states: Vec<&str> = dump.states.iter().map(|(_, state)| state.as_str()).collect();
+/// The name of the struct in a `Debug` text, if it is one.
+fn type_of(state: &str) -> Option<&str> {
+    let (name, _) = state.split_once(" { ")?;
+    name.chars().all(char::is_alphanumeric).then_some(name)
+}
+
+/// The heading and the rows about the states of some nodes. Short states are shown whole.
+fn states(nodes: &[(NodeId, String)], at: Instant, words: &Words<'_>) -> (String, Vec<String>) {
+    let names: Vec<String> = nodes.iter().map(|(node, _)| words.node(*node)).collect();
+    let states: Vec<&str> = nodes.iter().map(|(_, state)| state.as_str()).collect();
     let is_cut = states.iter().any(|state| state.ends_with("..."));
-    let at = format_duration(dump.at.since(Instant::ZERO))
+    let at = format_duration(at.since(Instant::ZERO))
         + if is_cut { " (only its first MiB)" } else { "" };
 
     if states.len() <= ROWS_MAX && states.iter().all(|state| state.len() <= WHOLE_MAX) {

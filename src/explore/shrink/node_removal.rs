@@ -4,7 +4,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::OptionValue;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::WatchedMinority;
-use elara_simulation::world::cluster::NodeName;
+use elara_simulation::world::cluster::{Cluster, NodeName};
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionShape, ScheduledFault, Target, Trigger,
 };
@@ -20,17 +20,8 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     }
 
     let mut smaller = scenario.clone();
-    // Nodes that may compute with the numbers in their names must find no gap in them.
-    if scenario.system.description.host.first_node_number.is_some() {
-        smaller.cluster.names.remove(members - 1);
-    } else {
-        smaller.cluster.names.remove(removed.index());
-    }
-
-    smaller.cluster.spared = renumber(&scenario.cluster.spared, removed);
-    if smaller.cluster.members().all(|node| smaller.cluster.spared.contains(&node)) {
-        return None;
-    }
+    let Cluster { names, kinds, spared, twinned, .. } = without_member(scenario, removed)?;
+    smaller.cluster = Cluster { names, kinds, spared, twinned, ..smaller.cluster };
     for region in &mut smaller.cluster.regions {
         region.nodes = renumber(&region.nodes, removed);
         if region.nodes.is_empty() {
@@ -69,6 +60,38 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
         client @ LinkEnd::Client(_) => Some(client),
     });
     Some(smaller)
+}
+
+/// The names and the kinds of the remaining nodes; `None` if the system needs this one.
+fn without_member(scenario: &Scenario, removed: NodeId) -> Option<Cluster> {
+    let cluster = &scenario.cluster;
+    let system = scenario.system.description;
+    let kind = cluster.kind_of(removed);
+    let mut sizes = cluster.kind_sizes();
+    sizes[kind] -= 1;
+
+    if system.default_keys.is_some() {
+        let stated = system.kinds[kind];
+        let is_too_small = system.host.can_be_stepped() && sizes[kind] < stated.count_min;
+        if is_too_small || stated.check_count(sizes[kind]).is_err() || cluster.is_byzantine(removed)
+        {
+            return None;
+        }
+        if !cluster.is_uniform() {
+            return Some(cluster.resized(system.kinds, &sizes));
+        }
+    }
+
+    let mut smaller = cluster.clone();
+    // Nodes that may compute with the numbers in their names must find no gap in them.
+    if system.host.first_node_number.is_some() {
+        smaller.names.remove(cluster.members().len() - 1);
+    } else {
+        smaller.names.remove(removed.index());
+    }
+    smaller.spared = renumber(&cluster.spared, removed);
+    let has_victim = smaller.members().any(|node| !smaller.spared.contains(&node));
+    has_victim.then_some(smaller)
 }
 
 /// Renames the sender and the receiver of each message with an explicit fate. Drops the fate if
@@ -145,7 +168,6 @@ fn new_id(node: NodeId, removed: NodeId) -> Option<NodeId> {
 mod tests {
     use elara_base::primitives::time::Instant;
     use elara_scenario::systems::SystemChoice;
-    use elara_simulation::world::cluster::Cluster;
     use elara_simulation::world::fault::MachineFault;
 
     use super::*;

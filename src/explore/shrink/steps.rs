@@ -48,7 +48,7 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
 
     // Three nodes of which one is called n5 would look like a part of a cluster.
     let names = shrinker.original.cluster.names[..shrinker.best().cluster.size()].to_vec();
-    if shrinker.best().cluster.regions.is_empty() {
+    if shrinker.best().cluster.regions.is_empty() && shrinker.best().cluster.is_uniform() {
         shrinker.apply(move |scenario| scenario.cluster.names.clone_from(&names));
     }
 

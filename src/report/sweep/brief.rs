@@ -5,10 +5,10 @@ use std::slice;
 use elara_explore::causes::CauseReport;
 use elara_explore::summary::SweepReport;
 
+use crate::metrics;
 use crate::shrink::explanation_text;
 use crate::sweep::{distributions, runs, unknown_reasons};
 use crate::text::{Page, TextColor, comma_list, count_of, notices, one_line};
-use crate::{chaos, metrics};
 
 /// The failures that are named besides the one that is explained.
 const OTHERS_MAX: usize = 2;
@@ -32,8 +32,9 @@ pub(super) fn render(sweep: &SweepReport, page: &mut Page) {
 
 /// The faults, checks and metrics of runs that have passed.
 fn evidence(sweep: &SweepReport, page: &mut Page) {
-    page.wrapped_field("Faults", &chaos::injected(&sweep.exposure));
-    page.wrapped_line(&chaos::untested(&sweep.exposure));
+    for (label, text) in sweep.exposure.summary(&sweep.faults_off) {
+        page.wrapped_field(label, &text);
+    }
 
     let held = sweep.checkers.values().filter(|runs| runs.failed == 0 && runs.held > 0);
     let mut checks = format!("{} held", held.count());

@@ -73,3 +73,35 @@ fn fixed(scenario: &Scenario, keys: &[&str]) -> Option<String> {
          `set`, `--vary` or `fixed`"
     ))
 }
+
+/// A sentence for each common kind of fault that the swarm of a user's cluster lacks because the
+/// cluster does not claim to survive it, with the call that adds it.
+#[must_use]
+pub fn faults_off(scenario: &Scenario) -> Vec<String> {
+    const COMMON: [(&str, &str, &str); 7] = [
+        ("partition", "partitions", "Partition"),
+        ("link", "bad links", "Link"),
+        ("pause", "pauses", "Pause"),
+        ("crash", "crashes", "Crash"),
+        ("power-failure", "power failures", "PowerFailure"),
+        ("clock-step", "clock skew", "ClockSkew"),
+        ("sync-failure", "disk errors", "DiskError"),
+    ];
+
+    let system = scenario.system.description;
+    if system.default_keys.is_none() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
+        return Vec::new();
+    }
+
+    let mut sentences = Vec::new();
+    let missing = COMMON.iter().filter(|(kind, ..)| !system.survives.contains(kind));
+    let (nouns, variants): (Vec<_>, Vec<_>) =
+        missing.map(|(_, noun, variant)| ((*noun).to_owned(), format!("Fault::{variant}"))).unzip();
+    if !nouns.is_empty() {
+        sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
+    }
+    if !system.tolerates_losses() && scenario.cluster.members().len() > 1 {
+        sentences.push("nodes that are lost for good: add `.may_lose(..)`".to_owned());
+    }
+    sentences
+}

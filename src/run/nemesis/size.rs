@@ -158,24 +158,32 @@ fn fewer_nodes_for_steps(scenario: &mut Scenario, stream: &mut Stream) -> Option
     keep_nodes(scenario, |spare| (2 * stream.below(spare.div_ceil(2) + 1)).min(spare))
 }
 
-/// Keeps the nodes that the system needs, and as many of the spare ones as `choose` returns.
-fn keep_nodes(scenario: &mut Scenario, choose: impl FnOnce(u64) -> u64) -> Option<String> {
-    let min = scenario.system.description.nodes_min?;
-    let whole = scenario.cluster.size();
+/// Keeps the fewest nodes of each kind, and as many of the spare ones as `choose` returns.
+fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Option<String> {
     let names_nodes =
         |(_, value): &(_, _)| matches!(value, OptionValue::Node(_) | OptionValue::Nodes(_));
-    if whole <= min
-        || scenario.cluster.other_hosts > 0
+    if scenario.cluster.other_hosts > 0
         || !scenario.cluster.regions.is_empty()
-        || !scenario.cluster.spared.is_empty()
         || scenario.system.options.iter().any(names_nodes)
     {
         return None;
     }
 
-    let size = min + choose((whole - min) as u64) as usize;
-    scenario.cluster.names.truncate(size);
-    (size < whole).then(|| format!("{size} of {whole} nodes"))
+    let kinds = scenario.system.description.kinds;
+    let mut sizes = scenario.cluster.kind_sizes();
+    let whole: usize = sizes.iter().sum();
+    for (kind, size) in kinds.iter().zip(&mut sizes) {
+        if kind.count_min < kind.count_max.min(*size) {
+            *size = kind.count_min + choose((*size - kind.count_min) as u64) as usize;
+        }
+    }
+
+    let size: usize = sizes.iter().sum();
+    if size == whole {
+        return None;
+    }
+    scenario.cluster = scenario.cluster.resized(kinds, &sizes);
+    Some(format!("{size} of {whole} nodes"))
 }
 
 /// Multiplies the clients' pause between operations by up to 16, as far as enough operations

@@ -104,7 +104,7 @@ pub fn why_no_update(
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
-        .find(|(_, scheduled)| scheduled.can_be_held_back && !scheduled.fault.is_repair());
+        .find(|(_, scheduled)| scheduled.can_be_held_back && scheduled.fault.is_disturbance());
     let Some((index, first)) = first else {
         return format!("{NO_FAULT}: no harmful fault was due within `duration`; shorten `every`");
     };
@@ -158,6 +158,7 @@ fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static st
         _ if fault.needs_administrator() => {
             "too many earlier changes were still unanswered, or no node matched"
         }
+        Fault::Action { .. } => "no matching node was up and had such an action",
         Fault::Damage(_) => "no matching node had such a file with data at that place",
         Fault::Upgrade(_) => "no matching node had that version",
         _ if targets_role && !has_begun => "no running node had that role",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, FaultKind, Stop};
-use elara_checkers::{Checker, Property, Rule, Severity, registry};
+use elara_checkers::{Property, Severity, registry};
 use elara_scenario::expectations::Checks;
 use elara_scenario::known::KnownFailure;
 use elara_scenario::systems::SystemChoice;
@@ -29,7 +29,6 @@ fn properties() -> Vec<Property> {
     all.extend(of_levels());
     all.extend(crate::programs::programs().iter().flat_map(|host| host.properties()));
     all.extend([When::Always, When::Eventually].map(|when| Property::new("closure", when)));
-    all.push(Rule::new("rule", "claim", |_, _, _| Ok(())).property());
     all
 }
 

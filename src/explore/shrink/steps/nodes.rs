@@ -23,7 +23,7 @@ const DRAWS: usize = 800;
 /// takes over whose steps. Returns whether one of the choices still fails.
 pub(super) fn merge(shrinker: &mut Shrinker<'_>) -> bool {
     let size = shrinker.best().cluster.size();
-    if size <= NODES_MIN {
+    if size <= NODES_MIN || !shrinker.best().cluster.is_uniform() {
         return false;
     }
 

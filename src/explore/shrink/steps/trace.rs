@@ -1,4 +1,4 @@
-//! Reads the order of deliveries, timers, requests and crashes from the trace of any run.
+//! Reads the order of deliveries, timers, requests, actions and crashes from the trace of a run.
 //!
 //! Partitions and pauses need no steps: they only decide that order. The list is a guess, because
 //! it has no times, so its caller runs it.
@@ -7,10 +7,11 @@ use elara_base::history::functions;
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::FaultKind;
 use elara_run::report::{Event, Fact, RunReport, Stop, TraceIndex};
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::step::{Firings, MessageName, Step};
-use elara_simulation::world::fault::HELLO;
+use elara_simulation::world::fault::{Fault, HELLO};
 
 /// The place of a step in the list: the event after which it belongs, and its own event.
 type Place = (u64, u64);
@@ -60,10 +61,12 @@ impl TraceReader<'_> {
     /// Adds the step that an event begins. Any other event is attributed to the step that has led
     /// to it, so that a delivery can later name the step that sent its message.
     fn read(&mut self, event: &Event) {
-        let Some(node) = event.node else { return };
+        let action = self.action_of(event);
+        let Some(node) = action.map(|(node, _)| node).or(event.node) else { return };
         let latest_place = self.latest.get(&node).map(|latest| latest.place);
 
-        if let Some(step) = self.step_of(node, event) {
+        let action = action.map(|(node, action)| Step::Action { node, action });
+        if let Some(step) = action.or_else(|| self.step_of(node, event)) {
             // A crash can interrupt only the step before it. Its node has done nothing in between.
             let place = match (&step, latest_place) {
                 (Step::Restart { .. }, Some((after, _))) => (after, event.number),
@@ -84,6 +87,14 @@ impl TraceReader<'_> {
             }
             latest.now = event.at;
         }
+    }
+
+    /// The node and the text of the action that an event begins, if it begins one.
+    fn action_of(&self, event: &Event) -> Option<(NodeId, &'static str)> {
+        let Fact::FaultBegan { index, kind: FaultKind::Action } = event.fact else { return None };
+        let span = self.run.overview.faults.iter().find(|span| span.index == index)?;
+        let Fault::Action { action, .. } = span.fault else { return None };
+        Some((span.nodes[0], action?))
     }
 
     /// The step that an event of this node begins, if it begins one.

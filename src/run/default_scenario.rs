@@ -1,0 +1,160 @@
+//! The scenario of a cluster whose test names none: the full swarm, at the pace of its nodes.
+//!
+//! A fixed scenario suits only one order of magnitude. Five seconds hold no election of a protocol
+//! with timeouts of ten, and a delay of 5 ms stalls one with timeouts of 2 ms. So the nodes run
+//! for a moment without faults, and all times follow from the timers that they set.
+
+use std::time::Duration;
+
+use elara_checkers::{CheckerOptions, Checkers};
+use elara_scenario::{Scenario, ScenarioError, duration_text};
+use elara_simulation::Simulation;
+use elara_simulation::inspection::NodeTimes;
+use serde_json::{Value, json};
+
+use crate::options::RunOptions;
+use crate::systems::System;
+use crate::{simulation_options, system_config};
+
+/// The times that are assumed for nodes that set no timer.
+const USUAL_TIMES: NodeTimes = NodeTimes {
+    shortest_timer: Duration::from_millis(50),
+    longest_timer: Duration::from_millis(400),
+    first_reaction: Duration::ZERO,
+};
+
+/// The longest timer counts as a timeout of between these multiples of the shortest. A longer one
+/// is housekeeping, and a run that waited for it would consist of heartbeats.
+const TIMEOUT_TICKS_MIN: u32 = 8;
+const TIMEOUT_TICKS_MAX: u32 = 20;
+
+/// `recovery` lasts this many timeouts, and at least as long as [`RECOVERY_MIN`].
+const RECOVERY_TIMEOUTS: u32 = 300;
+const RECOVERY_MIN: Duration = Duration::from_secs(10);
+
+/// The default scenario of a user's Rust nodes, with these changes, each `PATH=VALUE`.
+///
+/// # Errors
+/// If a change is invalid.
+pub fn default_scenario(
+    system: &dyn System,
+    changes: &[String],
+) -> Result<Scenario, ScenarioError> {
+    // Timers of an idle cluster show its pace best, but some nodes set theirs only when asked.
+    let times = match measure(system, changes, Load::None)? {
+        Some(times) => times,
+        None => measure(system, changes, Load::Usual)?.unwrap_or(USUAL_TIMES),
+    };
+
+    let timeout = timeout_of(times);
+    let delay = (rounded(times.shortest_timer) / 8).min(timeout / 80).max(Duration::from_micros(1));
+    let between = |low, high| json!({ "uniform": [duration_text(low), duration_text(high)] });
+    let scenario = json!({
+        "network": { "delay": between(delay / 10, delay), "loss": 0.01 },
+        "disk": { "sync": between(delay / 10, delay / 2) },
+        "workload": {
+            "think": { "exponential": duration_text(timeout / 2) },
+            "timeout": duration_text(timeout),
+            "retry": duration_text(timeout * 3 / 4),
+            "backoff": duration_text(timeout / 16),
+        },
+        "nemesis": "swarm",
+        "calm": duration_text(timeout * 5 / 4),
+        "duration": duration_text(timeout * 25 / 2),
+        "recovery": duration_text((timeout * RECOVERY_TIMEOUTS).max(RECOVERY_MIN)),
+    });
+    parse(system, scenario, changes)
+}
+
+/// The inputs of the run that is measured.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    None,
+    /// The clients and the actions.
+    Usual,
+}
+
+/// Runs the nodes briefly, on a network and disks that are faster than any timer.
+fn measure(
+    system: &dyn System,
+    changes: &[String],
+    load: Load,
+) -> Result<Option<NodeTimes>, ScenarioError> {
+    let mut keys = json!({ "network": { "delay": "1us" }, "duration": "10m" });
+    if load == Load::Usual && system.description().has_actions() {
+        keys["faults"] = vec![json!({ "at": "0s", "action": "any" }); 16].into();
+    }
+
+    // Only these changes can alter the timers.
+    let mut changes = changes.to_vec();
+    changes.retain(|change| change.starts_with("system.") || change.starts_with("cluster."));
+    let mut scenario = parse(system, keys, &changes)?;
+    if load == Load::None {
+        scenario.workload.clients.clear();
+    }
+
+    let config = system_config(&scenario, &[]).expect("no pattern is off");
+    let options = simulation_options(system, &scenario, &RunOptions::default());
+    let checkers = Checkers::new(CheckerOptions::new(scenario.cluster.size()));
+    Ok(Simulation::with_host(options, system.host(config), checkers).measure_times())
+}
+
+/// Completes the keys of a scenario, and reads it.
+fn parse(
+    system: &dyn System,
+    mut keys: Value,
+    changes: &[String],
+) -> Result<Scenario, ScenarioError> {
+    let description = system.description();
+    keys["elara"] = 1.into();
+    keys["name"] = description.name.into();
+
+    let text = keys.to_string();
+    Scenario::parse_with(&[description], description.name, text.as_bytes(), changes)
+}
+
+/// The time that the nodes need to react to a failure.
+fn timeout_of(times: NodeTimes) -> Duration {
+    let NodeTimes { shortest_timer, longest_timer, first_reaction } = times;
+    let bounded =
+        longest_timer.clamp(shortest_timer * TIMEOUT_TICKS_MIN, shortest_timer * TIMEOUT_TICKS_MAX);
+    rounded(bounded.max(first_reaction)).clamp(Duration::from_micros(100), Duration::from_secs(200))
+}
+
+/// The nearest of 1, 2 and 4 times a power of ten. A small edit of a timeout then rarely changes
+/// the scenario, and with it the run of every seed.
+fn rounded(time: Duration) -> Duration {
+    let mut unit = Duration::from_nanos(1);
+    loop {
+        for (factor, limit) in [(1, unit * 3 / 2), (2, unit * 3), (4, unit * 7)] {
+            if time < limit {
+                return unit * factor;
+            }
+        }
+        unit *= 10;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_timeout_is_neither_a_tick_nor_housekeeping() {
+        let millis = Duration::from_millis;
+        for (shortest, longest, reaction, expected) in [
+            (50, 300, 0, 400),
+            // Only the first election shows how many ticks a timeout has.
+            (1, 1, 230, 200),
+            (100, 3_600_000, 0, 2_000),
+            (2_000, 15_000, 11_000, 20_000),
+        ] {
+            let times = NodeTimes {
+                shortest_timer: millis(shortest),
+                longest_timer: millis(longest),
+                first_reaction: millis(reaction),
+            };
+            assert_eq!(timeout_of(times), millis(expected), "{times:?}");
+        }
+    }
+}
