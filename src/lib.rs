@@ -12,7 +12,6 @@
 //!
 //! #[derive(Clone, Debug, Hash)]
 //! struct Highest(NodeId);
-//! impl Message for Highest {}
 //!
 //! impl Node for Gossip {
 //!     type Message = Highest;
@@ -32,20 +31,15 @@
 //!     }
 //! }
 //!
-//! let gossip = OwnSystem::new(Gossip)
-//!     .eventually("all-agree", |nodes| nodes.pairs().all(|(a, b)| a.0 == b.0));
-//! let scenario = elara::scenario::parse(&gossip, r#"{
-//!     "elara": 1, "name": "gossip", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
-//!     "workload": { "clients": [] }, "nemesis": "swarm", "duration": "5s"
-//! }"#)?;
-//! elara::testing::expect_ok_on(&gossip, &scenario, 1..=20);
-//! # Ok::<(), elara::scenario::ScenarioError>(())
+//! Cluster::of(3, |config| Gossip(config.id()))
+//!     .eventually("all-agree", |nodes| nodes.pairs().all(|(a, b)| a.0 == b.0))
+//!     .expect_ok(1..=20);
 //! ```
 //!
 //! 1. Implement a [`node`]. The [`prelude`] has the imports.
-//! 2. Make it a [`system`], with its invariants.
-//! 3. Describe the cluster, the workload and the faults in a [`scenario`].
-//! 4. Test it with [`testing`], or with the crate `elara-proptest`.
+//! 2. Build a [`Cluster`], with the faults that it survives and its invariants.
+//! 3. Test it with [`Cluster::expect_ok`], or with the crate `elara-proptest`.
+//! 4. For one particular experiment, write a [`scenario`].
 //!
 //! # Features
 //!
@@ -58,8 +52,23 @@
 //! # Stability
 //!
 //! Semantic versioning covers the items in this documentation, and nothing else. A struct with
-//! hidden fields may get more fields, so build it with `..Default::default()` or
-//! `..Description::new(name)`.
+//! hidden fields may get more fields, so build it with `..Default::default()`.
+
+mod cluster;
+mod definition;
+mod nodes;
+
+pub use crate::cluster::Cluster;
+pub use crate::nodes::Nodes;
+
+/// The parts that the builder of `elara-tokio` shares.
+#[doc(hidden)]
+pub mod internal {
+    pub use elara_base::system::{OptionKind, SWITCH, SessionSupport};
+    pub use elara_explore::testing::expect_ok_for;
+
+    pub use crate::definition::Definition;
+}
 
 /// The imports for a node, its system and its checkers: `use elara::prelude::*;`.
 pub mod prelude {
@@ -68,21 +77,20 @@ pub mod prelude {
 
     #[doc(no_inline)]
     pub use crate::{
+        Cluster, Nodes,
         checker::{
             Awaited, Checker, Event, Fact, Instant as VirtualInstant, Interest, Property,
-            RecoveryPhase, Rule, Verdict, Violation, When,
+            RecoveryPhase, Verdict, Violation, When,
         },
         claim::{Claim, Digest, Generation, LogIndex, Role},
         history::{ClientId, RequestId, Value, functions},
         node::{
-            Context, DiskError, DiskTicket, FileId, Journal, LinkState, LocalTime, Machine,
-            Message, Node, NodeId, OpenMode, ReplicatedMap, Reply, ReplyToken, Request, Unhashed,
+            Context, DiskError, DiskTicket, FileId, Journal, LinkState, LocalTime, Machine, Node,
+            NodeConfig, NodeId, OpenMode, PartContext, ReplicatedMap, Reply, ReplyToken, Request,
         },
         scenario::Scenario,
-        system::{
-            Ablation, Assumption, Description, LatencyBounds, NodeStates, OptionKind, OptionSchema,
-            OwnSystem, SessionSupport, System, SystemConfig,
-        },
+        system::{AtMost, Fault, NodeStates, System},
+        workload,
     };
 }
 
@@ -94,29 +102,27 @@ pub mod node {
     pub use elara_base::node::context::{Context, Disk, Machine, PartContext};
     pub use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
     pub use elara_base::node::effects::Outbox;
-    pub use elara_base::node::hosted::Unhashed;
     pub use elara_base::node::note::Note;
     pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
-    pub use elara_base::node::{LinkState, Message, Node, Reply, ReplyToken, Request};
+    pub use elara_base::node::{LinkState, Node, Reply, ReplyToken, Request};
     pub use elara_base::primitives::ids::{GroupId, NodeId};
     pub use elara_base::primitives::random::{Probability, Stream};
     pub use elara_base::primitives::time::{LocalTime, WallReading, WallTime};
+    pub use elara_base::system::NodeConfig;
     pub use elara_kit::journal::Journal;
     pub use elara_kit::replicated_map::ReplicatedMap;
 }
 
-/// A system under test: its nodes, its invariants, and the [`Description`](system::Description) of
-/// its options, its guarantees and the faults that it survives.
+/// The types that the methods of a [`Cluster`] take.
 pub mod system {
-    pub use elara_base::primitives::file_system::FileSystem;
-    pub use elara_base::system::{
-        Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
-        ServedBy, SessionSupport, SystemConfig,
-    };
+    pub use elara_base::system::AtMost;
     pub use elara_checkers::invariant::{InvariantResult, NodeStates};
     #[cfg(feature = "programs")]
     pub use elara_run::programs::programs_with;
-    pub use elara_run::systems::{OwnSystem, System};
+    pub use elara_run::systems::System;
+
+    pub use crate::definition::Fault;
+    pub use crate::nodes::NodeCount;
 }
 
 /// The operations of clients, and their results.
@@ -125,17 +131,18 @@ pub mod history {
     pub use elara_base::primitives::ids::{ClientId, RequestId};
 }
 
-/// Custom workloads: their functions, operation generators and consistency levels.
-///
-/// List it in [`Description::workloads`](system::Description::workloads).
-/// `docs/reference/workloads.md` has an example.
+/// The workloads for [`Cluster::clients`], and the parts of a custom one: functions, operation
+/// generators and consistency levels. `docs/reference/workloads.md` describes both.
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
     pub use elara_base::system::OwnWorkload;
     pub use elara_checkers::{ClientCall, ClientCalls, Patience};
     pub use elara_workloads::Workload;
     pub use elara_workloads::generator::{Choices, OperationGenerator, RunPlan};
+    pub use elara_workloads::ids::UNIQUE_IDS;
+    pub use elara_workloads::key_value::{CAS_REGISTER, KEY_VALUE, REGISTER};
     pub use elara_workloads::level::{Conditions, Level};
+    pub use elara_workloads::transactions::LIST_APPEND;
 }
 
 /// Claims: a node's reports about its own state, such as "I lead term 3". They let the built-in
@@ -152,7 +159,7 @@ pub mod claim {
 }
 
 /// Custom checkers, which observe the events of a run. For a rule about the state of the nodes, an
-/// [invariant](system::OwnSystem::always) is simpler.
+/// [invariant](Cluster::always) is simpler.
 pub mod checker {
     pub use elara_base::primitives::text::Text;
     pub use elara_base::primitives::time::Instant;
@@ -161,8 +168,8 @@ pub mod checker {
         LinkSet, Milestone, Moment, Stage, Stop,
     };
     pub use elara_checkers::{
-        Actor, Awaited, Category, Checker, Evidence, Property, RecoveryPhase, Rule, Severity,
-        Verdict, Violation, ViolationKind, When,
+        Actor, Awaited, Category, Checker, Evidence, Property, RecoveryPhase, Severity, Verdict,
+        Violation, ViolationKind, When,
     };
 }
 

@@ -2,23 +2,24 @@
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::marker::PhantomData;
-use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
-use std::{fmt, fs};
 
 use elara::checker::{Checker, When};
-use elara::scenario::Scenario;
-use elara::system::{
-    Assumption, Description, FileSystem, InvariantResult, NodeStates, System, SystemConfig,
+use elara::internal::Definition;
+use elara::scenario::{Scenario, ScenarioError};
+use elara::system::{AtMost, Fault, InvariantResult, NodeCount, NodeStates, System};
+use elara_base::node::host::{Host, NodeHost};
+use elara_base::primitives::file_system::FileSystem;
+use elara_base::system::{
+    Description, HostProfile, NodeKind, OtherHost, Presentation, SystemConfig,
 };
-use elara_base::node::host::{Host, Nodes};
-use elara_base::system::{HostProfile, OtherHost, Presentation};
 use elara_base::trace::FaultKind;
 use elara_checkers::exit::ExitChecker;
-use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
+use elara_checkers::invariant::{Invariant, StateFormat};
 use elara_tcp::packet::PACKET_NAMES;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -34,25 +35,23 @@ use crate::{
     ClientContext, HostContext, IntoReply, NodeId, Operation, Result, ScriptContext, sandbox,
 };
 
-/// The description of a service that has none: its members are fixed, all of them come back after
-/// the faults, and its disks are sound. Base your own on it: `Description { name, ..DEFAULTS }`.
-pub const DEFAULTS: Description = Description {
+const DEFAULT_FAULTS: [Fault; 6] = [
+    Fault::Crash,
+    Fault::PowerFailure,
+    Fault::Pause,
+    Fault::Partition,
+    Fault::Link,
+    Fault::SlowDisk,
+];
+
+/// The facts about every service. The builder adds the rest, and the name.
+const SERVICE: Description = Description {
     about: "An async service, with the clients of its test.",
-    survives: &[
-        "crash",
-        "power-failure",
-        "pause",
-        "freeze",
-        "partition",
-        "reset-connections",
-        "link",
-        "slower",
-    ],
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
     file_system: FileSystem::Ext4,
     generation_name: "term",
     host: HostProfile::ASYNC_SERVICES,
-    ..Description::new("async")
+    presentation: Presentation { message_names: &[PACKET_NAMES], ..Presentation::NONE },
+    ..Description::new("")
 };
 
 const READS_CLOCK: &str =
@@ -70,7 +69,11 @@ const NO_HOOKS: &str = "elara can neither reorder tasks nor seed `select!` in th
 pub fn service<S: 'static>(
     start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
 ) -> Cluster<S> {
+    let mut definition = Definition::new("async", &DEFAULT_FAULTS);
+    definition.add_kind(NodeKind::new("node", 3, 3));
+
     Cluster {
+        definition,
         closures: vec![Closure::of(&start)],
         service: HostCode {
             main: main_of(start),
@@ -82,14 +85,8 @@ pub fn service<S: 'static>(
         step_time_max: sandbox::STEP_TIME_MAX,
         functions: &[],
         other_hosts: Vec::new(),
-        invariants: Vec::new(),
-        state_format: None,
-        checkers: Vec::new(),
-        description: DEFAULTS,
-        changes: Vec::new(),
         log_level: LevelFilter::INFO,
         tracer: None,
-        whole_description: OnceLock::new(),
         log: OnceLock::new(),
         state_type: PhantomData,
     }
@@ -98,10 +95,11 @@ pub fn service<S: 'static>(
 /// A [`service`] on the nodes of a cluster. `S` is the value that it returns, and `V` the
 /// [view](Self::view) of it that invariants get.
 ///
-/// It is a [`System`], so it goes wherever your own nodes go: into `elara-proptest`,
-/// `elara::testing`, `elara::explore` and `elara::cli::main`.
+/// It has the methods of [`elara::Cluster`], and is a [`System`] like that one. So it goes into
+/// `elara-proptest`, `elara::testing`, `elara::explore` and `elara::cli::main`.
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
 pub struct Cluster<S = (), V = S> {
+    pub(crate) definition: Definition,
     pub(crate) service: HostCode,
     fixtures: Vec<PathBuf>,
     /// The real time after which a node that stays in one step is stuck. Our own tests shorten it.
@@ -111,16 +109,8 @@ pub struct Cluster<S = (), V = S> {
     /// The functions that clients choose from, such as `read`.
     functions: &'static [&'static str],
     other_hosts: Vec<(OtherHost, Main)>,
-    invariants: Vec<Invariant>,
-    state_format: Option<StateFormat>,
-    checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
-    pub(crate) description: Description,
-    /// The arguments of [`Self::set`].
-    changes: Vec<String>,
     pub(crate) log_level: LevelFilter,
     pub(crate) tracer: Option<Tracer>,
-    /// `description`, completed with the hosts and the tracer when it is first needed.
-    pub(crate) whole_description: OnceLock<&'static Description>,
     log: OnceLock<Dispatch>,
     state_type: PhantomData<fn() -> (S, V)>,
 }
@@ -162,7 +152,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         functions: &'static [&'static str],
         execute: impl AsyncFn(ClientContext<S>, Operation) -> A + Send + Sync + 'static,
     ) -> Self {
-        self.redefine();
+        self.definition.edit();
         self.closures.push(Closure::of(&execute));
         self.service.execute = Some(execute_with(execute));
         Self { functions, ..self }
@@ -206,7 +196,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         host: OtherHost,
         main: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
-        self.redefine();
+        self.definition.edit();
         self.closures.push(Closure::of(&main));
 
         let is_new = self.other_hosts.iter().all(|(other, _)| other.name != host.name);
@@ -228,111 +218,100 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         mut self,
         view: impl Fn(&S) -> W + Send + Sync + 'static,
     ) -> Cluster<S, W> {
-        self.redefine();
-        let is_first = self.invariants.is_empty() && self.state_format.is_none();
+        self.definition.edit();
+        let is_first = self.definition.state_format.is_empty();
         assert!(is_first, "call `view` before the invariants and `show_state`");
         self.closures.push(Closure::of(&view));
 
         Cluster {
+            definition: self.definition,
             service: HostCode { view: Some(View::new(view)), ..self.service },
             fixtures: self.fixtures,
             step_time_max: self.step_time_max,
             closures: self.closures,
             functions: self.functions,
             other_hosts: self.other_hosts,
-            invariants: self.invariants,
-            state_format: self.state_format,
-            checkers: self.checkers,
-            description: self.description,
-            changes: self.changes,
             log_level: self.log_level,
             tracer: self.tracer,
-            whole_description: self.whole_description,
             log: self.log,
             state_type: PhantomData,
         }
     }
 
-    /// Adds a safety invariant, as [`OwnSystem::always`](elara::system::OwnSystem::always) does. It
-    /// sees the values that the service has returned, whenever all tasks of a node wait.
-    pub fn always<R: InvariantResult>(
-        self,
-        name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self
-    where
-        V: fmt::Debug,
-    {
-        self.with_invariant(name, When::Always, holds).show_state()
+    /// The name of the cluster in scenarios and on the command line; `async` by default.
+    pub fn named(mut self, name: &'static str) -> Self {
+        self.definition.edit().name = name;
+        self
     }
 
-    /// Adds a liveness property: see
-    /// [`OwnSystem::eventually`](elara::system::OwnSystem::eventually).
-    pub fn eventually<R: InvariantResult>(
-        self,
-        name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self
-    where
-        V: fmt::Debug,
-    {
-        self.with_invariant(name, When::Eventually, holds).show_state()
+    /// The number of nodes that run the service; 3 by default. With a range, such as `3..=5`, each
+    /// seed draws a number.
+    ///
+    /// # Panics
+    /// If it is 0, or too small for the tolerance that is stated so far.
+    #[track_caller]
+    pub fn nodes(mut self, count: impl NodeCount) -> Self {
+        let (count_min, count_max) = count.range().into_inner();
+        self.definition.edit_kind(|kind| *kind = NodeKind { count_min, count_max, ..*kind });
+        self
     }
 
-    /// Adds a coverage point: see [`OwnSystem::sometimes`](elara::system::OwnSystem::sometimes).
-    pub fn sometimes<R: InvariantResult>(
-        self,
-        name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
-        self.with_invariant(name, When::Sometimes, holds)
+    /// States how many nodes may be lost for good: see [`elara::Nodes::may_lose`].
+    ///
+    /// # Panics
+    /// If there are fewer [`nodes`](Self::nodes).
+    #[track_caller]
+    pub fn may_lose(mut self, limit: impl Into<AtMost>) -> Self {
+        self.definition.edit_kind(|kind| kind.may_lose = limit.into());
+        self
     }
+
+    /// States how many nodes may be down at once: see [`elara::Nodes::may_stop`].
+    ///
+    /// # Panics
+    /// If there are fewer [`nodes`](Self::nodes), or if more may be lost.
+    #[track_caller]
+    pub fn may_stop(mut self, limit: impl Into<AtMost>) -> Self {
+        self.definition.edit_kind(|kind| kind.may_stop = limit.into());
+        self
+    }
+
+    elara::cluster_methods!(V: fmt::Debug);
 
     /// Shows the `Debug` text of each node's state in the report page, and at a panic or a false
-    /// invariant. [`always`](Self::always) and [`eventually`](Self::eventually) imply it.
-    pub fn show_state(self) -> Self
+    /// invariant. Any invariant implies it.
+    pub fn show_state(mut self) -> Self
     where
         V: fmt::Debug,
     {
-        Self { state_format: Some(debug_format::<V>()), ..self }
+        let mut format = StateFormat::default();
+        format.add(|state: &V, text| write!(text, "{state:?}"));
+        self.definition.state_format = format;
+        self
     }
 
-    /// Adds a condition on the states of all nodes; `when` says whether it must hold always,
-    /// eventually or sometimes. It fails if it reads a clock, because only nodes have clocks.
-    fn with_invariant<R: InvariantResult>(
+    /// Adds a condition on the values that the service has returned. It is checked whenever all
+    /// tasks of a node wait. It fails if it reads a clock, because only nodes have clocks.
+    fn invariant<R: InvariantResult>(
         mut self,
         name: &'static str,
         when: When,
         mut holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
-        self.redefine();
-        self.invariants.push(Invariant::new(name, when, move |nodes| {
+    ) -> Self
+    where
+        V: fmt::Debug,
+    {
+        self.definition.add_invariant(Invariant::new(name, when, move |nodes| {
             let result = sandbox::without_clock(|| holds(nodes)).ok_or(READS_CLOCK)?;
             result.problem().map_or(Ok(()), Err)
         }));
-        self
-    }
-
-    /// Adds a checker of the events of a run. It is built for each run.
-    pub fn checker<C: Checker + 'static>(
-        mut self,
-        build: impl Fn() -> C + Send + Sync + 'static,
-    ) -> Self {
-        self.checkers.push(Box::new(move || Box::new(build())));
-        self
-    }
-
-    /// States the name of the system, its options, its guarantees and the faults that it survives,
-    /// in place of [`DEFAULTS`].
-    pub fn described(mut self, description: &Description) -> Self {
-        self.redefine();
-        Self { description: *description, ..self }
+        self.show_state()
     }
 
     /// The most verbose level of `tracing` that goes to the log of a node; `INFO` by default. Only
     /// runs that keep a trace pay for it.
     pub fn log_level(mut self, level: Level) -> Self {
-        self.redefine();
+        self.definition.edit();
         Self { log_level: level.into(), log: OnceLock::new(), ..self }
     }
 
@@ -350,40 +329,14 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// Call this before each change of the cluster's definition. It clears the cached description,
-    /// and panics after `traced`: the nodes' processes run the test only up to that call, so they
-    /// would miss the change.
-    fn redefine(&mut self) {
-        assert!(self.tracer.is_none(), "call `traced` after the cluster is defined");
-        self.whole_description.take();
-    }
-
-    /// The number of nodes that run the service; 3 by default.
-    pub fn nodes(self, count: u32) -> Self {
-        self.set(format!("cluster.nodes={count}"))
-    }
-
-    /// Changes the [scenario](Self::scenario), in the syntax of `--set`: `duration=20s`. As in a
-    /// scenario file, a swarm may still vary the value unless `fixed` lists it.
-    pub fn set(mut self, change: impl Into<String>) -> Self {
-        self.changes.push(change.into());
-        self
-    }
-
-    /// The scenario: three nodes, three clients if there is a [`client`](Self::client), and ten
-    /// seconds of a swarm's random faults unless there is a [`script`](Self::script).
-    ///
-    /// # Panics
-    /// If a change of [`set`](Self::set) is invalid; the message says why.
-    #[must_use]
-    #[track_caller]
-    pub fn scenario(&self) -> Scenario {
-        let name = self.description.name;
+    /// Three clients if there is a [`client`](Self::client), and ten seconds of a swarm's random
+    /// faults unless there is a [`script`](Self::script).
+    fn try_scenario(&self) -> std::result::Result<Scenario, ScenarioError> {
+        let name = self.definition.statements().name;
         let mut scenario = json!({
             "elara": 1,
             "name": name,
             "system": { "kind": self.description().name },
-            "cluster": { "nodes": 3 },
             "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
             "workload": { "clients": [] },
@@ -410,10 +363,12 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         }
 
         let text = scenario.to_string();
-        match Scenario::parse_with(&[self.description()], name, text.as_bytes(), &self.changes) {
-            Ok(scenario) => scenario,
-            Err(error) => panic!("{error}"),
-        }
+        Scenario::parse_with(&[self.description()], name, text.as_bytes(), &self.definition.changes)
+    }
+
+    /// Whether this process is a node of a later cluster of the same test.
+    fn is_bypassed(&self) -> bool {
+        self.tracer.as_ref().is_some_and(|tracer| tracer.is_bypassed)
     }
 
     /// The code of the extra hosts, such as proxies and test scripts, in the order of their ids.
@@ -427,57 +382,24 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     fn has_scripts(&self) -> bool {
         self.other_hosts.iter().any(|(host, _)| host.is_script)
     }
-
-    /// Runs the scenario with each of these seeds, and expects every run to be ok.
-    ///
-    /// # Panics
-    /// As [`elara::testing::expect_ok_on`]: with a counterexample, and the command that repeats it.
-    #[track_caller]
-    pub fn expect_ok(&self, seeds: RangeInclusive<u64>) {
-        if !self.tracer.as_ref().is_some_and(|tracer| tracer.is_bypassed) {
-            elara::testing::expect_ok_on(self, &self.scenario(), seeds);
-        }
-    }
-
-    /// Writes the scenario to a file, for `run`, `sweep` and `shrink` on the command line.
-    ///
-    /// # Panics
-    /// If the file cannot be written, or as [`scenario`](Self::scenario).
-    #[track_caller]
-    pub fn write_scenario(&self, path: impl AsRef<Path>) {
-        let path = path.as_ref();
-        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-        if let Err(error) = folder.and_then(|()| fs::write(path, self.scenario().to_json())) {
-            panic!("cannot write {}: {error}", path.display());
-        }
-    }
 }
 
 impl<S: 'static, V: 'static> System for Cluster<S, V> {
-    /// The user's description, completed with the extra hosts. If the nodes run as real processes
-    /// (`tracer`), the name, the options and the kind of host are those of elara's kernel.
+    /// If the nodes run as real processes (`tracer`), the name, the options and the kind of host
+    /// are those of elara's kernel.
     fn description(&self) -> &'static Description {
-        // A scenario keeps its description for ever, so a few hundred bytes are leaked.
-        self.whole_description.get_or_init(|| {
-            // Your description need not be based on `DEFAULTS`, so its host does not count.
+        self.definition.description(|| {
             let Description { name, options, host, .. } = match &self.tracer {
                 Some(tracer) => *tracer.kernel.description(),
-                None => Description { host: DEFAULTS.host, ..self.description },
+                None => SERVICE,
             };
-
             let other_hosts: Vec<_> = self.other_hosts.iter().map(|(host, _)| *host).collect();
-            Box::leak(Box::new(Description {
-                name,
-                options,
-                host,
-                other_hosts: other_hosts.leak(),
-                presentation: Presentation {
-                    message_names: &[PACKET_NAMES],
-                    ..self.description.presentation
-                },
-                ..self.description
-            }))
+            Description { name, options, host, other_hosts: other_hosts.leak(), ..SERVICE }
         })
+    }
+
+    fn default_scenario(&self) -> Option<std::result::Result<Scenario, ScenarioError>> {
+        Some(self.try_scenario())
     }
 
     /// Creates the nodes of one run: as real processes if the cluster is traced, or else as tokio
@@ -527,25 +449,25 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             None => vec![Box::new(ExitChecker::default()) as _],
         };
 
-        if self.has_scripts() || !self.invariants.is_empty() {
+        if self.has_scripts() || !self.invariants().is_empty() {
             // The nodes of the service have the lowest ids, and the other hosts follow.
             let nodes = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
             let scripts = (nodes..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
             let scripts = scripts.map(|(id, _)| NodeId(id)).collect();
-            let watched = if self.invariants.is_empty() { 0 } else { nodes };
+            let watched = if self.invariants().is_empty() { 0 } else { nodes };
             checkers.push(Box::new(MainReturns::new(scripts, watched)));
         }
 
-        checkers.extend(self.checkers.iter().map(|build| build()));
+        checkers.extend(self.definition.checkers());
         checkers
     }
 
-    fn state_format(&self) -> Option<StateFormat> {
-        self.state_format
+    fn state_format(&self) -> StateFormat {
+        self.definition.state_format.clone()
     }
 
     fn invariants(&self) -> &[Invariant] {
-        &self.invariants
+        self.definition.invariants()
     }
 
     /// The sources of nondeterminism that the simulation cannot control, each with its remedy.
@@ -586,11 +508,11 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
 /// The hosts of a run. This is not generic, so that it is compiled with this crate's optimisation.
 fn in_process(config: SystemConfig, service: HostCode, others: Vec<HostCode>) -> Box<dyn Host> {
     let config = Arc::new(config);
-    let nodes = Nodes::new(move |id| {
+    let nodes = NodeHost::with_kernel_hooks(move |id| {
         let (host, code) = context_and_code(id, &config, &service, &others);
         AsyncNode::new(host, code)
     });
-    Box::new(nodes.with_kernel_hooks())
+    Box::new(nodes)
 }
 
 /// The context and the code of one host. The nodes of the service have the lowest ids.

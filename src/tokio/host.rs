@@ -14,7 +14,7 @@ use elara_base::node::Reply;
 use elara_base::node::script::RETURNED;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
-use elara_base::system::SystemConfig;
+use elara_base::system::{NodeConfig, SystemConfig};
 use elara_tcp::address::address_of;
 use tokio::sync::SetOnce;
 
@@ -103,10 +103,10 @@ impl HostContext {
         (0..self.nodes).map(|index| address_of(NodeId(index)).into())
     }
 
-    /// The options that the scenario gives the system, and the patterns that it switches off.
+    /// The settings of the run: its safeguards, switches, choices and limits.
     #[must_use]
-    pub fn config(&self) -> &SystemConfig {
-        &self.config
+    pub fn config(&self) -> NodeConfig {
+        NodeConfig::new(self.id, Arc::clone(&self.config))
     }
 
     /// Ends the process, as if its service had returned this error. Call it where production code

@@ -89,9 +89,10 @@ mod traced;
 
 #[cfg(feature = "simulation")]
 pub use {
-    crate::cluster::{Cluster, DEFAULTS, service},
+    crate::cluster::{Cluster, service},
     crate::host::{ClientContext, HostContext, IntoReply, Result},
     crate::script::{ActiveFault, Hosts, ScriptContext},
     elara::history::{Operation, Value},
     elara::node::{NodeId, Reply},
+    elara::system::{AtMost, Fault},
 };

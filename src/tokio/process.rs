@@ -171,7 +171,7 @@ impl Process {
     /// reason without numbers and node names, so it is equal in all runs with this bug.
     pub fn fail(&self, reason: &str, machine: &mut Machine<'_>) {
         self.end();
-        let signature = masked(reason, self.host.config().node_names());
+        let signature = masked(reason, self.host.config.node_names());
         machine.report(Incident::new(IncidentKind::Crash, reason.to_owned(), signature));
         machine.stop(interned(&format!("the program ended: {reason}")));
     }

@@ -209,6 +209,7 @@ pub(crate) fn has_unwound() -> bool {
 
 /// Notes that a task has used up tokio's cooperative budget. Busy loops are detected by counting
 /// clock readings, but a loop around a closed socket makes none, so this counts as many.
+#[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "only a hook of tokio calls it"))]
 pub(crate) fn count_busy_turn() {
     count_readings(READINGS_PER_BUSY_TURN);
 }

@@ -35,12 +35,12 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     ///
     /// # Panics
     /// If the nodes could not run the test as it is defined: if its functions capture variables, if
-    /// it has invariants without a [`view`](Self::view), options, ablations or fault points, or if
+    /// it has invariants without a [`view`](Self::view), settings or fault points, or if
     /// the test has traced another service under the same name.
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {
-        let name = self.description.name;
+        let name = self.definition.statements().name;
         let command = format!("{NODE}={} {}", quoted(name), command_of_this_test());
         if let Some(obstacle) = self.obstacle(&command) {
             panic!("this cluster cannot be traced: {obstacle}");
@@ -60,7 +60,10 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             ProgramSettings { decode_view, ..ProgramSettings::of_service(&command, &config) }.host()
         });
         self.tracer = Some(Tracer { kernel: &KERNEL, options, host, is_bypassed: node.is_some() });
-        self.whole_description.take();
+
+        // The nodes' processes run the test only up to this call, so they would miss a change.
+        self.definition.edit();
+        self.definition.sealed_because = Some("call `traced` after the cluster is defined");
         self
     }
 
@@ -75,18 +78,16 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         Some(if self.closures.iter().any(|closure| closure.captures) {
             "its functions capture variables, such as an argument of proptest or of a loop, which \
             would have other values in the nodes' processes; use constants"
-        } else if self.service.view.is_none()
-            && (!self.invariants().is_empty() || self.state_format().is_some())
-        {
+        } else if self.service.view.is_none() && !self.state_format().is_empty() {
             "invariants cannot see the memory of other processes; put \
             `.view(|state| ..)` before them, with a copy of what they need"
         } else if !description.options.is_empty() || !description.ablations.is_empty() {
-            "options and ablations do not reach other processes; use constants"
+            "safeguards, switches, choices and limits do not reach other processes; use constants"
         } else if !description.fault_points.is_empty() {
-            "fault points do not reach other processes; remove them from the description"
+            "fault points do not reach other processes; remove them"
         } else if *defined.entry(command.into()).or_insert(self.closures.clone()) != self.closures {
             "its nodes would run an earlier service of this test; give each its own name, with \
-            `.described(&Description { name: \"second\", ..DEFAULTS })`"
+            `.named(\"second\")`"
         } else {
             return None;
         })

@@ -20,7 +20,7 @@ pub async fn lookup_host<T: ToSocketAddrs>(
     host: T,
 ) -> io::Result<impl Iterator<Item = SocketAddr>> {
     let addresses = match Process::current() {
-        Some(process) => host.resolve_among(process.host.config().node_names())?,
+        Some(process) => host.resolve_among(process.host.config.node_names())?,
         None => tokio::net::lookup_host(host).await?.collect(),
     };
     Ok(addresses.into_iter())

@@ -8,12 +8,11 @@ use std::time::SystemTime;
 
 use elara::node::Machine;
 use elara::run::RunReport;
-use elara::system::Description;
 use elara_scenario::fault::FAULTS;
 use elara_tokio::claims::cover;
 use elara_tokio::fs::{self, File};
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{Cluster, DEFAULTS, HostContext, Operation, Result, Value, service};
+use elara_tokio::{Cluster, Fault, HostContext, Operation, Result, Value, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};
 
@@ -171,10 +170,10 @@ fn answer(operation: Operation) -> Value {
 }
 
 /// Three probes. They rely on nothing, so that no kind of fault is ruled out.
-fn probes<const IS_TRACED: bool>(fault_points: &'static [&'static str]) -> Cluster {
+fn probes<const IS_TRACED: bool>() -> Cluster {
     service(probe::<IS_TRACED>)
         .client(&["read"], async |_, operation| answer(operation))
-        .described(&Description { relies_on: &[], fault_points, ..DEFAULTS })
+        .survives([Fault::Reconfigure, Fault::DiskRollback])
         .set("nemesis=[]")
         .set("duration=5s")
         .set("disk.survival=0")
@@ -238,7 +237,7 @@ fn check_swarms(probes: impl Fn() -> Cluster, is_traced: bool) {
 
 #[test]
 fn a_service_in_process_notices_each_fault_or_refuses_it() {
-    let probes = || probes::<false>(&["probe.fails"]);
+    let probes = || probes::<false>().fault_point("probe.fails");
     check_stated_faults(probes, false);
     check_swarms(probes, false);
 }
@@ -246,7 +245,7 @@ fn a_service_in_process_notices_each_fault_or_refuses_it() {
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 #[test]
 fn a_traced_service_notices_each_fault_or_refuses_it() {
-    let probes = || probes::<true>(&[]).traced();
+    let probes = || probes::<true>().traced();
     check_stated_faults(probes, true);
     check_swarms(probes, true);
 }

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use elara::run::{RunOptions, RunVerdict, run_on};
-use elara::system::{Description, System, SystemConfig};
+use elara::system::System;
+use elara_base::system::{Description, SystemConfig};
 use elara_tokio::{Cluster, claims, service};
 use proptest::prelude::*;
 use temp_dir::TempDir;

@@ -4,9 +4,8 @@ use std::cell::RefCell;
 use std::future::pending;
 
 use elara::run::{RunOptions, RunVerdict, run_on};
-use elara::system::{Description, OptionKind, OptionSchema};
-use elara_proptest::cases_of;
-use elara_tokio::{Cluster, DEFAULTS, HostContext, Value, claims, service};
+use elara_proptest::cases;
+use elara_tokio::{Cluster, Fault, HostContext, Value, claims, service};
 use proptest::test_runner::{Config, TestError, TestRunner};
 use tokio::time::sleep;
 
@@ -57,13 +56,12 @@ fn a_panic_in_any_task_fails_the_test() {
 
 #[test]
 fn the_arguments_of_proptest_reach_the_nodes() {
-    let cases = cases_of(&register(|| (), |value| value).set("duration=1s").scenario());
     // This also limits the shrinking of each run.
     let config = Config { failure_persistence: None, max_shrink_iters: 4, ..Config::default() };
     let mut runner = TestRunner::new(config);
-    let result = runner.run(&(0..4, cases), |(batch, case)| {
+    let result = runner.run(&(0..4, cases()), |(batch, case)| {
         let answer = move |value| if batch == 2 { Value::Int(-1) } else { value };
-        case.check(&register(|| (), answer)).map(drop)
+        case.check(&register(|| (), answer).set("duration=1s")).map(drop)
     });
     assert!(matches!(result, Err(TestError::Fail(_, (2, _)))), "{result:?}");
 }
@@ -94,11 +92,11 @@ fn only_a_snapshot_may_skip_entries() {
 }
 
 #[test]
-fn members_change_if_the_description_allows_it() {
+fn members_change_if_the_cluster_survives_that() {
     let cluster = register(|| (), |value| value).host("proxy", async |_| Ok(()));
     let cluster = cluster.set(r#"faults=[{"at": "1s", "reconfigure": "all"}]"#);
     expect_failure(&cluster, &["fixed members"]);
-    cluster.described(&Description { relies_on: &[], ..DEFAULTS }).expect_ok(1..=2);
+    cluster.survives([Fault::Reconfigure]).expect_ok(1..=2);
 }
 
 #[test]
@@ -109,15 +107,16 @@ fn a_key_for_servers_is_rejected_as_such() {
 
 #[test]
 fn invariants_see_the_state_of_the_service_which_sees_its_options() {
-    const STEP: OptionSchema =
-        OptionSchema { name: "step", kind: OptionKind::Count(1), about: "", exceeds: &[] };
-    let cluster = service(async |host| Ok(u64::from(host.index()) * host.config().number("step")))
-        .described(&Description { options: &[STEP], ..DEFAULTS })
+    let cluster = service(async |host| Ok(u64::from(host.index()) * host.config().limit("step")))
+        .limit("step", 1)
         .host("other", async |_| Ok(u64::MAX))
         .always("small", |nodes| nodes.iter().all(|number| *number < 3));
     cluster.expect_ok(1..=5);
     let parts = ["`small` is false after a step of n2", "counterexample: 3 nodes"];
-    expect_failure(&cluster.set("system.options.step=3"), &parts);
+    expect_failure(
+        &cluster.set("system.options.step=3").set(r#"fixed=["system.options.step"]"#),
+        &parts,
+    );
 }
 
 #[test]
@@ -238,7 +237,7 @@ fn a_service_without_a_client_function_refuses_membership_changes() {
     let stated = r#"faults=[{"at": "1s", "reconfigure": ["n1"]}]"#;
     for change in [stated, r#"nemesis={"swarm": ["crash", "reconfigure"]}"#] {
         let cluster = service(async |_| Ok(())).set(change);
-        let cluster = cluster.described(&Description { relies_on: &[], ..DEFAULTS });
+        let cluster = cluster.survives([Fault::Reconfigure]);
         let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
         assert!(error.message.contains("add it with `.client(..)`"), "{error}");
     }

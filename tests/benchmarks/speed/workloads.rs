@@ -38,7 +38,10 @@ fn options(nodes: usize, delay: (u64, u64)) -> SimulationOptions {
     }
 }
 
-fn run<N: Node>(options: SimulationOptions, make: impl Fn(NodeId) -> N + 'static) -> Outcome {
+fn run<N: Node<Message: Message>>(
+    options: SimulationOptions,
+    make: impl Fn(NodeId) -> N + 'static,
+) -> Outcome {
     Simulation::new(options, make, Checkers::default()).run()
 }
 

@@ -24,7 +24,8 @@ fn main() {
     // The default of `elara-tokio` is 50 ms, and that of a scenario file is 20 ms.
     for (nodes, pause) in [(3, 50), (3, 20), (3, 5), (3, 0), (100, 50)] {
         let name = format!("key-value store, {nodes} nodes, clients pause {pause} ms");
-        let cluster = store::cluster().nodes(nodes.into()).set(format!("workload.think={pause}ms"));
+        let cluster = store::cluster().nodes(usize::from(nodes));
+        let cluster = cluster.set(format!("workload.think={pause}ms"));
         // With 100 nodes, turmoil takes seconds for each virtual second.
         let length = if nodes == 100 { LENGTH / 20 } else { LENGTH };
         let ratio =

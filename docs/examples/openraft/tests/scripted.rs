@@ -191,7 +191,7 @@ fn figure_8() {
 }
 
 /// Runs a script against this many servers, which must never apply different entries.
-fn test(nodes: u32, script: impl AsyncFn(Sim) + Send + Sync + 'static) {
+fn test(nodes: usize, script: impl AsyncFn(Sim) + Send + Sync + 'static) {
     let mut applied = BTreeMap::new();
     elara_tokio::service(start)
         .nodes(nodes)

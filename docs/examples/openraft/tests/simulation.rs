@@ -2,40 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use elara::prelude::{Ablation, Assumption, Description, OptionKind, OptionSchema};
-use elara_tokio::{ClientContext, Cluster, DEFAULTS, HostContext, NodeId, Operation, Reply, Value};
+use elara_tokio::{ClientContext, Cluster, Fault, HostContext, NodeId, Operation, Reply, Value};
 use replicated_map::server::{Request, Response, Server, Settings};
-
-const OPENRAFT: Description = Description {
-    name: "openraft",
-    options: &[
-        limit("snapshot-every", 32, "the entries between two snapshots"),
-        limit("batch", 16, "the entries in one message"),
-    ],
-    ablations: &[
-        Ablation { name: "fsync", about: "Never syncs.", violates: &["applied-agree", "panic"] },
-        Ablation { name: "late-purge", about: "Purges at once.", violates: &["exit", "panic"] },
-        Ablation {
-            name: "keep-leader",
-            about: "Lets a leader remove itself.",
-            violates: &["panic", "progress"],
-        },
-    ],
-    survives: &[
-        "crash",
-        "power-failure",
-        "pause",
-        "freeze",
-        "partition",
-        "reset-connections",
-        "link",
-        "slower",
-        "reconfigure",
-    ],
-    relies_on: &[Assumption::DurableDisks, Assumption::AllNodesReturn],
-    nodes_min: Some(3),
-    ..DEFAULTS
-};
 
 /// A bug of openraft 0.9.26, in about one run of 1,000: see docs/findings.md.
 const KNOWN: &str = r#"known=[{
@@ -44,19 +12,15 @@ const KNOWN: &str = r#"known=[{
     "matching": "replication channel closed"
 }]"#;
 
-/// The swarm and shrinking also try lower values of a limit.
-const fn limit(name: &'static str, default: u64, about: &'static str) -> OptionSchema {
-    OptionSchema { name, kind: OptionKind::Limit(default), about, exceeds: &[] }
-}
-
 async fn start(host: HostContext) -> elara_tokio::Result<Server> {
     let addresses = host.nodes().map(|ip| (ip, 7000).into()).collect();
+    let config = host.config();
     let settings = Settings {
-        snapshot_every: host.config().number("snapshot-every"),
-        batch: host.config().number("batch"),
-        fsyncs: !host.config().is_off("fsync"),
-        purges_after_snapshot: !host.config().is_off("late-purge"),
-        keeps_leader: !host.config().is_off("keep-leader"),
+        snapshot_every: config.limit("snapshot-every"),
+        batch: config.limit("batch"),
+        fsyncs: config.is_on("fsync"),
+        purges_after_snapshot: config.is_on("late-purge"),
+        keeps_leader: config.is_on("keep-leader"),
         ..Settings::new(host.index().into(), ".".into(), addresses)
     };
     let server = Server::start(settings).await?;
@@ -86,8 +50,14 @@ pub fn cluster() -> Cluster<Server> {
     let mut applied = BTreeMap::new();
     elara_tokio::service(start)
         .client(&["read", "write"], execute)
-        .described(&OPENRAFT)
-        .nodes(5)
+        .named("openraft")
+        .nodes(3..=5)
+        .survives([Fault::Reconfigure])
+        .limit("snapshot-every", 32)
+        .limit("batch", 16)
+        .safeguard("fsync", "Never syncs.")
+        .safeguard("late-purge", "Purges at once.")
+        .safeguard("keep-leader", "Lets a leader remove itself.")
         .set(KNOWN)
         .always("applied-agree", move |servers| {
             let mut last = servers.iter().filter_map(|server| server.store.state().applied);
@@ -106,14 +76,14 @@ proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(16))]
 
     #[test]
-    fn the_map_is_linearizable(case in elara_proptest::cases_of(&cluster().scenario())) {
+    fn the_map_is_linearizable(case in elara_proptest::cases()) {
         case.check(&cluster())?;
     }
 }
 
 #[test]
 fn without_fsync_a_power_failure_loses_acknowledged_writes() {
-    let cluster = cluster().set("nemesis=[]").set(r#"without=["fsync"]"#).set("disk.survival=0");
+    let cluster = cluster().set("nemesis=[]").without("fsync").set("disk.survival=0");
     let cluster = cluster.set(r#"faults=[{"at": "2s", "power-failure": "all", "restart": "1s"}]"#);
     let run = elara::run::run_on(&cluster, &cluster.scenario(), &Default::default()).unwrap();
     assert!(run.violations.iter().any(|found| found.checker == "linearizability"), "{run}");

@@ -1,7 +1,6 @@
 //! A traced test runs what it defines, or is refused.
 
-use elara::system::Description;
-use elara_tokio::{DEFAULTS, claims};
+use elara_tokio::claims;
 
 use super::*;
 
@@ -42,8 +41,7 @@ fn values_that_the_nodes_would_not_get_are_refused() {
         refusal(plain().script("script", async move |_| Err(batch.to_string().into())))
             .contains("capture")
     );
-    let with_points = Description { fault_points: &["slow-path"], ..DEFAULTS };
-    assert!(refusal(plain().described(&with_points)).contains("fault points do not reach"));
+    assert!(refusal(plain().fault_point("slow-path")).contains("fault points do not reach"));
 }
 
 #[test]
@@ -51,6 +49,6 @@ fn a_second_service_needs_its_own_name() {
     cluster(async |_| Ok(())).expect_ok(1..=1);
     let second = || service::<()>(async |_| Err("the second one runs".into())).set("nemesis=[]");
     assert!(failure_of(|| drop(second().traced())).contains("its own name"));
-    let named = second().described(&Description { name: "second", ..DEFAULTS }).traced();
+    let named = second().named("second").traced();
     expect_violation(&named, "exit", &["the second one runs"]);
 }

@@ -11,9 +11,8 @@ use async_raft::raft::{
 use async_raft::{Config, RaftMetrics, RaftNetwork};
 use async_trait::async_trait;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
-use elara::system::Description;
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{Cluster, DEFAULTS, HostContext};
+use elara_tokio::{Cluster, Fault, HostContext};
 use memstore::{ClientRequest, ClientResponse, MemStore};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -108,7 +107,7 @@ async fn start(host: HostContext, write_timeout: Duration) -> elara_tokio::Resul
 
 fn cluster(write_timeout: Duration) -> Cluster<Metrics> {
     elara_tokio::service(async move |host| start(host, write_timeout).await)
-        .described(&Description { survives: &["partition", "pause", "link"], ..DEFAULTS })
+        .assumes_no([Fault::Crash, Fault::PowerFailure, Fault::SlowDisk])
         .set("duration=3s")
         .eventually("entries-are-applied", |nodes| {
             let nodes: Vec<_> = nodes.iter().map(|metrics| metrics.borrow().clone()).collect();

@@ -1,0 +1,171 @@
+//! The builder of a cluster of Rust nodes.
+//!
+//! The builder says what the system is and what it tolerates. A scenario says what an experiment
+//! does, and has a default.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use elara_base::node::Node;
+use elara_base::node::host::{Host, MessageTraits, NodeHost};
+use elara_base::primitives::ids::GroupId;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeConfig, SystemConfig};
+use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates, StateFormat};
+use elara_checkers::{Checker, When};
+use elara_run::default_scenario::default_scenario;
+use elara_run::systems::System;
+use elara_scenario::{Scenario, ScenarioError};
+use elara_workloads::Workload;
+
+use crate::definition::{Definition, Fault};
+use crate::nodes::{NodeCount, Nodes, ProcessFactory};
+
+/// The faults of the asynchronous model.
+const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause];
+
+/// A system under test: its kinds of nodes, the faults that it survives, and its invariants.
+///
+/// `N` is the type of its first kind of node. Clients use those nodes, and invariants see them
+/// unless they ask for [others](NodeStates::of). [The crate's front page](crate) has an example.
+#[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
+pub struct Cluster<N: Node> {
+    definition: Definition,
+    kinds: Vec<Box<ProcessFactory<N::Message>>>,
+    messages: MessageTraits<N::Message>,
+}
+
+impl<N: Node> Cluster<N> {
+    /// The shortest definition: `count` nodes, which `factory` builds at each of their starts.
+    /// Scenarios call this cluster `own`.
+    ///
+    /// # Panics
+    /// If `count` is 0 or an empty range.
+    #[track_caller]
+    pub fn of(
+        count: impl NodeCount,
+        factory: impl Fn(&NodeConfig) -> N + Send + Sync + 'static,
+    ) -> Self
+    where
+        N: Debug,
+        N::Message: Hash,
+    {
+        Self::new(DEFAULT_DESCRIPTION.name, Nodes::new("node", count, factory))
+    }
+
+    /// A cluster with this name and this first kind of node.
+    ///
+    /// # Panics
+    /// If the kind makes no sense, for example because it may lose three of two nodes.
+    #[track_caller]
+    pub fn new<S, H>(name: &'static str, nodes: Nodes<N, S, H>) -> Self
+    where
+        S: Debug + 'static,
+        H: Hash + 'static,
+    {
+        let definition = Definition::new(name, &DEFAULT_FAULTS);
+        let messages = nodes.message_traits();
+        Self { definition, kinds: Vec::new(), messages }.with_kind(nodes)
+    }
+
+    /// Adds another kind of node, with the same type of messages. The nodes are then named after
+    /// their kinds, as in `broker1` and `controller1`.
+    ///
+    /// # Panics
+    /// As [`new`](Self::new); also if the kind's name is taken, or if it describes the messages.
+    #[track_caller]
+    pub fn nodes<Other, S, H>(self, nodes: Nodes<Other, S, H>) -> Self
+    where
+        Other: Node<Message = N::Message>,
+        S: Debug + 'static,
+    {
+        assert!(
+            !nodes.describes_messages(),
+            "all kinds share their messages; call `message_kind` and `message_size` on the first"
+        );
+        self.with_kind(nodes)
+    }
+
+    /// Adds three clients with this workload, such as
+    /// [`REGISTER`](crate::workload::REGISTER). They send their requests to the first kind of node.
+    /// elara checks their history, and that they are served again after the faults.
+    pub fn clients(mut self, workload: &'static Workload) -> Self {
+        self.definition.edit().workload = Some(workload);
+        self
+    }
+
+    /// States that the nodes need connections, as with TCP. Messages between two nodes then arrive
+    /// once and in order, or are lost with their connection: see [`Node::on_link`].
+    pub fn ordered_links(mut self) -> Self {
+        self.definition.edit().needs_ordered_links = true;
+        self
+    }
+
+    crate::cluster_methods!(N: Node);
+
+    #[track_caller]
+    fn with_kind<Other, S, H>(mut self, nodes: Nodes<Other, S, H>) -> Self
+    where
+        Other: Node<Message = N::Message>,
+        S: Debug + 'static,
+    {
+        self.definition.add_kind(nodes.kind());
+        self.kinds.push(nodes.into_factory(&mut self.definition.state_format));
+        self
+    }
+
+    fn invariant<R: InvariantResult>(
+        mut self,
+        name: &'static str,
+        when: When,
+        holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.definition.add_invariant(Invariant::new(name, when, holds));
+        self
+    }
+
+    fn try_scenario(&self) -> Result<Scenario, ScenarioError> {
+        default_scenario(self, &self.definition.changes)
+    }
+
+    #[expect(clippy::unused_self, reason = "`cluster_methods!` asks each builder")]
+    const fn is_bypassed(&self) -> bool {
+        false
+    }
+}
+
+impl<N: Node> System for Cluster<N> {
+    fn description(&self) -> &'static Description {
+        self.definition.description(|| Description::new(""))
+    }
+
+    fn default_scenario(&self) -> Option<Result<Scenario, ScenarioError>> {
+        Some(self.try_scenario())
+    }
+
+    fn host(&self, config: SystemConfig) -> Box<dyn Host> {
+        let mut kind_of = Vec::new();
+        for (kind, &size) in config.kind_sizes().iter().enumerate() {
+            kind_of.extend(std::iter::repeat_n(kind, size));
+        }
+        for original in &config.twins().originals {
+            kind_of.push(kind_of[original.index()]);
+        }
+
+        let config = Arc::new(config);
+        let kinds = (0..).zip(&self.kinds).map(|(group, build)| build(&config, GroupId(group)));
+        Box::new(NodeHost::of_kinds(kinds.collect(), kind_of, self.messages))
+    }
+
+    fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {
+        self.definition.checkers().collect()
+    }
+
+    fn state_format(&self) -> StateFormat {
+        self.definition.state_format.clone()
+    }
+
+    fn invariants(&self) -> &[Invariant] {
+        self.definition.invariants()
+    }
+}

@@ -1,0 +1,266 @@
+//! One kind of Rust node in a cluster: its code, its number, and the failures that it tolerates.
+
+use std::any::Any;
+use std::fmt::{self, Debug};
+use std::hash::Hash;
+use std::marker::PhantomData;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use elara_base::node::Node;
+use elara_base::node::context::Context;
+use elara_base::node::host::{
+    Actions, AnyProcesses, DrawnAction, MessageTraits, Naming, Processes, RoleOf,
+};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::GroupId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::role::Role;
+use elara_base::system::{AtMost, NodeConfig, NodeKind, SystemConfig};
+use elara_checkers::invariant::StateFormat;
+
+/// A number of nodes, such as `3`, or a range from which seeds draw, such as `3..=5`.
+pub trait NodeCount {
+    /// The fewest and the most nodes.
+    #[doc(hidden)]
+    fn range(self) -> RangeInclusive<usize>;
+}
+
+impl NodeCount for usize {
+    fn range(self) -> RangeInclusive<usize> {
+        self..=self
+    }
+}
+
+impl NodeCount for RangeInclusive<usize> {
+    fn range(self) -> RangeInclusive<usize> {
+        self
+    }
+}
+
+type NodeFactory<N> = dyn Fn(&NodeConfig) -> N + Send + Sync;
+type DrawAction<N> = dyn Fn(&mut Stream, &NodeConfig) -> Box<dyn DrawnAction<N>> + Send + Sync;
+type WriteState<N> = dyn Fn(&N, &mut dyn fmt::Write) -> fmt::Result + Send + Sync;
+
+/// Creates the processes of one kind for a run.
+pub(crate) type ProcessFactory<M> =
+    dyn Fn(&Arc<SystemConfig>, GroupId) -> Box<dyn AnyProcesses<M>> + Send + Sync;
+
+/// Nodes that run the same code: a *kind*, such as the brokers of a [`Cluster`](crate::Cluster).
+///
+/// The other type parameters only carry requirements. `S` must implement `Debug`: it is the node
+/// itself, or the result of [`show`](Self::show). `H` must implement `Hash`: it is the message,
+/// unless there is a [`message_kind`](Self::message_kind).
+#[must_use = "nodes do nothing until they are part of a `Cluster`"]
+pub struct Nodes<N: Node, S = N, H = <N as Node>::Message> {
+    code: NodeCode<N>,
+    requirements: PhantomData<fn() -> (S, H)>,
+}
+
+struct NodeCode<N: Node> {
+    kind: NodeKind,
+    factory: Arc<NodeFactory<N>>,
+    role_of: Option<RoleOf<N>>,
+    actions: Vec<Arc<DrawAction<N>>>,
+    write_state: Option<Box<WriteState<N>>>,
+    message_kind: Option<fn(&N::Message) -> &dyn Debug>,
+    message_size: Option<fn(&N::Message) -> usize>,
+}
+
+impl<N: Node> Nodes<N> {
+    /// A kind of node. `factory` builds a node at each of its starts, also after a crash.
+    ///
+    /// With a range as `count`, such as `3..=5`, each seed draws a number. Scenarios can target the
+    /// kind by `name`.
+    pub fn new(
+        name: &'static str,
+        count: impl NodeCount,
+        factory: impl Fn(&NodeConfig) -> N + Send + Sync + 'static,
+    ) -> Self {
+        let counts = count.range();
+        let code = NodeCode {
+            kind: NodeKind::new(name, *counts.start(), *counts.end()),
+            factory: Arc::new(factory),
+            role_of: None,
+            actions: Vec::new(),
+            write_state: None,
+            message_kind: None,
+            message_size: None,
+        };
+        Self { code, requirements: PhantomData }
+    }
+}
+
+impl<N: Node, S, H> Nodes<N, S, H> {
+    /// States how many of these nodes may be lost for good: a number, or a share such as
+    /// [`AtMost::Minority`]. Half of the seeds then test that the others make progress without
+    /// them. By default, all nodes return after the faults.
+    pub fn may_lose(mut self, limit: impl Into<AtMost>) -> Self {
+        self.code.kind.may_lose = limit.into();
+        self
+    }
+
+    /// States how many of these nodes may be down at once, as a protocol must that recovers its
+    /// state from its peers. A node also counts between its claims `Recovering` and `Recovered`.
+    /// By default there is no limit.
+    pub fn may_stop(mut self, limit: impl Into<AtMost>) -> Self {
+        self.code.kind.may_stop = limit.into();
+        self
+    }
+
+    /// Exempts these nodes from random faults, for example because they stand for a reliable
+    /// service. In stepped runs, their messages and timers may still be late.
+    pub const fn spared(mut self) -> Self {
+        self.code.kind.is_spared = true;
+        self
+    }
+
+    /// Makes the first `count` of these nodes Byzantine, by running each twice under one id. The
+    /// twins may vote for different values, or propose them. Invariants and checkers see neither,
+    /// and both count as one node towards [`may_lose`](Self::may_lose).
+    ///
+    /// Source: Bano et al. 2021, *Twins: BFT Systems Made Robust*.
+    pub const fn twins(mut self, count: usize) -> Self {
+        self.code.kind.twins = count;
+        self
+    }
+
+    /// States how to read a node's generation (term, view, ballot) and role from its state.
+    ///
+    /// The search then aims at new leaders, which finds deep bugs far sooner, and `election-safety`
+    /// checks that no generation of this kind has two leaders.
+    pub fn role(mut self, role_of: fn(&N) -> (u64, Role)) -> Self {
+        self.code.role_of = Some(role_of);
+        self
+    }
+
+    /// Adds an input, such as a proposal or a leader transfer. `draw` creates one for the node with
+    /// that configuration, and `handle` performs it. Seeds decide when and where, and the shrinker
+    /// removes those that a failure does not need. None happens after the faults have ended.
+    ///
+    /// Counterexamples and scenarios name an action by its `Debug` text, which must therefore
+    /// show all of it. `draw` must depend only on its arguments. All runs choose from the same
+    /// 4,096 samples of it.
+    pub fn action<A: Debug + 'static>(
+        mut self,
+        draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,
+        handle: fn(&mut N, A, &mut Context<'_, N>),
+    ) -> Self {
+        self.code.kind.has_actions = true;
+        self.code.actions.push(Arc::new(move |random, config| {
+            Box::new(TypedAction { action: draw(random, config), handle })
+        }));
+        self
+    }
+
+    /// Chooses the state that counterexamples show of a node, in place of its own `Debug` text. The
+    /// node then need not implement `Debug`. Invariants still see all of it.
+    pub fn show<Shown: Debug>(
+        self,
+        state_of: impl Fn(&N) -> Shown + Send + Sync + 'static,
+    ) -> Nodes<N, Shown, H> {
+        let write = move |node: &N, text: &mut dyn fmt::Write| write!(text, "{:?}", state_of(node));
+        let code = NodeCode { write_state: Some(Box::new(write)), ..self.code };
+        Nodes { code, requirements: PhantomData }
+    }
+
+    /// Chooses the part of a message that names its kind, as `|message| &message.msg_type` does for
+    /// a protobuf. By default, the kind is the variant of the message. Steps, faults and reports
+    /// tell messages apart by it.
+    ///
+    /// The messages then need not implement `Hash`. Their `Debug` text is hashed instead, which is
+    /// slower, and must depend only on the value. Call it on the first kind of a cluster.
+    pub fn message_kind(self, part_of: fn(&N::Message) -> &dyn Debug) -> Nodes<N, S, ()> {
+        let code = NodeCode { message_kind: Some(part_of), ..self.code };
+        Nodes { code, requirements: PhantomData }
+    }
+
+    /// States the size of a message in bytes, for links with a bandwidth; by default 64. Call it on
+    /// the first kind of a cluster.
+    pub fn message_size(mut self, size_of: fn(&N::Message) -> usize) -> Self {
+        self.code.message_size = Some(size_of);
+        self
+    }
+
+    pub(crate) const fn kind(&self) -> NodeKind {
+        self.code.kind
+    }
+
+    /// Whether it states anything about the messages, which all kinds share.
+    pub(crate) const fn describes_messages(&self) -> bool {
+        self.code.message_kind.is_some() || self.code.message_size.is_some()
+    }
+
+    pub(crate) fn message_traits(&self) -> MessageTraits<N::Message>
+    where
+        H: Hash + 'static,
+    {
+        let mut traits = MessageTraits::with_digest(|message| Digest::of(cast::<H>(message)));
+        if let Some(part_of) = self.code.message_kind {
+            traits.digest = |message| Digest::of_debug(message);
+            traits.naming = Naming::Part(part_of);
+        }
+        traits.size = self.code.message_size.unwrap_or(traits.size);
+        traits
+    }
+
+    /// Adds the format of these nodes, and returns the rest of their code.
+    pub(crate) fn into_factory(self, format: &mut StateFormat) -> Box<ProcessFactory<N::Message>>
+    where
+        S: Debug + 'static,
+    {
+        let NodeCode { factory, role_of, actions, write_state, .. } = self.code;
+        match write_state {
+            _ if size_of::<S>() == 0 => {}
+            Some(write) => format.add(write),
+            None => format.add(|node: &N, text| write!(text, "{:?}", cast::<S>(node))),
+        }
+
+        Box::new(move |system, group| {
+            let config_of = |system: &Arc<SystemConfig>| {
+                let system = Arc::clone(system);
+                move |node| NodeConfig::new(node, Arc::clone(&system))
+            };
+
+            let factory = Arc::clone(&factory);
+            let config = config_of(system);
+            let mut processes = Processes::new(move |node| factory(&config(node)));
+            processes.role_of = role_of;
+            processes.group = group;
+            processes.twins = Some(system.twins().clone()).filter(|all| !all.originals.is_empty());
+
+            if !actions.is_empty() {
+                let actions = actions.clone();
+                let config = config_of(system);
+                processes.set_actions(Actions::new(move |node, random| {
+                    let draw = random.pick(&actions).expect("there is one");
+                    draw(random, &config(node))
+                }));
+            }
+            Box::new(processes)
+        })
+    }
+}
+
+/// Gives a value the type that a parameter of [`Nodes`] has by default, which is its own.
+#[inline]
+fn cast<T: 'static>(value: &impl Any) -> &T {
+    (value as &dyn Any).downcast_ref().expect("only a method that replaces the value changes it")
+}
+
+struct TypedAction<N: Node, A> {
+    action: A,
+    handle: fn(&mut N, A, &mut Context<'_, N>),
+}
+
+impl<N: Node, A: Debug> Debug for TypedAction<N, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.action.fmt(f)
+    }
+}
+
+impl<N: Node, A: Debug> DrawnAction<N> for TypedAction<N, A> {
+    fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>) {
+        (self.handle)(node, self.action, ctx);
+    }
+}
