@@ -13,13 +13,20 @@ use crate::shipped::Shipped;
 /// The name for standard input.
 pub const STANDARD_INPUT: &str = "-";
 
-/// Reads a scenario: a file, standard input (`-`), or else a shipped scenario of this name.
+/// Reads a scenario: a file, standard input (`-`), or else a shipped scenario or the default
+/// scenario of a cluster with this name.
 pub fn read_scenario(name: &str, shipped: &Shipped<'_>) -> Result<Vec<u8>, Failure> {
     if name == STANDARD_INPUT {
         return read_within_limit(name, stdin().lock());
     }
 
     let path = Path::new(name);
+    // The name of a cluster is often that of its crate's folder or program too.
+    if !path.is_file()
+        && let Some(scenario) = shipped.default_scenario(name)
+    {
+        return Ok(scenario?.to_json().into_bytes());
+    }
     if !path.exists() {
         return shipped
             .text(name)

@@ -64,35 +64,8 @@ use crate::trust::Trust;
 /// Runs the whole command line for these systems: `run`, `sweep`, `shrink`, `replay`, and
 /// everything else that `elara --help` shows.
 ///
-/// Your own program calls it with your own systems:
-///
-/// ```no_run
-/// # mod elara {
-/// #     pub use elara_cli as cli;
-/// #     pub mod prelude {
-/// #         pub use std::process::ExitCode;
-/// #
-/// #         pub use elara_base::node::{Message, Node, context::Context};
-/// #         pub use elara_base::primitives::ids::NodeId;
-/// #         pub use elara_run::systems::OwnSystem;
-/// #     }
-/// # }
-/// use elara::prelude::*;
-///
-/// # struct Silent;
-/// # #[derive(Clone, Debug, Hash)]
-/// # struct Nothing;
-/// # impl Message for Nothing {}
-/// # impl Node for Silent {
-/// #     type Message = Nothing;
-/// #     type Timer = ();
-/// #     fn on_start(&mut self, _: &mut Context<'_, Self>) {}
-/// #     fn on_message(&mut self, _: NodeId, _: Nothing, _: &mut Context<'_, Self>) {}
-/// # }
-/// fn main() -> ExitCode {
-///     elara::cli::main(&[&OwnSystem::new(|_| Silent)])
-/// }
-/// ```
+/// Your own program calls it with your own clusters: `elara::cli::main(&[&my_cluster()])`. The name
+/// of a cluster then stands for its default scenario, as in `sweep my-cluster`.
 ///
 /// # Panics
 /// If two systems have the same name, because scenarios refer to systems by name.
@@ -120,7 +93,7 @@ pub fn main_with_scenarios(
         assert!(!descriptions[..index].contains(system), "two systems are called {system:?}");
     }
 
-    let shipped = Shipped { texts: scenarios, systems: descriptions };
+    let shipped = Shipped { texts: scenarios, systems: descriptions, clusters: systems };
     let exit = match parse(program::command(name, &shipped), std::env::args_os()) {
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
         Ok(Arguments { command: Some(command), color, trust }) => {

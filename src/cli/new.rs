@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use elara_base::command_line::quoted;
-use elara_base::system::{Ablation, Description, OptionSchema};
 use elara_report::Exit;
 use elara_scenario::Scenario;
-use elara_scenario::systems::default_value;
-use serde_json::{Value, json};
+use elara_scenario::expectations::PairedRun;
+use serde_json::Value;
 
 use crate::new::server::{ExampleServer, new_server};
 use crate::node::program::{Language, new_program};
@@ -34,9 +33,6 @@ Examples:
 
 /// The template, with comments for the user.
 const STARTING_POINT: &str = include_str!("starting_point.json");
-
-/// The template for a program that does not have the system of [`STARTING_POINT`].
-const CUSTOM_STARTING_POINT: &str = include_str!("node/first.json");
 
 /// The schema beside a new scenario, for editors. Its name is hidden, so that `*.json` does not
 /// match it.
@@ -85,7 +81,7 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
 
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let systems = program.descriptions();
-    let text = starting_point(&name, &systems);
+    let text = with_schema(&scenario_text(&name, program)?);
     let scenario = Scenario::parse_with(&systems, &file, text.as_bytes(), &[])?;
     files::write_atomically(&path, &text)?;
     files::write_atomically(&path.with_file_name(SCHEMA_FILE), &program.schema())?;
@@ -97,8 +93,7 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
     next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
     let next = next.join("\n  ");
     Terminal::print(&format!(
-        "Wrote {file}. Its comments explain each part, and editors check it with {SCHEMA_FILE}. \
-         Try:\n\n  {next}\n"
+        "Wrote {file}. Editors explain and check it with {SCHEMA_FILE}. Try:\n\n  {next}\n"
     ))?;
     Ok(Exit::AsExpected)
 }
@@ -111,11 +106,6 @@ fn with_json_extension(name: &Path) -> PathBuf {
     path.into()
 }
 
-/// A scenario for the first of these systems, with its schema.
-fn starting_point(name: &str, systems: &[&'static Description]) -> String {
-    with_schema(&scenario_text(name, systems))
-}
-
 /// Inserts `$schema` as the first key of a scenario's text, so that editors can check the file.
 fn with_schema(scenario: &str) -> String {
     // Editors resolve the path relative to the file only if it begins with a dot.
@@ -123,62 +113,26 @@ fn with_schema(scenario: &str) -> String {
     scenario.replacen("{\n", &schema, 1)
 }
 
-/// The commented template if the program has its system, or else a scenario for the first system.
-fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
-    let name = Value::from(name);
-    if Scenario::parse_with(systems, "", STARTING_POINT.as_bytes(), &[]).is_ok() {
-        return STARTING_POINT.replacen("\"NAME\"", &name.to_string(), 1);
+/// The commented template if the program has its system, or else the default scenario of the
+/// program's first cluster.
+fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
+    if Scenario::parse_with(&program.descriptions(), "", STARTING_POINT.as_bytes(), &[]).is_ok() {
+        return Ok(STARTING_POINT.replacen("\"NAME\"", &Value::from(name).to_string(), 1));
     }
 
-    let system = systems[0];
-    let mut scenario: Value =
-        serde_json::from_str(CUSTOM_STARTING_POINT).expect("the template is valid JSON");
-    scenario["name"] = name;
-    // Only the author of the nodes knows whether they need ordered connections.
-    scenario["network"]["ordered"] = false.into();
-    scenario["system"]["kind"] = system.name.into();
-
-    let default = |option: &OptionSchema| Some((option.name.into(), default_value(option.kind)?));
-    scenario["system"]["options"] =
-        Value::Object(system.options.iter().filter_map(default).collect());
-
-    let functions = if system.functions.is_empty() { &["write", "read"] } else { system.functions };
-    scenario["workload"]["operations"] =
-        functions.iter().map(|name| ((*name).to_owned(), json!(1))).collect();
-
-    let pair =
-        |ablation: &Ablation| json!({ "off": [ablation.name], "violates": ablation.violates });
-    scenario["ablations"] = system.ablations.iter().map(pair).collect();
-
-    if system.survives.is_empty() {
-        scenario["about"] = "Three nodes serve clients, and all of them lose power.".into();
-        scenario["nemesis"] = json!([]);
-    } else {
-        scenario["about"] =
-            "Three nodes serve clients, and each seed draws faults that they survive.".into();
-        scenario["faults"] = json!([]);
-    }
-    format!("{scenario:#}\n")
+    let Some(default) = program.shipped.first_default_scenario() else {
+        let problem = "this program has no system for which a scenario could be written";
+        return Err(Failure::Other(format!("{problem}; use `--server` or `--node`")));
+    };
+    let mut scenario = Scenario { name: name.to_owned(), ..default? };
+    let safeguards = scenario.system.description.ablations;
+    scenario.ablations = safeguards.iter().map(PairedRun::for_pattern).collect();
+    Ok(scenario.to_json())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A power failure would only show what such a system does not promise.
-    #[test]
-    fn a_system_starts_with_faults_that_it_survives() {
-        static CAREFREE: Description = Description {
-            survives: &["crash"],
-            functions: &["take"],
-            ..Description::new("carefree")
-        };
-        let text = starting_point("first", &[&CAREFREE]);
-        let scenario = Scenario::parse_with(&[&CAREFREE], "first", text.as_bytes(), &[]);
-        let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
-        assert!(scenario.faults.is_empty() && !scenario.nemesis.is_none());
-        assert_eq!(scenario.workload.operations, [("take".to_owned(), 1)]);
-    }
 
     #[test]
     fn the_ending_may_be_left_out() {

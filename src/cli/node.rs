@@ -23,10 +23,8 @@ pub struct StarterCrate {
     files: &'static [(&'static str, &'static str)],
     /// The command that starts the crate's command line.
     command: &'static str,
-    /// The scenario that the crate's CI sweeps.
-    scenario: &'static str,
     about: &'static str,
-    /// The commands to try, and what to do then.
+    /// The commands to try, and what to do then. `{name}` stands for the name of the cluster.
     next: &'static str,
 }
 
@@ -38,18 +36,14 @@ pub const NODE: StarterCrate = StarterCrate {
         (".cargo/config.toml", include_str!("node/config.toml")),
         ("src/lib.rs", include_str!("node/lib.rs")),
         ("src/main.rs", include_str!("node/main.rs")),
-        ("scenarios/first.json", include_str!("node/first.json")),
-        ("scenarios/swarm.json", include_str!("node/swarm.json")),
+        ("src/protocol.rs", include_str!("node/protocol.rs")),
     ],
     command: "cargo run -F cli --",
-    scenario: "scenarios/swarm.json",
-    about: "nodes that give out numbers, their invariants, scenarios and a property test",
-    next: "cargo test                                                            # 256 runs with \
-        random faults\n  cargo run -F cli -- run scenarios/first.json                          # \
-        one run, with its report\n  cargo run -F cli -- run scenarios/first.json --without \
-        sync-first     # one line less, and a bug\n  cargo run -F cli -- shrink \
-        scenarios/first.json --without sync-first  # the shortest run with it\n  cargo run -F cli \
-        -- --help                                            # what else it can do\n\n\
+    about: "a protocol that gives out numbers, its adapter, its invariants and a property test",
+    next: "cargo test  # 256 runs with random faults\n  \
+        cargo run -F cli -- run {name}  # one run, with its report\n  \
+        cargo run -F cli -- sweep {name} --without sync-first  # no fsync: a counterexample\n  \
+        cargo run -F cli -- --help  # what else it can do\n\n\
         Then read src/lib.rs, and make the node yours.\n",
 };
 
@@ -71,11 +65,9 @@ pub const SERVICE: StarterCrate = StarterCrate {
         ("examples/cli.rs", include_str!("node/service/examples/cli.rs")),
     ],
     command: "cargo run -F cli --example cli --",
-    scenario: "target/scenario.json",
     about: "a durable counter on tokio, a property test and a scripted test",
-    next: "cargo test                                                  # crashes and power \
-        failures\n  cargo run -F cli --example cli -- run target/scenario.json  # one run, with \
-        its report\n\n\
+    next: "cargo test  # crashes and power failures\n  \
+        cargo run -F cli --example cli -- run {name}  # one run, with its report\n\n\
         Then remove a `sync_all` from src/lib.rs, and test again.\n",
 };
 
@@ -95,7 +87,7 @@ const COMMON_FILES: [(&str, &str); 2] = [
 
 /// Writes the crate, and prints what to do next.
 pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> {
-    let StarterCrate { name: template, files, command, scenario, about, next } = *starter;
+    let StarterCrate { name: template, files, command, about, next } = *starter;
     let path_text = folder.display();
     let name = folder.file_name().unwrap_or_default();
     let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
@@ -111,7 +103,7 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
 
         let mut text = text
             .replace("{command}", command)
-            .replace("{scenario}", scenario)
+            .replace("{name}", name)
             .replace(&format!("\"{template}\""), &format!("\"{name}\""))
             .replace(&format!("{template}::"), &format!("{}::", name.replace('-', "_")));
         for (package, folder) in DEPENDENCIES {
@@ -133,6 +125,7 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
     }
 
     let folder = quoted(&path_text.to_string());
+    let next = next.replace("{name}", name);
     Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci}"))?;
     Ok(Exit::AsExpected)
 }
@@ -168,12 +161,7 @@ mod tests {
 
     #[test]
     fn the_files_contain_the_texts_that_are_replaced() {
-        for (path, expected) in [
-            ("Cargo.toml", 2),
-            ("src/lib.rs", 1),
-            ("scenarios/first.json", 1),
-            ("scenarios/swarm.json", 1),
-        ] {
+        for (path, expected) in [("Cargo.toml", 2), ("src/lib.rs", 1)] {
             let (_, text) =
                 NODE.files.iter().find(|(name, _)| *name == path).expect("it is one of them");
             assert_eq!(text.matches("\"tickets\"").count(), expected, "{path}");

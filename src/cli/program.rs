@@ -336,7 +336,7 @@ mod tests {
 
     #[test]
     fn your_own_program_only_shows_examples_that_it_can_run() {
-        let shipped = Shipped { texts: &[], systems: vec![&DEFAULT_DESCRIPTION] };
+        let shipped = Shipped { texts: &[], systems: vec![&DEFAULT_DESCRIPTION], clusters: &[] };
         let mut command = command("counters", &shipped);
         let mut own = command.render_long_help().to_string();
         own.extend(

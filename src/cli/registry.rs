@@ -179,6 +179,10 @@ fn system_entry(system: &Description) -> ListEntry {
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
 
+    if system.default_keys.is_some() {
+        text += &format!("\nIts default scenario is called `{}` too.", system.name);
+    }
+
     let entry = ListEntry::new(EntryKind::Systems, system.name, system.about)
         .synonyms(system.presentation.synonyms);
     entry.with_text(text.trim_start().to_owned())
@@ -335,7 +339,7 @@ mod tests {
     fn names_are_unique_within_a_kind() {
         let terminal = Terminal::new(ColorChoice::Never);
         let trust = crate::trust::Trust::default();
-        let shipped = crate::shipped::Shipped { texts: &[], systems: Vec::new() };
+        let shipped = crate::shipped::Shipped { texts: &[], systems: Vec::new(), clusters: &[] };
         let program = Program {
             name: "elara",
             systems: &systems::all(),

@@ -1,8 +1,9 @@
 //! The shipped scenarios are part of the program, so that `elara run NAME` works everywhere.
 
 use elara_base::system::Description;
-use elara_scenario::Scenario;
+use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
+use elara_scenario::{Scenario, ScenarioError};
 
 use crate::program::known_name;
 
@@ -11,6 +12,8 @@ pub struct Shipped<'a> {
     /// The name and the text of each scenario.
     pub texts: &'a [(&'a str, &'a str)],
     pub systems: Vec<&'static Description>,
+    /// The systems whose default scenarios can be run by the system's name.
+    pub clusters: &'a [&'a dyn System],
 }
 
 impl<'a> Shipped<'a> {
@@ -26,6 +29,16 @@ impl<'a> Shipped<'a> {
                 .find(|(path, _)| path.starts_with("patterns/") && path.ends_with(&suffix))
         })?;
         self.parse(name, text).is_some().then_some(text)
+    }
+
+    /// The default scenario of the first of the user's clusters.
+    pub fn first_default_scenario(&self) -> Option<Result<Scenario, ScenarioError>> {
+        self.clusters.iter().find_map(|system| system.default_scenario())
+    }
+
+    /// The default scenario of the user's cluster with this name.
+    pub fn default_scenario(&self, name: &str) -> Option<Result<Scenario, ScenarioError>> {
+        self.clusters.iter().find(|system| system.description().name == name)?.default_scenario()
     }
 
     /// The scenarios that are about the systems, with their names.

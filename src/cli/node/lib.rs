@@ -1,138 +1,83 @@
-//! Tickets: numbers that are given out once.
+//! The simulation test of the protocol in `protocol.rs`: its cluster, and an adapter that performs
+//! its I/O in elara.
 //!
-//! The first node hands out blocks of numbers, and every node serves its clients from its last
-//! block. So a request seldom needs another node, and only the first node has something to store.
-//!
-//! Replace the node, its messages and its checker with your own, one after the other.
+//! Replace the protocol with your own, then the adapter, then the invariants.
 
-use std::collections::BTreeSet;
+pub mod protocol;
 
 use elara::prelude::*;
 
-/// The system: builds a node at each of its starts, from the settings of the scenario, and adds its
-/// rules.
-#[must_use]
-pub fn tickets() -> impl System {
-    let node = |_, config: &SystemConfig| Tickets {
-        block: config.number("block"),
-        syncs: !config.is_off("sync-first"),
-        ..Tickets::default()
-    };
-    OwnSystem::described(&TICKETS, node)
-        .always("blocks-differ", |nodes| {
-            nodes.pairs().all(|(a, b)| a.available.is_empty() || a.available.end != b.available.end)
-        })
-        .sometimes("second-block", |nodes| nodes.iter().any(|node| node.handed_out > node.block))
-        .checker(never_twice)
-}
+use crate::protocol::{Message, Task, Tickets};
 
-/// Describes the system to elara: its name and its options in scenario files, and the patterns that
-/// can be off.
-static TICKETS: Description = Description {
-    about: "Gives out numbers, none of them twice.",
-    options: &[OptionSchema {
-        name: "block",
-        kind: OptionKind::Limit(10),
-        about: "how many numbers a node gets at a time",
-        exceeds: &[],
-    }],
-    functions: &["take"],
-    // One of elara's checkers: clients are served again after all faults.
-    promises: Some(&["progress"]),
-    // Random faults are of these kinds only. There is one copy of the journal, so no disk may fail.
-    survives: &["crash", "power-failure", "partition", "pause"],
-    relies_on: &[Assumption::AllNodesReturn],
-    // A swarm also tries smaller clusters, down to this size.
-    nodes_min: Some(3),
-    ablations: &[Ablation {
-        name: "sync-first",
-        about: "The first node hands out a block before its disk has it, and again after a power \
-            failure.",
-        violates: &["never-twice"],
-    }],
-    ..Description::new("tickets")
-};
+/// The cluster: its nodes, its clients, the faults that it survives, and its invariants.
+pub fn tickets() -> Cluster<Server> {
+    Cluster::new("tickets", Nodes::new("server", 1..=5, Server::new))
+        .clients(&workload::UNIQUE_IDS)
+        .ordered_links()
+        .survives([Fault::Crash, Fault::PowerFailure])
+        .limit("block", 10)
+        .safeguard("sync-first", "The first node hands out a block before its disk has it.")
+        .always("blocks-differ", |nodes| {
+            let mut pairs =
+                nodes.pairs().map(|(a, b)| (&a.tickets.available, &b.tickets.available));
+            pairs.all(|(a, b)| a.is_empty() || a.end != b.end)
+        })
+        .sometimes("second-block", |nodes| nodes.iter().any(|node| node.tickets.handed_out > 10))
+}
 
 /// A node. All of this is in memory: a crash loses it, and `on_start` restores it from the disk.
-#[derive(Debug, Default)]
-struct Tickets {
-    /// The size of a block.
-    block: u64,
-    /// Whether a block is synced before it is handed out.
-    syncs: bool,
-    /// On the first node: the end of the last block that it handed out.
-    handed_out: u64,
-    /// On the first node: one record for each block that it handed out.
+#[derive(Debug)]
+pub struct Server {
+    tickets: Tickets<ReplyToken>,
+    /// One record for each block that this node has handed out.
     journal: Option<Journal>,
-    /// The numbers that this node can still give to clients.
-    available: std::ops::Range<u64>,
-    /// The clients that wait for a number.
-    waiting: Vec<ReplyToken>,
+    syncs: bool,
 }
 
-/// The node that hands out blocks.
-const FIRST: NodeId = NodeId(0);
-
-/// The messages between nodes.
-#[derive(Clone, Debug, Hash)]
-enum TicketMessage {
-    /// Requests a block.
-    Ask,
-    /// A block, named by its end.
-    Block(u64),
-}
-impl Message for TicketMessage {}
-
-impl Node for Tickets {
-    type Message = TicketMessage;
+impl Node for Server {
+    type Message = Message;
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let Ok((journal, records)) = Journal::open(&mut ctx.disk(), "blocks") else {
             return ctx.stop("its disk is damaged");
         };
-        self.handed_out = records.len() as u64 * self.block;
+        self.tickets.recover(records.len() as u64);
         self.journal = Some(journal);
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        self.waiting.push(request.token);
-        self.serve(ctx);
+        let tasks = self.tickets.on_request(request.token);
+        self.perform(tasks, ctx);
     }
 
-    fn on_message(&mut self, from: NodeId, message: TicketMessage, ctx: &mut Context<'_, Self>) {
-        match message {
-            TicketMessage::Ask => {
-                self.handed_out += self.block;
-                match self.record_block(ctx) {
-                    Ok(()) => ctx.send(from, TicketMessage::Block(self.handed_out)),
-                    Err(_) => ctx.stop("its disk is damaged"),
-                }
-            }
-            TicketMessage::Block(end) => {
-                self.available = end - self.block..end;
-                self.serve(ctx);
-            }
-        }
+    fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Context<'_, Self>) {
+        let tasks = self.tickets.on_message(from.0, &message);
+        self.perform(tasks, ctx);
     }
 }
 
-impl Tickets {
-    /// Gives numbers to the clients that wait, and requests a new block when there are none left.
-    fn serve(&mut self, ctx: &mut Context<'_, Self>) {
-        while let Some(token) = self.waiting.pop() {
-            let Some(number) = self.available.next() else {
-                self.waiting.push(token);
-                return ctx.send(FIRST, TicketMessage::Ask);
-            };
-            // An invariant sees only the memory of nodes. A claim reports an event to a checker.
-            ctx.claim(("ticket", number));
-            ctx.reply(token, Reply::ok(number as i64));
+impl Server {
+    fn new(config: &NodeConfig) -> Self {
+        let tickets = Tickets::new(config.limit("block"));
+        Self { tickets, journal: None, syncs: config.is_on("sync-first") }
+    }
+
+    fn perform(&mut self, tasks: Vec<Task<ReplyToken>>, ctx: &mut Context<'_, Self>) {
+        for task in tasks {
+            match task {
+                Task::Send(to, message) => ctx.send(NodeId(to), message),
+                Task::Answer(client, number) => ctx.reply(client, Reply::ok(number as i64)),
+                Task::RecordBlock => {
+                    if self.record_block(ctx).is_err() {
+                        return ctx.stop("its disk is damaged");
+                    }
+                }
+            }
         }
     }
 
-    /// Records that one more block is used. Power may fail between any two disk operations, and
-    /// elara tries it.
+    /// Power may fail between any two disk operations, and elara tries it.
     fn record_block(&mut self, ctx: &mut Context<'_, Self>) -> Result<(), DiskError> {
         let journal = self.journal.as_mut().expect("it was opened at the start");
         journal.append(&mut ctx.disk(), &[])?;
@@ -143,25 +88,13 @@ impl Tickets {
     }
 }
 
-/// The checker: no number is given out twice.
-fn never_twice() -> impl Checker {
-    let mut given_out = BTreeSet::new();
-    Rule::new("never-twice", "ticket", move |node, number, _| {
-        if given_out.insert(number) {
-            return Ok(());
-        }
-        Err(format!("{node} gives out {number} once more"))
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use elara_proptest::cases;
     use proptest::proptest;
 
     proptest! {
         #[test]
-        fn no_number_is_given_out_twice(case in cases("scenarios/swarm.json")) {
+        fn no_number_is_given_out_twice(case in elara_proptest::cases()) {
             // Each case has another seed, and so other random faults.
             case.check(&super::tickets())?;
         }

@@ -16,7 +16,7 @@ jobs:
       # The log has a command for each failure that replays it without any artifact.
       - name: Sweep new seeds
         run: >-
-          {command} sweep {scenario}
+          {command} sweep {name}
           --seeds "${GITHUB_RUN_NUMBER}000..${GITHUB_RUN_NUMBER}999" --for 5m --max-failures 3
           --no-remember --keep target/elara --report target/sweep.html
       - uses: actions/upload-artifact@v7

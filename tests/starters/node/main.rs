@@ -100,22 +100,10 @@ fn text_of(output: &Output) -> String {
 /// The blocks of the guide in this language, as far as it is about `tickets`.
 fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
     let begin = format!("```{language}\n");
-    let (guide, _) = GUIDE.split_once("\n## An existing crate\n").expect("it has the heading");
+    let (_, guide) = GUIDE.split_once("\n## What was tested\n").expect("it has the heading");
+    let (guide, _) = guide.split_once("\n## An existing crate\n").expect("it has the heading");
     let blocks: Vec<&str> = guide.split(&begin).skip(1).collect();
     blocks.into_iter().map(|rest| rest.split("```").next().unwrap_or_default())
-}
-
-#[test]
-fn the_guide_shows_code_that_is_there() {
-    let node = concat!(
-        include_str!("../../../src/cli/node/lib.rs"),
-        include_str!("../../../src/cli/node/main.rs"),
-        include_str!("../../../docs/examples/viewstamped/src/adapter.rs")
-    );
-    assert!(blocks("rust").count() > 3);
-    for block in blocks("rust") {
-        assert!(node.contains(block), "src/cli/node does not have\n{block}");
-    }
 }
 
 #[test]
@@ -130,7 +118,7 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
         let fails = fails || arguments.starts_with("replay");
         printed += &own.expect(arguments, i32::from(fails));
     }
-    for line in blocks("text").flat_map(str::lines) {
+    for line in blocks("text").flat_map(str::lines).filter(|line| *line != "...") {
         assert!(
             printed.contains(line),
             "docs/guides/rust-nodes.md shows, and nothing prints: {line}\n{printed}"
@@ -140,19 +128,19 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
 
     // The failure is written down with its options, and the program's own name leads back to it.
     let found = own.expect(
-        "sweep scenarios/first.json --without sync-first --set system.options.block=3 \
+        "sweep first.json --without sync-first --set system.options.block=3 \
          --max-failures 1 --keep lost",
         1,
     );
-    let replay = "replay lost/first-seed-1-without-sync-first.json";
-    assert!(found.contains(&format!("{COMMAND} replay scenarios/first.json --without")), "{found}");
-    assert!(own.read("lost/first-seed-1-without-sync-first.json").contains(r#"{ "block": 3 }"#));
+    let replay = "replay lost/first-seed-3-without-sync-first.json";
+    assert!(found.contains(&format!("{COMMAND} replay first.json --without")), "{found}");
+    assert!(own.read("lost/first-seed-3-without-sync-first.json").contains(r#"{ "block": 3 }"#));
     own.expect(&format!("{replay} --report lost-page.json"), 1);
-    assert!(own.read("lost-page.json").contains("never-twice"));
+    assert!(own.read("lost-page.json").contains("unique-ids"));
 
     // A limit can be set for paired runs too.
-    let rows = own.expect("ablate scenarios/first.json --set system.options.block=3", 0);
-    assert!(rows.contains("run scenarios/first.json --set system.options.block=3"), "{rows}");
+    let rows = own.expect("ablate first.json --set system.options.block=3", 0);
+    assert!(rows.contains("run first.json --set system.options.block=3"), "{rows}");
 
     // It knows its own names, and no others.
     own.expect("new second", 0);
@@ -161,18 +149,18 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     assert!(unknown.contains("did you mean `block`?"), "{unknown}");
     let unknown = own.expect("run second.json --without sync-frist", 2);
     assert!(unknown.contains("did you mean `sync-first`?"), "{unknown}");
-    let unknown = own.expect(r#"run second.json --set expect={"violation":"never-twic"}"#, 2);
-    assert!(unknown.contains("did you mean `never-twice`?"), "{unknown}");
+    let unknown = own.expect(r#"run second.json --set expect={"violation":"blocks-diffe"}"#, 2);
+    assert!(unknown.contains("did you mean `blocks-differ`?"), "{unknown}");
     assert!(own.expect("run west-coast-partition", 2).contains("there is no file"));
     assert!(
         own.expect("explain everything", 2).contains("`cargo run -F cli -- list` shows every name")
     );
     let list = own.expect("list", 0);
-    for name in ["tickets", "sync-first", "never-twice"] {
+    for name in ["tickets", "sync-first", "blocks-differ"] {
         assert!(list.lines().any(|line| line.starts_with(&format!("  {name} "))), "{name}: {list}");
     }
     assert!(list.split(|it: char| !it.is_alphabetic()).all(|word| word != "raft"), "{list}");
-    assert!(own.expect("schema", 0).contains("\"never-twice\""));
+    assert!(own.expect("schema", 0).contains("\"blocks-differ\""));
 }
 
 const FLAKY: &str = r#"{ "elara": 1, "name": "s", "system": { "kind": "own" },

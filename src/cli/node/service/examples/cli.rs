@@ -4,7 +4,5 @@
 mod simulation;
 
 fn main() -> std::process::ExitCode {
-    let cluster = simulation::cluster();
-    cluster.write_scenario("target/scenario.json");
-    elara::cli::main(&[&cluster])
+    elara::cli::main(&[&simulation::cluster()])
 }

@@ -11,6 +11,7 @@ pub fn cluster() -> Cluster {
             // The final read adds 0. In elara's model, a key that was never changed is nil.
             sum.map(|sum| if sum == 0 { Value::Nil } else { sum.into() })
         })
+        .named("counter")
         .nodes(1)
         .set("workload.keys=1")
 }
@@ -19,7 +20,7 @@ proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(32))]
 
     #[test]
-    fn the_sum_is_linearizable(case in elara_proptest::cases_of(&cluster().scenario())) {
+    fn the_sum_is_linearizable(case in elara_proptest::cases()) {
         case.check(&cluster())?;
     }
 }
