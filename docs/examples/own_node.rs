@@ -3,11 +3,13 @@
 //! Each node counts requests, and writes its count to disk without a sync. After a power failure
 //! the count goes back, and the node returns a number twice.
 
+use std::collections::BTreeMap;
+
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
 
 /// The file with the count, and the count.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Counter(Option<FileId>, u64);
 
 impl Node for Counter {
@@ -31,31 +33,46 @@ impl Node for Counter {
     }
 }
 
-/// No node returns a number twice.
-#[must_use]
-pub fn never_twice() -> impl Checker {
-    let mut last = [0; 3];
-    Rule::new("never-twice", "counted", move |node, count, _| {
-        let before = std::mem::replace(&mut last[node.index()], count);
-        if count > before { Ok(()) } else { Err(format!("{node} gave out {count} twice")) }
-    })
+/// Checks that no node returns a number twice. It has the last count of each node.
+#[derive(Default)]
+pub struct NeverTwice(BTreeMap<NodeId, u64>);
+
+impl Checker for NeverTwice {
+    fn property(&self) -> Property {
+        Property::new("never-twice", When::Always)
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::CUSTOM_CLAIMS
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        let Some((node, &Claim::Custom { name: "counted", a: count, .. })) = event.claim() else {
+            return Ok(());
+        };
+        if self.0.insert(node, count) >= Some(count) {
+            let message = format!("{node} gave out {count} twice");
+            return Err(Violation::new(event.at, message).because(event));
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, _: VirtualInstant) -> Verdict {
+        Verdict::ok_if(!self.0.is_empty(), "nobody claimed `counted`")
+    }
 }
 
-/// Each node has its own count, so the system promises only answers, not linearizable numbers.
-pub static COUNTERS: Description = Description {
-    about: "Gives out numbers, none of them twice on one node.",
-    promises: Some(&["progress"]),
-    ..Description::new("counters")
-};
-
-/// The system, with its own checker.
-pub fn counters() -> impl System {
-    OwnSystem::described(&COUNTERS, |_, _| Counter::default()).checker(never_twice)
+/// Each node has its own count, so the cluster promises only answers, not linearizable numbers.
+pub fn counters() -> Cluster<Counter> {
+    Cluster::new("counters", Nodes::new("node", 1..=3, |_| Counter::default()))
+        .survives([Fault::PowerFailure])
+        .promises(&["progress"])
+        .checker(NeverTwice::default)
 }
 
 /// Two clients send requests to three nodes, which all lose power after two seconds.
 const SCENARIO: &str = r#"{
-  "elara": 1, "name": "counters", "system": { "kind": "counters" }, "cluster": { "nodes": 3 },
+  "elara": 1, "name": "counters",
   "workload": {
     "clients": [{ "count": 2 }], "operations": { "increment": 1 }, "routing": "roaming"
   },

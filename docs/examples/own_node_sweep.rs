@@ -22,7 +22,7 @@ pub mod own_node;
 #[must_use]
 pub fn scenario() -> Scenario {
     let json = r#"{
-      "elara": 1, "name": "counters", "system": { "kind": "counters" }, "cluster": { "nodes": 3 },
+      "elara": 1, "name": "counters",
       "workload": {
         "clients": [{ "count": 2 }], "operations": { "increment": 1 }, "routing": "roaming"
       },

@@ -26,9 +26,7 @@ enum Letter {
     Write(u64),
 }
 
-impl Message for Letter {}
-
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Locks {
     /// Whether the store rejects writes with an old token.
     fences: bool,
@@ -110,30 +108,21 @@ impl Locks {
     }
 }
 
-static LOCKS: Description = Description {
-    about: "One lock, and a store that only its holder may write to.",
-    promises: Some(&["mutual-exclusion"]),
-    ablations: &[
-        Ablation {
-            name: "fencing",
-            about: "The store takes every write, also one that was long under way.",
-            violates: &["mutual-exclusion"],
-        },
-        Ablation {
-            name: "synced-locks",
-            about: "A lock is given out before the disk has it, and again after a loss of power.",
-            violates: &["mutual-exclusion"],
-        },
-    ],
-    ..Description::new("locks")
-};
-
-fn locks() -> impl System {
-    OwnSystem::described(&LOCKS, |node, config| Locks {
-        fences: !config.is_off("fencing"),
-        syncs: node == STORE || !config.is_off("synced-locks"),
+fn locks() -> Cluster<Locks> {
+    let nodes = Nodes::new("node", 3..=6, |config| Locks {
+        fences: config.is_on("fencing"),
+        syncs: config.id() == STORE || config.is_on("synced-locks"),
         ..Locks::default()
-    })
+    });
+
+    Cluster::new("locks", nodes)
+        .survives([Fault::Crash, Fault::PowerFailure, Fault::ClockSkew])
+        .promises(&["mutual-exclusion"])
+        .safeguard("fencing", "The store takes every write, also one that was long under way.")
+        .safeguard(
+            "synced-locks",
+            "A lock is given out before the disk has it, and again after a loss of power.",
+        )
 }
 
 #[cfg(test)]

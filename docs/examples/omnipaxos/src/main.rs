@@ -1,8 +1,7 @@
 //! The published crate omnipaxos as a node: a replicated map of keys to values.
 //!
 //! omnipaxos owns its [`storage`]. Each handler enters omnipaxos through the machine, so that the
-//! storage finds the disk. omnipaxos needs ordered links and notice of each new connection, so the
-//! scenario sets `"ordered": true`.
+//! storage finds the disk. omnipaxos needs ordered links and notice of each new connection.
 
 use elara::prelude::*;
 use omnipaxos::messages::Message as Wire;
@@ -14,20 +13,6 @@ use serde::{Deserialize, Serialize};
 use crate::storage::DurableStorage;
 
 mod storage;
-
-/// The promises to clients, and the bugs that each ablation causes.
-static OMNIPAXOS: Description = Description {
-    about: "A map of keys to values, replicated by the crate omnipaxos.",
-    promises: Some(&["linearizability", "progress"]),
-    nodes_min: Some(3),
-    survives: &["partition", "link", "pause", "crash", "power-failure"],
-    ablations: &[Ablation {
-        name: "synced-journal",
-        about: "Nothing is synced: a loss of power takes back promises and accepted commands.",
-        violates: &["linearizability"],
-    }],
-    ..Description::new("omnipaxos")
-};
 
 /// The interval of omnipaxos' ticks.
 const TICK: Duration = Duration::from_millis(10);
@@ -66,7 +51,7 @@ impl Replica {
         });
         for message in messages {
             let to = NodeId(message.get_receiver() as u32 - 1);
-            ctx.send(to, Unhashed(message));
+            ctx.send(to, message);
         }
         for entry in decided.unwrap_or_default() {
             if let LogEntry::Decided(Command(command)) = entry {
@@ -78,7 +63,7 @@ impl Replica {
 }
 
 impl Node for Replica {
-    type Message = Unhashed<Wire<Command>>;
+    type Message = Wire<Command>;
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
@@ -119,11 +104,27 @@ fn pid(node: NodeId) -> u64 {
     u64::from(node.0) + 1
 }
 
-fn system() -> impl System {
-    OwnSystem::described(&OMNIPAXOS, |_, config| Replica {
-        syncs: !config.is_off("synced-journal"),
+fn system() -> Cluster<Replica> {
+    let replica = |config: &NodeConfig| Replica {
+        syncs: config.is_on("synced-journal"),
         ..Replica::default()
-    })
+    };
+    let replicas = Nodes::new("replica", 3..=5, replica)
+        .may_lose(AtMost::Minority)
+        .show(|replica| replica.applied)
+        .message_kind(|message| match message {
+            Wire::SequencePaxos(message) => &message.msg,
+            Wire::BLE(message) => &message.msg,
+        });
+
+    Cluster::new("omnipaxos", replicas)
+        .clients(&workload::REGISTER)
+        .ordered_links()
+        .survives([Fault::Crash, Fault::PowerFailure])
+        .safeguard(
+            "synced-journal",
+            "Nothing is synced: a loss of power takes back promises and accepted commands.",
+        )
 }
 
 fn main() -> ExitCode {

@@ -9,21 +9,6 @@ use raft::eraftpb::{Entry, Message as Wire};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, Ready, StateRole};
 
-/// The promises to clients, and the bugs that each ablation causes.
-static RAFT: Description = Description {
-    about: "A map of keys to values, replicated by the crate raft.",
-    promises: Some(&["linearizability", "progress"]),
-    generation_name: "term",
-    nodes_min: Some(3),
-    survives: &["partition", "link", "pause", "crash", "power-failure"],
-    ablations: &[Ablation {
-        name: "synced-journal",
-        about: "Nothing is synced: a loss of power takes back votes and acknowledged entries.",
-        violates: &["linearizability"],
-    }],
-    ..Description::new("raft")
-};
-
 /// The interval of raft's ticks.
 const TICK: Duration = Duration::from_millis(20);
 
@@ -134,7 +119,7 @@ fn parsed<M: Protobuf>(record: &[u8]) -> M {
 
 fn send(messages: Vec<Wire>, ctx: &mut Context<'_, Replica>) {
     for message in messages {
-        ctx.send(NodeId(message.to as u32 - 1), Unhashed(message));
+        ctx.send(NodeId(message.to as u32 - 1), message);
     }
 }
 
@@ -144,7 +129,7 @@ fn number(node: NodeId) -> u64 {
 }
 
 impl Node for Replica {
-    type Message = Unhashed<Wire>;
+    type Message = Wire;
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
@@ -184,19 +169,35 @@ impl Node for Replica {
     }
 }
 
-fn system() -> impl System {
-    OwnSystem::described(&RAFT, |_, config| Replica {
-        syncs: !config.is_off("synced-journal"),
+/// The term and the role of a node.
+fn role(replica: &Replica) -> (u64, Role) {
+    match replica.raft.as_ref().map(|node| (node.raft.term, node.raft.state)) {
+        Some((term, StateRole::Leader)) => (term, Role::Leader),
+        Some((term, StateRole::Candidate)) => (term, Role::Candidate),
+        Some((term, _)) => (term, Role::Follower),
+        None => (0, Role::Follower),
+    }
+}
+
+fn system() -> Cluster<Replica> {
+    let replica = |config: &NodeConfig| Replica {
+        syncs: config.is_on("synced-journal"),
         ..Replica::default()
-    })
-    .role(|replica| {
-        match replica.raft.as_ref().map(|node| (node.raft.term, node.raft.state)) {
-            Some((term, StateRole::Leader)) => (term, Role::Leader),
-            Some((term, StateRole::Candidate)) => (term, Role::Candidate),
-            Some((term, _)) => (term, Role::Follower),
-            None => (0, Role::Follower),
-        }
-    })
+    };
+    let replicas = Nodes::new("replica", 3..=5, replica)
+        .may_lose(AtMost::Minority)
+        .role(role)
+        .show(role)
+        .message_kind(|message| &message.msg_type);
+
+    Cluster::new("raft", replicas)
+        .clients(&workload::REGISTER)
+        .survives([Fault::Crash, Fault::PowerFailure])
+        .generation_name("term")
+        .safeguard(
+            "synced-journal",
+            "Nothing is synced: a loss of power takes back votes and acknowledged entries.",
+        )
 }
 
 fn main() -> ExitCode {
@@ -205,6 +206,7 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use elara::run::RunOptions;
     use elara::testing::{expect_ok_on, load_for};
 
     use super::*;
@@ -213,6 +215,19 @@ mod tests {
     fn it_survives_cuts_and_power_failures() {
         let scenario = load_for(&system(), "scenarios/cuts-and-power.json");
         expect_ok_on(&system(), &scenario, 1..=50);
+    }
+
+    #[test]
+    fn it_survives_the_swarm_which_tells_its_messages_apart() {
+        let cluster = system();
+        cluster.expect_ok(1..=50);
+
+        let run = elara::run::run_on(&cluster, &cluster.scenario(), &RunOptions::default());
+        let kinds = run.expect("it is valid").exposure.messages;
+        assert!(
+            kinds.contains_key("msg-append") && kinds.contains_key("msg-heartbeat"),
+            "{kinds:?}"
+        );
     }
 
     #[test]

@@ -26,8 +26,6 @@ enum Letter {
     Have(usize),
 }
 
-impl Message for Letter {}
-
 #[derive(Default)]
 struct Replica {
     /// Whether an entry is durable before it is sent or acknowledged.
@@ -175,28 +173,21 @@ impl Node for Replica {
     }
 }
 
-static LOGS: Description = Description {
-    about: "A map behind a replicated log whose leader never changes.",
-    promises: Some(&["linearizability", "durability"]),
+fn logs() -> Cluster<Replica> {
+    let replica =
+        |config: &NodeConfig| Replica { syncs: config.is_on("synced-log"), ..Replica::default() };
+    let nodes = Nodes::new("node", 3, replica).show(|node| (node.log.len(), node.commit));
+
     // Not `log-matching`: if the leader loses an unsent entry, it writes another one at the same
     // index, in the same generation. Raft forbids that, because a follower may become leader.
-    invariants: &["leader-append-only", "leader-completeness"],
-    survives: &["partition", "link", "pause", "power-failure", "crash"],
-    ablations: &[Ablation {
-        name: "synced-log",
-        about: "Entries are acknowledged before the disk has them, and a loss of power takes them \
-            back.",
-        violates: &["durability", "recovery-equivalence"],
-    }],
-    ..Description::new("logs")
-};
-
-fn logs() -> impl System {
-    let node = |_, config: &SystemConfig| Replica {
-        syncs: !config.is_off("synced-log"),
-        ..Replica::default()
-    };
-    OwnSystem::described(&LOGS, node)
+    Cluster::new("logs", nodes)
+        .clients(&workload::CAS_REGISTER)
+        .survives([Fault::Crash, Fault::PowerFailure])
+        .promises(&["linearizability", "durability", "leader-append-only", "leader-completeness"])
+        .safeguard(
+            "synced-log",
+            "Entries are acknowledged before the disk has them, and a loss of power takes them back.",
+        )
 }
 
 #[cfg(test)]

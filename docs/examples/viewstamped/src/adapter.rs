@@ -1,52 +1,34 @@
-//! Runs the protocol as a node of elara. In production, another adapter gives it sockets and real
-//! timers.
-
-use std::fmt;
-use std::ops::Deref;
+//! Runs the protocol in elara. In production, another adapter gives it sockets and real timers.
 
 use elara::prelude::*;
 
 use super::protocol::{Action, Replica, VrMessage, VrTimer};
 
-static VIEWSTAMPED: Description = Description {
-    about: "Viewstamped Replication, in memory.",
-    promises: Some(&["linearizability", "progress"]),
-    nodes_min: Some(3),
-    generation_name: "view",
-    survives: &["partition", "link", "pause"],
-    ablations: &[Ablation {
-        name: "log-transfer",
-        about: "A new primary keeps its own log, though it may lack committed commands.",
-        violates: &["linearizability"],
-    }],
-    ..Description::new("viewstamped")
-};
+pub fn viewstamped() -> Cluster<Server> {
+    let replicas = Nodes::new("replica", 3..=5, Server::new)
+        .may_lose(AtMost::Minority)
+        .role(|Server { replica, .. }| {
+            (replica.view, if replica.leads { Role::Leader } else { Role::Follower })
+        })
+        .show(|server| server.replica.clone());
 
-pub fn viewstamped() -> OwnSystem<Server> {
-    OwnSystem::described(&VIEWSTAMPED, |_, config| Server {
-        keeps_own_log: config.is_off("log-transfer"),
-        ..Server::default()
-    })
-    .role(|replica| (replica.view, if replica.leads { Role::Leader } else { Role::Follower }))
+    Cluster::new("viewstamped", replicas)
+        .clients(&workload::REGISTER)
+        .generation_name("view")
+        .safeguard("log-transfer", "A new primary keeps its own log, which may lack commands.")
 }
 
 /// A replica, and the key-value store that it replicates.
-#[derive(Default)]
 pub struct Server {
-    replica: Replica,
+    pub replica: Replica,
     map: ReplicatedMap,
-    keeps_own_log: bool,
 }
-
-impl Message for VrMessage {}
 
 impl Node for Server {
     type Message = VrMessage;
     type Timer = VrTimer;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        self.replica = Replica::new(ctx.id().0, ctx.cluster_size() as u32);
-        self.replica.keeps_own_log = self.keeps_own_log;
         self.perform_actions(ctx);
     }
 
@@ -71,6 +53,12 @@ impl Node for Server {
 }
 
 impl Server {
+    fn new(config: &NodeConfig) -> Self {
+        let mut replica = Replica::new(config.id().0, config.cluster_size() as u32);
+        replica.keeps_own_log = !config.is_on("log-transfer");
+        Self { replica, map: ReplicatedMap::default() }
+    }
+
     fn perform_actions(&mut self, ctx: &mut Context<'_, Self>) {
         for action in self.replica.take_actions() {
             match action {
@@ -80,21 +68,5 @@ impl Server {
                 Action::Log(line) => ctx.note(|| line),
             }
         }
-    }
-}
-
-/// Invariants look at the replica.
-impl Deref for Server {
-    type Target = Replica;
-
-    fn deref(&self) -> &Replica {
-        &self.replica
-    }
-}
-
-/// Counterexamples show the replica's fields.
-impl fmt::Debug for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.replica.fmt(f)
     }
 }

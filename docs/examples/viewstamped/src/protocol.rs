@@ -19,7 +19,7 @@ const BATCH_MAX: usize = 8;
 type ReplicaId = u32;
 type Command = Vec<u8>;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Replica {
     id: ReplicaId,
     cluster_size: u32,
@@ -58,7 +58,7 @@ pub enum VrTimer {
 }
 
 /// The I/O that a replica asks of its caller, who performs it in order.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Action {
     Send(ReplicaId, VrMessage),
     /// Starts a timer, or restarts it.
