@@ -1,42 +1,41 @@
 //! A benchmark of the search: published bugs of consensus protocols, planted in small nodes.
 //!
-//! Each bug is an ablation, so the system without it is its fixed twin. `scenarios/` has the test
-//! that a user would write, and `proofs/` a schedule for each bug that shows it without a search.
+//! Each bug is a safeguard that is off, so the system with it is its fixed twin. The search gets
+//! only the default scenario. `proofs/` has schedules that show the bugs of the first two groups
+//! without a search.
 //!
 //! `consensus-bugs score [NAME ...]` prints the table of `docs/explanation/search.md`, for the
-//! bugs, the systems or the group (`guiding`, `set-aside`) with these names. With any other
-//! arguments, the program is elara's command line for these systems.
+//! bugs, the systems or the group (`guiding`, `set-aside`, `shapes`) with these names. With any
+//! other arguments, the program is elara's command line for these systems.
 
 mod common;
 mod paxos;
 mod raft;
 mod score;
 mod set_aside;
+mod shapes;
+mod subject;
 mod vr;
 mod zab;
 
 use elara::prelude::*;
 
+use crate::subject::Subject;
+
 /// The systems whose bugs have guided the design of the search.
-fn guiding() -> Vec<Box<dyn System>> {
-    let mut systems = raft::systems();
-    systems.push(Box::new(vr::system()));
-    systems.push(Box::new(paxos::system()));
-    systems.push(Box::new(zab::system()));
-    systems
+fn guiding() -> Vec<Subject> {
+    vec![
+        raft::plain(),
+        raft::with_pre_vote(),
+        raft::with_membership_changes(),
+        vr::subject(),
+        paxos::subject(),
+        zab::subject(),
+    ]
 }
 
-fn all() -> Vec<Box<dyn System>> {
-    guiding().into_iter().chain(set_aside::systems()).collect()
-}
-
-/// Reads a file of this package, given without its extension.
-fn load(system: &dyn System, file: &str) -> Scenario {
-    elara::testing::load_for(system, &format!("{}/{file}.json", env!("CARGO_MANIFEST_DIR")))
-}
-
-fn swarm_of(system: &dyn System) -> Scenario {
-    load(system, &format!("scenarios/{}", system.description().name))
+fn all() -> Vec<Subject> {
+    [guiding(), set_aside::subjects(), shapes::subjects()].into_iter().flatten().collect()
 }
 
 fn main() -> ExitCode {
@@ -44,10 +43,11 @@ fn main() -> ExitCode {
     match arguments.split_first() {
         Some((command, names)) if command == "score" => {
             score::print("guiding", &guiding(), names);
-            score::print("set-aside", &set_aside::systems(), names);
+            score::print("set-aside", &set_aside::subjects(), names);
+            score::print("shapes", &shapes::subjects(), names);
             ExitCode::SUCCESS
         }
-        _ => elara::cli::main(&all().iter().map(AsRef::as_ref).collect::<Vec<_>>()),
+        _ => elara::cli::main(&all().iter().map(|subject| &*subject.system).collect::<Vec<_>>()),
     }
 }
 
@@ -64,11 +64,16 @@ mod tests {
     /// The guiding bugs that the search misses. `docs/explanation/search.md` says why.
     const MISSED: [&str; 2] = ["durable-view", "accept-raises-promise"];
 
+    /// Reads a file of this package, given without its extension.
+    fn load(system: &dyn System, file: &str) -> Scenario {
+        elara::testing::load_for(system, &format!("{}/{file}.json", env!("CARGO_MANIFEST_DIR")))
+    }
+
     #[test]
     fn each_bug_is_reachable_and_its_twin_survives_the_same_schedule() {
-        for system in all() {
-            let Description { name, ablations, .. } = system.description();
-            for bug in *ablations {
+        for Subject { system, swarm, bugs } in guiding().into_iter().chain(set_aside::subjects()) {
+            let name = swarm.name;
+            for bug in bugs {
                 let mut proof = load(&*system, &format!("proofs/{name}/{}", bug.name));
                 assert_eq!(proof.without, [bug.name]);
                 assert!(score::shows(&*system, &proof, bug), "{name} without {}", bug.name);
@@ -82,10 +87,10 @@ mod tests {
 
     #[test]
     fn the_search_finds_the_bugs_that_have_guided_it() {
-        for system in guiding() {
-            for bug in system.description().ablations {
+        for subject in guiding() {
+            for bug in subject.bugs {
                 if !MISSED.contains(&bug.name) {
-                    let found = score::first_failure(&*system, bug, 0..4 * score::CASES);
+                    let found = score::first_failure(&subject, bug, 0..4 * score::CASES);
                     assert!(found.is_some(), "{} is no longer found", bug.name);
                 }
             }
@@ -94,8 +99,9 @@ mod tests {
 
     #[test]
     fn a_stale_vote_shrinks_to_a_few_steps_that_show_the_message_and_outlive_an_edit() {
-        let system = &*raft::systems().remove(0);
-        let mut scenario = swarm_of(system);
+        let raft = raft::plain();
+        let system = &*raft.system;
+        let mut scenario = raft.swarm.clone();
         scenario.without = vec!["current-term-votes".to_owned()];
         let is_stepped_failure = |seed: &u64| {
             let options = RunOptions { seed: Some(*seed), ..RunOptions::default() };
@@ -125,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_timed_failure_shrinks_to_steps_that_show_its_cause() {
-        let system = &*raft::systems().remove(0);
+        let raft = raft::plain();
+        let system = &*raft.system;
         for (bug, cause) in [
             ("distinct-voters", "(a copy: it first arrived in step "),
             ("durable-vote", "crashes and restarts => storage.voted_for: Some("),
@@ -145,13 +152,14 @@ mod tests {
         for (name, bug, seed, steps_max) in [
             ("raft", "current-term-commit", 4, 25),
             // Its primaries take turns, so the nodes must be renumbered.
-            ("vr", "last-normal-view", 81, 20),
+            ("vr", "last-normal-view", 200, 20),
             // Its timeouts are random numbers of ticks.
             ("raft-snapshots", "commit-before-read", 7, 12),
         ] {
-            let system = all().into_iter().find(|system| system.description().name == name);
-            let system = &*system.expect("it exists");
-            let scenario = Scenario { seed, without: vec![bug.to_owned()], ..swarm_of(system) };
+            let subject = all().into_iter().find(|subject| subject.name() == name);
+            let Subject { system, swarm, .. } = subject.expect("it exists");
+            let system = &*system;
+            let scenario = Scenario { seed, without: vec![bug.to_owned()], ..swarm };
 
             let shrunk = shrink(system, &scenario, &ShrinkOptions::default()).expect("it fails");
             assert_eq!(shrunk.before.nodes, 5, "{bug}");
@@ -162,8 +170,9 @@ mod tests {
 
     #[test]
     fn a_failure_on_a_slow_network_does_not_shrink_to_a_longer_run() {
-        let system = &*raft::systems().remove(0);
-        let mut scenario = swarm_of(system);
+        let raft = raft::plain();
+        let system = &*raft.system;
+        let mut scenario = raft.swarm.clone();
         for change in [
             "nemesis=[]",
             "cluster.nodes=3",
@@ -185,7 +194,8 @@ mod tests {
 
     #[test]
     fn the_seeds_of_a_records_origin_do_not_count_another_bug_as_this_one() {
-        let system = &*raft::systems().remove(0);
+        let raft = raft::plain();
+        let system = &*raft.system;
         let proof = load(system, "proofs/raft/distinct-voters");
         let shrunk = shrink(system, &proof, &ShrinkOptions::default()).expect("it fails");
 
@@ -193,8 +203,7 @@ mod tests {
         let mut record = shrunk.scenario.set(r#"checks="safety""#).expect("it is valid");
         record.failure = shrunk.scenario.failure;
         record.without = vec!["election-restriction".to_owned()];
-        record.failure.as_mut().expect("it is a record").origin =
-            swarm_of(system).origin_settings();
+        record.failure.as_mut().expect("it is a record").origin = raft.swarm.origin_settings();
         let origin = record.origin().expect("it has one");
         let fails = |seed| {
             let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
@@ -210,8 +219,8 @@ mod tests {
 
     #[test]
     fn no_twin_is_accused() {
-        for system in all() {
-            elara::testing::expect_ok_on(&*system, &swarm_of(&*system), effort::seeds(30, 5_000));
+        for Subject { system, swarm, .. } in all() {
+            elara::testing::expect_ok_on(&*system, &swarm, effort::seeds(30, 5_000));
         }
     }
 }

@@ -12,42 +12,38 @@ use elara::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::common::{AGREEMENT, Command, SAFETY, StateMachine, Storage, agreement, majority};
+use crate::subject::{Bug, Subject, durable_store, replicas};
 
 /// A proposer starts a new ballot after one to two times this many milliseconds.
 const RETRY_MS: u64 = 100;
 
-static PAXOS: Description = Description {
-    about: "A log without a leader, with one instance of Paxos for each slot.",
-    promises: Some(&["linearizability", "progress"]),
-    survives: &["partition", "link", "pause", "crash", "power-failure"],
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::NoWipedDisks],
-    nodes_min: Some(3),
-    generation_name: "ballot",
-    ablations: &[
-        Ablation {
-            name: "accepted-ballot",
-            about: "An acceptor has one number for the ballots that it has promised and accepted, \
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "accepted-ballot",
+        about: "An acceptor has one number for the ballots that it has promised and accepted, \
                     so a promise makes an old value look recent. Source: efficient/epaxos#20.",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "accept-raises-promise",
-            about: "An acceptor that has missed a ballot's first phase accepts its value without \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "accept-raises-promise",
+        about: "An acceptor that has missed a ballot's first phase accepts its value without \
                     promising it, so a lower ballot can replace the value. Source: Brooker 2021, \
                     The Bug in Paxos Made Simple.",
-            violates: SAFETY,
-        },
-    ],
-    ..Description::new("paxos")
-};
+        violates: SAFETY,
+    },
+];
 
-pub fn system() -> impl System {
-    OwnSystem::described(&PAXOS, |_, config| Replica {
-        has_one_ballot: config.is_off("accepted-ballot"),
-        accepts_without_promise: config.is_off("accept-raises-promise"),
+pub fn subject() -> Subject {
+    let nodes = replicas(|config| Replica {
+        has_one_ballot: !config.is_on("accepted-ballot"),
+        accepts_without_promise: !config.is_on("accept-raises-promise"),
         ..Replica::default()
-    })
-    .always(AGREEMENT, agreement(|replica: &Replica| &replica.state))
+    });
+
+    let cluster = durable_store("paxos", nodes)
+        .generation_name("ballot")
+        .always(AGREEMENT, agreement(|replica: &Replica| &replica.state));
+    Subject::new(cluster, BUGS)
 }
 
 /// A round, and the proposer.
@@ -108,8 +104,6 @@ enum PaxosMessage {
     Chosen { first: usize, commands: Vec<Command> },
     CatchUp { slot: usize },
 }
-impl Message for PaxosMessage {}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Retry;
 

@@ -12,66 +12,66 @@ mod storage;
 use std::collections::BTreeMap;
 
 use elara::prelude::*;
-use elara::system::ServedBy;
 
 use self::server::{Server, Variant};
 use self::storage::Entry;
+use crate::subject::{Bug, Subject, durable_store, planted, replicas};
 
 const INVARIANT: &str = "committed-logs-agree";
 const TWO_LEADERS: &[&str] = &["election-safety", INVARIANT, "linearizability"];
 const LOST_ENTRIES: &[&str] = &[INVARIANT, "linearizability"];
 
-const ABLATIONS: &[Ablation] = &[
-    Ablation {
+const BUGS: &[Bug] = &[
+    Bug {
         name: "distinct-voters",
         about: "A candidate counts votes, not voters, so a duplicated vote counts twice. Source: \
             ktoso/akka-raft#45.",
         violates: TWO_LEADERS,
     },
-    Ablation {
+    Bug {
         name: "current-term-votes",
         about: "A candidate counts a vote that it was granted in an earlier term. Source: \
             ktoso/akka-raft#46; andreev-io/little-raft#44.",
         violates: TWO_LEADERS,
     },
-    Ablation {
+    Bug {
         name: "durable-vote",
         about: "A server stores its term but not its vote, so it can vote again after a restart. \
             Source: bakwc/PySyncObj#84.",
         violates: TWO_LEADERS,
     },
-    Ablation {
+    Bug {
         name: "election-restriction",
         about: "A server votes for a candidate whose log is behind its own. Source: \
             ktoso/akka-raft#30.",
         violates: LOST_ENTRIES,
     },
-    Ablation {
+    Bug {
         name: "previous-term-check",
         about: "A follower accepts entries without comparing the term of the entry before them. \
             Source: jasonrogena/lightraft#11; ktoso/akka-raft#32.",
         violates: LOST_ENTRIES,
     },
-    Ablation {
+    Bug {
         name: "truncate-on-conflict",
         about: "A follower truncates its log even without a conflict, so a late request removes \
             acknowledged entries. Source: Gjengset, Students' Guide to Raft (2016).",
         violates: LOST_ENTRIES,
     },
-    Ablation {
+    Bug {
         name: "acknowledged-index",
         about: "A leader takes an acknowledgement to cover its whole log, which may have grown \
             since the request. Source: Gjengset, Students' Guide to Raft (2016).",
         violates: LOST_ENTRIES,
     },
-    Ablation {
+    Bug {
         name: "current-term-commit",
         about: "A leader commits an entry of an earlier term by counting its replicas. Source: \
             Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (2014), \
             figure 8.",
         violates: LOST_ENTRIES,
     },
-    Ablation {
+    Bug {
         name: "match-index-reset",
         about: "A leader keeps its match indices from the last term in which it led. Source: \
             atomix/copycat#29.",
@@ -79,66 +79,46 @@ const ABLATIONS: &[Ablation] = &[
     },
 ];
 
-const RAFT: Description = Description {
-    about: "A key-value store on Raft, with fixed members.",
-    standard_functions: &["read", "write", "cas"],
-    nodes_min: Some(3),
-    served_by: ServedBy::Leader,
-    promises: Some(&["linearizability", "progress"]),
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks],
-    survives: &["partition", "link", "pause", "crash", "power-failure"],
-    ablations: ABLATIONS,
-    generation_name: "term",
-    ..Description::new("raft")
-};
-
-const RAFT_PRE_VOTE: Description = Description {
-    name: "raft-pre-vote",
-    about: "A key-value store on Raft, with fixed members, pre-vote and check-quorum.",
-    survives_lasting_cuts: true,
-    ablations: &[Ablation {
-        name: "check-quorum",
-        about: "A leader that hears no majority does not resign, and its heartbeats prevent an \
+const PRE_VOTE_BUGS: &[Bug] = &[Bug {
+    name: "check-quorum",
+    about: "A leader that hears no majority does not resign, and its heartbeats prevent an \
             election. Source: Howard and Abraham, Raft does not Guarantee Liveness in the face of \
             Network Faults (2020).",
-        violates: &["progress"],
-    }],
-    ..RAFT
-};
+    violates: &["progress"],
+}];
 
-const RAFT_MEMBERS: Description = Description {
-    name: "raft-members",
-    about: "A key-value store on Raft, whose members change one server at a time.",
-    relies_on: &[Assumption::DurableDisks],
-    survives: &["partition", "link", "pause", "crash", "power-failure", "reconfigure"],
-    ablations: &[Ablation {
-        name: "commit-before-change",
-        about: "A leader changes the members before it has committed an entry of its term, so \
+const MEMBERSHIP_BUGS: &[Bug] = &[Bug {
+    name: "commit-before-change",
+    about: "A leader changes the members before it has committed an entry of its term, so \
             competing changes can have disjoint majorities. Source: Ongaro, bug in single-server \
             membership changes (raft-dev, 2015).",
-        violates: TWO_LEADERS,
-    }],
-    ..RAFT
-};
+    violates: TWO_LEADERS,
+}];
 
-pub fn systems() -> Vec<Box<dyn System>> {
-    vec![
-        system(&RAFT, Variant::Plain),
-        system(&RAFT_PRE_VOTE, Variant::PreVote),
-        system(&RAFT_MEMBERS, Variant::Members),
-    ]
+/// Raft with fixed members.
+pub fn plain() -> Subject {
+    Subject::new(cluster("raft", Variant::Plain, BUGS), BUGS)
 }
 
-fn system(description: &'static Description, variant: Variant) -> Box<dyn System> {
-    let system = OwnSystem::described(description, move |_, config| {
-        let safeguards = description.ablations.iter().map(|ablation| ablation.name);
-        Server::new(variant, safeguards.filter(|name| config.is_off(name)).collect())
-    });
+/// Raft with pre-vote and check-quorum.
+pub fn with_pre_vote() -> Subject {
+    let cluster = cluster("raft-pre-vote", Variant::PreVote, PRE_VOTE_BUGS);
+    Subject::new(cluster.survives([Fault::LastingCut]), PRE_VOTE_BUGS)
+}
+
+/// Raft whose members change one server at a time.
+pub fn with_membership_changes() -> Subject {
+    let cluster = cluster("raft-members", Variant::Members, MEMBERSHIP_BUGS);
+    Subject::new(cluster.survives([Fault::Reconfigure]), MEMBERSHIP_BUGS)
+}
+
+fn cluster(name: &'static str, variant: Variant, bugs: &'static [Bug]) -> Cluster<Server> {
+    let servers = replicas(move |config| Server::new(variant, planted(bugs, config).collect()));
 
     let mut committed = CommittedLog::default();
-    Box::new(system.always(INVARIANT, move |servers| {
+    durable_store(name, servers).generation_name("term").always(INVARIANT, move |servers| {
         servers.with_ids().try_for_each(|(id, server)| committed.check(id, server))
-    }))
+    })
 }
 
 /// All entries that any server has committed in a run.

@@ -8,6 +8,8 @@ use std::time::Instant;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunVerdict, run_on};
 
+use crate::subject::{Bug, Subject};
+
 /// proptest's default.
 pub const CASES: u64 = 256;
 /// The number of such tests, each with its own seeds.
@@ -16,30 +18,30 @@ const TESTS: u64 = 10;
 const FIRST_SEED: u64 = 100_000;
 
 /// Whether a run has a violation of a kind that this bug explains.
-pub fn shows(system: &dyn System, scenario: &Scenario, bug: &Ablation) -> bool {
+pub fn shows(system: &dyn System, scenario: &Scenario, bug: &Bug) -> bool {
     let run = run_on(system, scenario, &RunOptions::default()).expect("the scenario is valid");
     run.verdict == RunVerdict::Violation
         && run.violations.iter().any(|found| bug.violates.contains(&&*found.checker))
 }
 
 /// The first of these seeds that shows the bug.
-pub fn first_failure(system: &dyn System, bug: &Ablation, mut seeds: Range<u64>) -> Option<u64> {
-    let mut scenario = crate::swarm_of(system);
+pub fn first_failure(subject: &Subject, bug: &Bug, mut seeds: Range<u64>) -> Option<u64> {
+    let mut scenario = subject.swarm.clone();
     scenario.without = vec![bug.name.to_owned()];
     seeds.find(|&seed| {
         scenario.seed = seed;
-        shows(system, &scenario, bug)
+        shows(&*subject.system, &scenario, bug)
     })
 }
 
 /// Prints a row for each bug of a group that `names` selects, and then their average.
-pub fn print(group: &str, systems: &[Box<dyn System>], names: &[String]) {
+pub fn print(group: &str, subjects: &[Subject], names: &[String]) {
     let mut failed_tests = Vec::new();
-    for system in systems {
-        for bug in system.description().ablations {
-            let own = [group, system.description().name, bug.name];
+    for subject in subjects {
+        for bug in subject.bugs {
+            let own = [group, subject.name(), bug.name];
             if names.is_empty() || names.iter().any(|name| own.contains(&name.as_str())) {
-                failed_tests.push(print_row(&**system, bug));
+                failed_tests.push(print_row(subject, bug));
             }
         }
     }
@@ -51,13 +53,13 @@ pub fn print(group: &str, systems: &[Box<dyn System>], names: &[String]) {
 }
 
 /// Returns the number of tests that have found the bug.
-fn print_row(system: &dyn System, bug: &Ablation) -> u64 {
+fn print_row(subject: &Subject, bug: &Bug) -> u64 {
     let start = Instant::now();
     let mut finds = 0;
     let mut runs = 0;
     for test in 0..TESTS {
         let first = FIRST_SEED + test * CASES;
-        let found = first_failure(system, bug, first..first + CASES);
+        let found = first_failure(subject, bug, first..first + CASES);
         finds += u64::from(found.is_some());
         runs += found.map_or(CASES, |seed| seed + 1 - first);
     }
@@ -65,7 +67,7 @@ fn print_row(system: &dyn System, bug: &Ablation) -> u64 {
     let over = if finds == 0 { "over " } else { "" };
     let runs = runs / finds.max(1);
     let seconds = start.elapsed().as_secs_f64() / finds.max(1) as f64;
-    let name = system.description().name;
+    let name = subject.name();
     println!("| {name} | `{}` | {finds} | {over}{runs} | {over}{seconds:.1} s |", bug.name);
     finds
 }

@@ -5,12 +5,8 @@ mod lightweight_transactions;
 mod raft_snapshots;
 mod sequence_paxos;
 
-use elara::prelude::System;
+use crate::subject::Subject;
 
-pub fn systems() -> Vec<Box<dyn System>> {
-    vec![
-        Box::new(raft_snapshots::system()),
-        Box::new(sequence_paxos::system()),
-        Box::new(lightweight_transactions::system()),
-    ]
+pub fn subjects() -> Vec<Subject> {
+    vec![raft_snapshots::subject(), sequence_paxos::subject(), lightweight_transactions::subject()]
 }

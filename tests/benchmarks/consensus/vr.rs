@@ -12,57 +12,49 @@ use elara::prelude::*;
 
 use super::common::{AGREEMENT, Command, SAFETY, StateMachine, Storage};
 use super::common::{agreement, majority, reached_by_majority};
+use crate::subject::{Bug, Subject, durable_store, replicas};
 
 const TICK: Duration = Duration::from_millis(50);
 const VIEW_TIMEOUT: Duration = Duration::from_millis(300);
 
-static VR: Description = Description {
-    about: "Viewstamped Replication, which recovers its log from the other replicas.",
-    promises: Some(&["linearizability", "progress"]),
-    survives: &["partition", "link", "pause", "crash"],
-    relies_on: &[
-        Assumption::FixedMembers,
-        Assumption::DurableDisks,
-        Assumption::NoWipedDisks,
-        // A bare majority is stuck if one of its replicas is recovering.
-        Assumption::MajorityStaysUp,
-    ],
-    nodes_min: Some(3),
-    generation_name: "view",
-    ablations: &[
-        Ablation {
-            name: "keep-log-until-transfer",
-            about: "A replica that has missed a view change enters the view and truncates its log \
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "keep-log-until-transfer",
+        about: "A replica that has missed a view change enters the view and truncates its log \
                     to its commit number before the new state arrives. Source: Vanlightly 2022, \
                     VR Revisited: State Transfer (part 3).",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "last-normal-view",
-            about: "A new primary takes the longest log, even if a shorter one is from a later \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "last-normal-view",
+        about: "A new primary takes the longest log, even if a shorter one is from a later \
                     view. Source: Liskov and Cowling 2012, Viewstamped Replication Revisited, \
                     section 4.2.",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "durable-view",
-            about: "A replica forgets that it has joined a view change, and recovers into the old \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "durable-view",
+        about: "A replica forgets that it has joined a view change, and recovers into the old \
                     view while its messages are on their way. Source: Michael et al. 2017, \
                     Recovering Shared Objects Without Stable Storage (extended), appendix B.1.",
-            violates: SAFETY,
-        },
-    ],
-    ..Description::new("vr")
-};
+        violates: SAFETY,
+    },
+];
 
-pub fn system() -> impl System {
-    OwnSystem::described(&VR, |_, config| Replica {
-        truncates_early: config.is_off("keep-log-until-transfer"),
-        takes_longest_log: config.is_off("last-normal-view"),
-        forgets_view: config.is_off("durable-view"),
+pub fn subject() -> Subject {
+    let nodes = replicas(|config| Replica {
+        truncates_early: !config.is_on("keep-log-until-transfer"),
+        takes_longest_log: !config.is_on("last-normal-view"),
+        forgets_view: !config.is_on("durable-view"),
         ..Replica::default()
     })
-    .always(AGREEMENT, agreement(|replica: &Replica| &replica.state))
+    .may_stop(AtMost::Minority);
+
+    let cluster = durable_store("vr", nodes)
+        .assumes_no([Fault::PowerFailure])
+        .generation_name("view")
+        .always(AGREEMENT, agreement(|replica: &Replica| &replica.state));
+    Subject::new(cluster, BUGS)
 }
 
 #[derive(Debug, Default)]
@@ -112,8 +104,6 @@ enum VrMessage {
     Recovery { view: u64, nonce: u64 },
     RecoveryResponse { view: u64, nonce: u64, log: Option<Vec<Command>> },
 }
-impl Message for VrMessage {}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
     Tick,

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::common::{AGREEMENT, Command, SAFETY, StateMachine, Storage};
 use super::common::{agreement, majority, reached_by_majority};
+use crate::subject::{Bug, Subject, durable_store, replicas};
 
 const TICK: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_millis(300);
@@ -22,44 +23,40 @@ const ELECTION_MS: u64 = 100;
 /// How long records wait if they are logged in the background.
 const FLUSH_DELAY: Duration = Duration::from_millis(20);
 
-static ZAB: Description = Description {
-    about: "Zab, the atomic broadcast of ZooKeeper.",
-    promises: Some(&["linearizability", "progress"]),
-    survives: &["partition", "link", "pause", "crash", "power-failure"],
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::NoWipedDisks],
-    nodes_min: Some(3),
-    generation_name: "epoch",
-    ablations: &[
-        Ablation {
-            name: "history-before-epoch",
-            about: "A follower stores its current epoch before the leader's history, so after a \
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "history-before-epoch",
+        about: "A follower stores its current epoch before the leader's history, so after a \
                     crash in between its old history can win an election. Source: ZOOKEEPER-4643.",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "history-before-ack",
-            about: "A follower acknowledges NEWLEADER while the leader's history still waits to \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "history-before-ack",
+        about: "A follower acknowledges NEWLEADER while the leader's history still waits to \
                     be logged in the background. Source: ZOOKEEPER-4646.",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "truncate-diverged",
-            about: "A leader truncates only followers whose last zxid is above its own, so one \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "truncate-diverged",
+        about: "A leader truncates only followers whose last zxid is above its own, so one \
                     that joins late keeps an abandoned proposal. Source: ZOOKEEPER-1154.",
-            violates: SAFETY,
-        },
-    ],
-    ..Description::new("zab")
-};
+        violates: SAFETY,
+    },
+];
 
-pub fn system() -> impl System {
-    OwnSystem::described(&ZAB, |_, config| Server {
-        stores_epoch_first: config.is_off("history-before-epoch"),
-        logs_in_background: config.is_off("history-before-ack"),
-        truncates_only_ahead: config.is_off("truncate-diverged"),
+pub fn subject() -> Subject {
+    let nodes = replicas(|config| Server {
+        stores_epoch_first: !config.is_on("history-before-epoch"),
+        logs_in_background: !config.is_on("history-before-ack"),
+        truncates_only_ahead: !config.is_on("truncate-diverged"),
         ..Server::default()
-    })
-    .always(AGREEMENT, agreement(|server: &Server| &server.state))
+    });
+
+    let cluster = durable_store("zab", nodes)
+        .ordered_links()
+        .generation_name("epoch")
+        .always(AGREEMENT, agreement(|server: &Server| &server.state));
+    Subject::new(cluster, BUGS)
 }
 
 /// An epoch, and a counter.
@@ -125,8 +122,6 @@ enum ZabMessage {
     Commit { epoch: u64, committed: Zxid },
     Ping { epoch: u64, last: Zxid, committed: Zxid },
 }
-impl Message for ZabMessage {}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
     Tick,

@@ -30,8 +30,6 @@ pub enum Rpc {
     Rejected { term: u64, next_index: usize },
 }
 
-impl Message for Rpc {}
-
 impl Rpc {
     fn term(&self) -> u64 {
         match *self {

@@ -13,17 +13,6 @@ pub const AGREEMENT: &str = "commits-agree";
 pub const SAFETY: &[&str] = &[AGREEMENT, "linearizability"];
 pub const TICK: Duration = Duration::from_millis(50);
 
-pub const fn key_value_store(name: &'static str) -> Description {
-    Description {
-        standard_functions: &["read", "write", "cas"],
-        promises: Some(&["linearizability", "progress"]),
-        survives: &["partition", "link", "pause", "crash", "power-failure"],
-        relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks, Assumption::DurableDisks],
-        nodes_min: Some(3),
-        ..Description::new(name)
-    }
-}
-
 /// The invariant that no slot is ever committed with two values. `commits` lists what a node has
 /// committed since its start; each item is checked once.
 pub fn agreement<N: Node, K, V>(

@@ -10,29 +10,29 @@ use elara::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::common::{self, AGREEMENT, Durable, Recorded, SAFETY};
+use crate::subject::{Bug, Subject, durable_store, replicas};
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(200);
 const BACKOFF_MAX_MS: u64 = 50;
 const ATTEMPTS_MAX: u32 = 4;
 
-static DESCRIPTION: Description = Description {
-    about: "Leaderless Paxos for each key, with pruning.",
-    generation_name: "ballot",
-    ablations: &[Ablation {
-        name: "prune-keeps-promise",
-        about: "A replica prunes its promise together with a decision, and then accepts an older \
+const BUGS: &[Bug] = &[Bug {
+    name: "prune-keeps-promise",
+    about: "A replica prunes its promise together with a decision, and then accepts an older \
             proposal. Source: scylladb issue 6154.",
-        violates: SAFETY,
-    }],
-    ..common::key_value_store("lightweight-transactions")
-};
+    violates: SAFETY,
+}];
 
-pub fn system() -> OwnSystem<Replica> {
-    OwnSystem::described(&DESCRIPTION, |_, config| Replica {
-        prunes_promise: config.is_off("prune-keeps-promise"),
+pub fn subject() -> Subject {
+    let nodes = replicas(|config| Replica {
+        prunes_promise: !config.is_on("prune-keeps-promise"),
         ..Replica::default()
-    })
-    .always(AGREEMENT, common::agreement(|replica: &Replica| &replica.commits))
+    });
+
+    let cluster = durable_store("lightweight-transactions", nodes)
+        .generation_name("ballot")
+        .always(AGREEMENT, common::agreement(|replica: &Replica| &replica.commits));
+    Subject::new(cluster, BUGS)
 }
 
 /// Rows are ordered by the ballot that proposed them.
@@ -118,8 +118,6 @@ pub enum Rpc {
     Learned { ballot: u64 },
     Prune { ballot: u64, key: Value },
 }
-impl Message for Rpc {}
-
 impl Node for Replica {
     type Message = Rpc;
     /// The end of the round with this ballot.

@@ -8,58 +8,56 @@ use elara::history::Operation;
 use elara::prelude::*;
 
 use super::common::{self, AGREEMENT, Durable, Entry, Log, LogRecord, SAFETY, Store, TICK};
+use crate::subject::{Bug, Subject, durable_store, planted, replicas};
 
 const BATCH_MAX: usize = 4;
 const SNAPSHOT_EVERY: usize = 8;
 
-static DESCRIPTION: Description = Description {
-    about: "Raft with snapshots and read-index reads.",
-    generation_name: "term",
-    ablations: &[
-        Ablation {
-            name: "commit-before-read",
-            about: "A leader serves reads before it commits in its term. Source: etcd issue 7331.",
-            violates: &["linearizability"],
-        },
-        Ablation {
-            name: "fresh-read-context",
-            about: "A retried read has the same context, so an old acknowledgement confirms it \
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "commit-before-read",
+        about: "A leader serves reads before it commits in its term. Source: etcd issue 7331.",
+        violates: &["linearizability"],
+    },
+    Bug {
+        name: "fresh-read-context",
+        about: "A retried read has the same context, so an old acknowledgement confirms it \
                 and the reads queued before it. Source: etcd issue 20418.",
-            violates: &["linearizability"],
-        },
-        Ablation {
-            name: "snapshot-keeps-suffix",
-            about: "A follower that receives a snapshot of a prefix of its log drops the rest. \
+        violates: &["linearizability"],
+    },
+    Bug {
+        name: "snapshot-keeps-suffix",
+        about: "A follower that receives a snapshot of a prefix of its log drops the rest. \
                 Source: etcd pull request 1763.",
-            violates: &[AGREEMENT, "linearizability", "progress"],
-        },
-        Ablation {
-            name: "campaign-with-snapshot-term",
-            about: "A candidate whose whole log is compacted states 0 as its last term. \
+        violates: &[AGREEMENT, "linearizability", "progress"],
+    },
+    Bug {
+        name: "campaign-with-snapshot-term",
+        about: "A candidate whose whole log is compacted states 0 as its last term. \
                 Source: RedisLabs/raft pull requests 2 and 14.",
-            violates: &["progress"],
-        },
-        Ablation {
-            name: "vote-outlasts-election",
-            about: "A node clears its vote when it learns who leads. Source: camunda issue 5356.",
-            violates: &["election-safety", AGREEMENT],
-        },
-        Ablation {
-            name: "commit-only-matched",
-            about: "A follower commits entries beyond those that an append has matched. \
+        violates: &["progress"],
+    },
+    Bug {
+        name: "vote-outlasts-election",
+        about: "A node clears its vote when it learns who leads. Source: camunda issue 5356.",
+        violates: &["election-safety", AGREEMENT],
+    },
+    Bug {
+        name: "commit-only-matched",
+        about: "A follower commits entries beyond those that an append has matched. \
                 Source: atomix/copycat issue 265.",
-            violates: SAFETY,
-        },
-    ],
-    ..common::key_value_store("raft-snapshots")
-};
+        violates: SAFETY,
+    },
+];
 
-pub fn system() -> OwnSystem<Server> {
-    OwnSystem::described(&DESCRIPTION, |_, config| {
-        let names = DESCRIPTION.ablations.iter().map(|ablation| ablation.name);
-        Server { off: names.filter(|name| config.is_off(name)).collect(), ..Server::default() }
-    })
-    .always(AGREEMENT, common::agreement(|server: &Server| &server.commits))
+pub fn subject() -> Subject {
+    let nodes =
+        replicas(|config| Server { off: planted(BUGS, config).collect(), ..Server::default() });
+
+    let cluster = durable_store("raft-snapshots", nodes)
+        .generation_name("term")
+        .always(AGREEMENT, common::agreement(|server: &Server| &server.commits));
+    Subject::new(cluster, BUGS)
 }
 
 /// Identifies the heartbeats that confirm a read: its request and a serial number of the leader.
@@ -115,8 +113,6 @@ pub enum Rpc {
     Heartbeat { term: u64, context: ReadContext },
     HeartbeatAck { term: u64, context: ReadContext },
 }
-impl Message for Rpc {}
-
 impl Node for Server {
     type Message = Rpc;
     type Timer = ();

@@ -11,35 +11,35 @@ use elara::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::common::{self, AGREEMENT, Durable, Recorded, SAFETY, TICK};
+use crate::subject::{Bug, Subject, durable_store, replicas};
 
-static DESCRIPTION: Description = Description {
-    about: "Sequence Paxos, the log replication of Omni-Paxos.",
-    generation_name: "ballot",
-    ablations: &[
-        Ablation {
-            name: "sync-within-adopted-log",
-            about: "A follower that promises late keeps all its entries of the adopted round, \
+const BUGS: &[Bug] = &[
+    Bug {
+        name: "sync-within-adopted-log",
+        about: "A follower that promises late keeps all its entries of the adopted round, \
                 even those that the leader did not adopt. Source: haraldng/omnipaxos issue 19, \
                 and the review of pull request 101.",
-            violates: SAFETY,
-        },
-        Ablation {
-            name: "resend-prepare",
-            about: "A leader sends its prepare once, and stays elected though no majority has \
+        violates: SAFETY,
+    },
+    Bug {
+        name: "resend-prepare",
+        about: "A leader sends its prepare once, and stays elected though no majority has \
                 promised. Source: haraldng/omnipaxos issue 67, and the review of pull request 101.",
-            violates: &["progress"],
-        },
-    ],
-    ..common::key_value_store("sequence-paxos")
-};
+        violates: &["progress"],
+    },
+];
 
-pub fn system() -> OwnSystem<Server> {
-    OwnSystem::described(&DESCRIPTION, |_, config| Server {
-        syncs_beyond_adopted: config.is_off("sync-within-adopted-log"),
-        prepares_once: config.is_off("resend-prepare"),
+pub fn subject() -> Subject {
+    let nodes = replicas(|config| Server {
+        syncs_beyond_adopted: !config.is_on("sync-within-adopted-log"),
+        prepares_once: !config.is_on("resend-prepare"),
         ..Server::default()
-    })
-    .always(AGREEMENT, common::agreement(|server: &Server| &server.decided))
+    });
+
+    let cluster = durable_store("sequence-paxos", nodes)
+        .generation_name("ballot")
+        .always(AGREEMENT, common::agreement(|server: &Server| &server.decided));
+    Subject::new(cluster, BUGS)
 }
 
 type Command = String;
@@ -120,8 +120,6 @@ pub enum Rpc {
     Accept { ballot: u64, after: usize, suffix: Vec<Command>, decided: usize },
     Accepted { ballot: u64, length: usize },
 }
-impl Message for Rpc {}
-
 impl Node for Server {
     type Message = Rpc;
     type Timer = ();
