@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use elara_base::node::Node;
-use elara_base::node::host::{Host, Nodes};
+use elara_base::node::host::{Host, NodeHost};
+use elara_base::node::{Message, Node};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
@@ -30,9 +30,9 @@ pub struct SimulationBuilder {
 
 impl SimulationBuilder {
     /// Describes a run of three nodes. `factory` builds a node at each start and restart.
-    pub fn new<N: Node>(factory: impl Fn(NodeId) -> N + 'static) -> Self {
+    pub fn new<N: Node<Message: Message>>(factory: impl Fn(NodeId) -> N + 'static) -> Self {
         Self {
-            host: Box::new(Nodes::new(factory)),
+            host: Box::new(NodeHost::new(factory)),
             options: SimulationOptions::default(),
             checkers: Checkers::default(),
         }

@@ -1,6 +1,7 @@
 //! Helpers that the tests of whole scenarios share.
 
 pub mod builder;
+pub mod clusters;
 #[cfg(target_os = "linux")]
 pub mod crash_test;
 pub mod judge;
@@ -11,6 +12,7 @@ pub mod playground;
 pub mod program;
 pub mod proof;
 pub mod replicas;
+pub mod rule;
 pub mod schema;
 pub mod steps;
 pub mod storm;

@@ -24,7 +24,11 @@ pub fn assert_digests_of_faults() {
     let mut runs = Vec::new();
     for spec in FAULTS.iter().filter(|spec| !FAULTS_OF_SERVERS.contains(&spec.name)) {
         let run = match spec.name {
-            "fault-point" => run_flusher(),
+            "fault-point" => run_flusher(
+                r#"{ "at": "1s", "fault-point": { "nodes": "n1", "name": "flush-fails" },
+                    "for": "1s" }"#,
+            ),
+            "action" => run_flusher(r#"{ "at": "1s", "action": "Flush", "on": "n1" }"#),
             // These need something to repair.
             "restart" | "heal" => {
                 run_raft(&format!(r#"{{ "at": "20s", "crash": "n1" }}, {}"#, spec.example), "all")
@@ -93,14 +97,16 @@ impl Node for Flusher {
     }
 }
 
-fn run_flusher() -> RunReport {
-    static FLUSHER: Description =
-        Description { fault_points: &["flush-fails"], ..Description::new("flusher") };
-    let json = r#"{ "elara": 1, "name": "pinned", "system": { "kind": "flusher" },
-        "cluster": { "nodes": 2 }, "workload": { "clients": [] }, "duration": "3s", "faults": [
-        { "at": "1s", "fault-point": { "nodes": "n1", "name": "flush-fails" }, "for": "1s" }] }"#;
+#[derive(Debug)]
+struct Flush;
 
-    let system = OwnSystem::described(&FLUSHER, |_, _| Flusher).always("runs", |_| true);
-    let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+fn run_flusher(fault: &str) -> RunReport {
+    let json =
+        format!(r#"{{ "elara": 1, "name": "pinned", "duration": "3s", "faults": [{fault}] }}"#);
+
+    let nodes =
+        Nodes::new("node", 2, |_| Flusher).action(|_, _| Flush, |_, Flush, ctx| ctx.broadcast(&()));
+    let system = Cluster::new("flusher", nodes).fault_point("flush-fails").always("runs", |_| true);
+    let scenario = elara::scenario::parse(&system, &json).expect("it is valid");
     run_on(&system, &scenario, &RunOptions::default()).expect("it runs")
 }

@@ -13,13 +13,6 @@ pub const EQUAL: &str = "replicas-equal";
 
 const PERIOD: Duration = Duration::from_millis(200);
 
-static REPLICAS: Description = Description {
-    standard_functions: &["read", "write"],
-    promises: Some(&["progress"]),
-    survives: &["partition", "link", "pause", "crash"],
-    ..Description::new("replicas")
-};
-
 /// How replicas make up for lost updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
@@ -72,8 +65,6 @@ pub struct Update {
     /// A key whose entry the receiver must send to all.
     wanted: Option<i64>,
 }
-
-impl Message for Update {}
 
 #[derive(Debug)]
 pub struct Replica {
@@ -149,9 +140,12 @@ impl Node for Replica {
     }
 }
 
-pub fn system(repair: Repair, observer: Observer) -> OwnSystem<Replica> {
-    let replica = move |_, _: &SystemConfig| Replica { repair, observer, entries: Entries::new() };
-    let system = OwnSystem::described(&REPLICAS, replica);
+pub fn system(repair: Repair, observer: Observer) -> Cluster<Replica> {
+    let replica = move |_: &NodeConfig| Replica { repair, observer, entries: Entries::new() };
+    let system =
+        Cluster::new("replicas", Nodes::new("node", 1, replica).may_lose(AtMost::Minority))
+            .survives([Fault::Crash])
+            .promises(&["progress"]);
     match observer {
         Observer::Invariant => {
             system.eventually(EQUAL, |nodes| nodes.pairs().all(|(a, b)| a.entries == b.entries))
@@ -165,7 +159,7 @@ pub fn scenario(system: &dyn System, set: &[String]) -> Scenario {
     let text = br#"{ "elara": 1, "name": "replicas", "system": { "kind": "replicas" },
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
         "workload": { "clients": [{ "count": 3 }], "keys": 2, "routing": "roaming",
-            "think": "50ms" },
+            "operations": { "read": 1, "write": 1 }, "think": "50ms" },
         "duration": "2s", "recovery": "10s" }"#;
     Scenario::parse_with(&[system.description()], "replicas", text, set).unwrap()
 }

@@ -1,5 +1,6 @@
 //! Nodes that never come to rest, for the tests of the limits of a run.
 
+use crate::common::clusters::opaque;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, run_on};
 use elara_base::system::DEFAULT_DESCRIPTION;
@@ -18,8 +19,6 @@ pub enum Storm {
 
 #[derive(Clone, Debug, Hash)]
 pub struct Flood;
-
-impl Message for Flood {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Again;
@@ -65,5 +64,5 @@ pub fn storm(set: &[&str]) -> Scenario {
 
 pub fn run(nodes: Storm, set: &[&str], keep_trace: bool) -> RunReport {
     let options = RunOptions { keep_trace, ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| nodes), &storm(set), &options).expect("it can be run")
+    run_on(&opaque("own", move |_| nodes), &storm(set), &options).expect("it can be run")
 }

@@ -12,9 +12,9 @@ use elara_report::compare::{ComparedRun, Comparison, Side};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 
+use crate::common::clusters::opaque;
 use crate::common::judge;
 
 /// One write, then all three machines lose power. A snapshot after each entry syncs the disk, but
@@ -136,7 +136,7 @@ fn a_vote_that_was_synced_is_not_blamed() {
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
-    let run = run_on(&OwnSystem::new(|_| Forgetful), &scenario, &options).expect("it runs");
+    let run = run_on(&opaque("own", |_| Forgetful), &scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("it votes twice");
     let text = explanation.lines().join("\n");
     assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
@@ -216,7 +216,7 @@ fn explanation_of_write(value: i64) -> String {
             { "at": "200ms", "power-failure": "n1", "restart": "100ms" },
         ],
     });
-    let system = OwnSystem::new(|_| Retrying);
+    let system = opaque("own", |_| Retrying);
     let scenario = elara::scenario::parse(&system, &json.to_string()).expect("it is valid");
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default().explained() };

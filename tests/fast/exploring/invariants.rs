@@ -3,10 +3,12 @@
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara::testing::expect_ok_on;
-use elara_proptest::cases_of;
+use elara_proptest::{Cases, cases_of};
 use proptest::proptest;
 use proptest::test_runner::Config;
+use temp_dir::TempDir;
 
+use crate::common::clusters::with_state;
 use crate::common::failure_of;
 
 /// Counts the seconds since its start, from 1. It gives up if its disk fails.
@@ -34,11 +36,11 @@ impl Node for Ticker {
     }
 }
 
-fn tickers() -> OwnSystem<Ticker> {
-    OwnSystem::new(|_| Ticker::default())
+fn tickers() -> Cluster<Ticker> {
+    with_state("own", |_| Ticker::default())
 }
 
-fn started() -> OwnSystem<Ticker> {
+fn started() -> Cluster<Ticker> {
     tickers().always("started", |nodes| nodes.iter().all(|node| node.0 > 0))
 }
 
@@ -51,8 +53,15 @@ fn scenario(changes: &[&str]) -> Scenario {
     changes.iter().fold(base, |scenario, change| scenario.set(change).expect("it is valid"))
 }
 
-fn run(system: &OwnSystem<Ticker>, changes: &[&str]) -> RunReport {
+fn run(system: &Cluster<Ticker>, changes: &[&str]) -> RunReport {
     run_on(system, &scenario(changes), &RunOptions::default()).expect("it can be run")
+}
+
+fn cases_like(scenario: &Scenario) -> Cases {
+    let folder = TempDir::new().expect("there is room");
+    let file = folder.child("tickers.json");
+    std::fs::write(&file, scenario.to_json()).expect("there is room");
+    cases_of(file.to_str().expect("it is text"))
 }
 
 fn few_cases() -> Config {
@@ -122,7 +131,7 @@ fn a_test_fails_if_no_run_reaches_a_sometimes() {
         .sometimes("too-late", |nodes| nodes.iter().any(|node| node.0 == 70));
     let of_seeds = failure_of(|| expect_ok_on(&system, &scenario(&[]), 1..=5));
     let of_cases = failure_of(|| {
-        proptest!(few_cases(), |(case in cases_of(&scenario(&[])))| {
+        proptest!(few_cases(), |(case in cases_like(&scenario(&[])))| {
             case.check(&system)?;
         });
     });
@@ -133,7 +142,7 @@ fn a_test_fails_if_no_run_reaches_a_sometimes() {
 #[test]
 fn a_property_test_whose_runs_test_nothing_fails() {
     let message = failure_of(|| {
-        proptest!(few_cases(), |(case in cases_of(&scenario(&[])))| {
+        proptest!(few_cases(), |(case in cases_like(&scenario(&[])))| {
             case.check(&tickers().sometimes("only-coverage", |_| true))?;
         });
     });
@@ -141,9 +150,8 @@ fn a_property_test_whose_runs_test_nothing_fails() {
 }
 
 #[test]
-fn a_name_that_is_taken_or_a_misspelled_fault_is_refused() {
-    static TYPO: Description = Description { survives: &["partitions"], ..Description::new("own") };
-    let error = |system: OwnSystem<Ticker>| {
+fn a_name_that_is_taken_is_refused() {
+    let error = |system: Cluster<Ticker>| {
         let scenario = elara::scenario::parse(&system, &scenario(&["nemesis=swarm"]).to_json());
         let run = run_on(&system, &scenario.expect("it is valid"), &RunOptions::default());
         run.expect_err("it is refused").message
@@ -151,8 +159,6 @@ fn a_name_that_is_taken_or_a_misspelled_fault_is_refused() {
     for name in ["started", "log-matching"] {
         assert!(error(started().always(name, |_| true)).contains("another name"));
     }
-    let typo = error(OwnSystem::described(&TYPO, |_, _| Ticker::default()));
-    assert!(typo.ends_with("did you mean `partition`?"), "{typo}");
 }
 
 #[test]
@@ -183,7 +189,7 @@ fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
     let known = r#"known=[{ "name": "reported", "checker": "small", "matching": "old bug" }]"#;
     expect_ok_on(&until(99), &scenario(&[known]), 1..=2);
     let config = Config { max_shrink_iters: 0, ..few_cases() };
-    proptest!(config, |(case in cases_of(&scenario(&[known])))| {
+    proptest!(config, |(case in cases_like(&scenario(&[known])))| {
         case.check(&until(99))?;
     });
     let message = failure_of(|| expect_ok_on(&until(2), &scenario(&[known]), 1..=1));
@@ -217,7 +223,7 @@ impl Node for Fussy {
 
 #[test]
 fn a_node_that_cannot_start_again_is_the_first_doubt() {
-    let system = OwnSystem::new(|_| Fussy).always("true", |_| true);
+    let system = with_state("own", |_| Fussy).always("true", |_| true);
     let crash = scenario(&[r#"faults=[{ "at": "1s", "crash": "n3", "restart": "1ms" }]"#]);
     let report = run_on(&system, &crash, &RunOptions::default()).unwrap();
     assert_eq!(report.unknown_because, ["n3 cannot start again: the journal is not empty"]);

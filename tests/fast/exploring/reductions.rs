@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::common::clusters::with_state;
 use elara::prelude::*;
 use elara_base::primitives::time::LocalTime;
 use elara_explore::merge::{ShardReport, merge};
@@ -44,7 +45,7 @@ fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
         { "every": "100ms", "partition": { "isolate": "any" }, "for": "50ms" },
         { "every": { "exponential": "2s" }, "pause": "any", "for": "100ms" },
         { "every": { "exponential": "2s" }, "crash": "any", "restart": "10ms" }] }"#;
-    let system = OwnSystem::new(|_| Fragile::default())
+    let system = with_state("own", |_| Fragile::default())
         .always("whole", |nodes| nodes.iter().all(|node| !node.is_broken));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");
     let options = SweepOptions {
@@ -117,7 +118,7 @@ fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_nee
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
         "workload": { "clients": [] }, "duration": "100ms", "tail": "majority" }"#;
     let only_group = |holds: fn(&Pinging) -> bool| {
-        let system = OwnSystem::new(|_| Pinging::default())
+        let system = with_state("own", |_| Pinging::default())
             .always("content", move |nodes| nodes.iter().all(holds));
         let scenario = elara::scenario::parse(&system, json).expect("it is valid");
         let seeds = Seeds { from: 1, to: 8 };
@@ -143,7 +144,7 @@ fn a_reduced_run_has_no_fault_that_its_seed_lacks() {
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
         "faults": [{ "at": "90ms", "crash": "n1" }],
         "workload": { "clients": [] }, "duration": "100ms", "tail": "majority" }"#;
-    let system = OwnSystem::new(|_| Pinging::default())
+    let system = with_state("own", |_| Pinging::default())
         .always("content", |nodes| nodes.iter().all(|node| !node.misses_a_peer));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");
     let mut crashes_only = 0;

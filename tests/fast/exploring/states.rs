@@ -9,6 +9,7 @@ use elara::run::{RunOptions, run_on};
 use elara::testing::expect_ok_on;
 use elara_report::scene::Scene;
 
+use crate::common::clusters::with_state;
 use crate::common::failure_of;
 
 /// Appends a number to its log every 10 ms. The second node appends a wrong one at index 40.
@@ -41,11 +42,11 @@ fn check_room(index: u64, capacity: u64) {
     assert!(index < capacity, "the log is full");
 }
 
-fn replicas(capacity: u64) -> OwnSystem<Replica> {
-    OwnSystem::new(move |_| Replica { capacity, ..Replica::default() })
+fn replicas(capacity: u64) -> Cluster<Replica> {
+    with_state("own", move |_| Replica { capacity, ..Replica::default() })
 }
 
-fn agreeing() -> OwnSystem<Replica> {
+fn agreeing() -> Cluster<Replica> {
     replicas(9_999).always("logs-agree", |nodes| {
         nodes.pairs().all(|(one, other)| one.log.iter().zip(&other.log).all(|(x, y)| x == y))
     })
@@ -97,7 +98,7 @@ fn a_replayed_seed_runs_once_and_shows_the_same() {
 #[test]
 fn a_panic_has_its_backtrace_and_the_notes_of_its_handler() {
     let message = assert_shows(
-        &replicas(1).show_state(),
+        &replicas(1),
         &["check_room\n", "on_timer\n", "appends at 1", "[0] -> [0, 1]"],
     );
     assert!(!message.contains("Simulation") && !message.contains("core::"), "{message}");
@@ -134,7 +135,8 @@ fn a_page_has_the_changes_of_each_step() {
 #[test]
 fn passing_runs_format_no_state_and_a_broken_debug_changes_no_verdict() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
-    struct Opaque;
+    /// A node without any state would never be shown.
+    struct Opaque(#[expect(dead_code, reason = "it is the state")] u8);
     impl fmt::Debug for Opaque {
         fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
             CALLS.fetch_add(1, Ordering::Relaxed);
@@ -146,7 +148,7 @@ fn passing_runs_format_no_state_and_a_broken_debug_changes_no_verdict() {
         type Timer = ();
         fn on_start(&mut self, _: &mut Context<'_, Self>) {}
     }
-    let system = |holds: bool| OwnSystem::new(|_| Opaque).always("opaque", move |_| holds);
+    let system = |holds: bool| with_state("own", |_| Opaque(0)).always("opaque", move |_| holds);
     expect_ok_on(&system(true), &scenario(&system(true)), 1..=3);
     assert_eq!(CALLS.load(Ordering::Relaxed), 0);
     assert_shows(&system(false), &["`opaque` is false", "its `Debug` panicked: no looking"]);

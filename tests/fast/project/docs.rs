@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use elara::prelude::*;
+use elara_base::system::{Description, NodeKind};
 use elara_checkers::Property;
 use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
 use elara_workloads::{WORKLOADS, Workload};
@@ -182,8 +183,11 @@ fn every_command_line_has_options_that_exist() {
     assert!(count > 40, "only {count} command lines were found");
 }
 
-static ANY: Description =
-    Description { fault_points: &["flush-fails"], ablations: &[], ..Description::new("any") };
+static ANY: Description = Description {
+    fault_points: &["flush-fails"],
+    kinds: &[NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
+    ..Description::new("any")
+};
 
 /// Pieces of JSON: one value, one in each line, or members of an object.
 fn values(block: &str) -> Vec<Value> {

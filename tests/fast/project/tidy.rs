@@ -398,8 +398,9 @@ fn comments_use_the_words_of_the_field() {
 
 /// Public types that may share a name: each system has its own, or the module says which one is
 /// meant.
-const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership \
-    Membership Message Metadata Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
+const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Fault Key KeyValue Keys \
+    Leadership Membership Message Metadata Object Objects Parts Phase Rules Settings \
+    SnapshotRequest Timer";
 
 /// A name in an error or a search should say which type it is.
 #[test]

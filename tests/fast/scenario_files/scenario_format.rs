@@ -3,7 +3,7 @@
 
 use elara::book::SCENARIOS;
 use elara_base::primitives::file_system::FileSystem;
-use elara_base::system::Description;
+use elara_base::system::{Description, NodeKind};
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::world::cluster::Cluster;
@@ -33,8 +33,11 @@ fn every_shipped_scenario_is_read_and_fits_the_schema_with_and_without_comments(
     }
 }
 
-static OWN: Description =
-    Description { fault_points: &["flush-fails"], ..Description::new("points") };
+static OWN: Description = Description {
+    fault_points: &["flush-fails"],
+    kinds: &[NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
+    ..Description::new("points")
+};
 
 #[test]
 fn the_fault_examples_of_the_reference_are_read() {
@@ -57,7 +60,7 @@ fn the_fault_examples_of_the_reference_are_read() {
                 form.example
             )
         };
-        // Only a system of your own has fault points.
+        // Only a system of your own has fault points and actions.
         let scenario = Scenario::parse_with(&[&OWN], "s.json", text("points").as_bytes(), &[]);
         let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name));
         assert_eq!(scenario.faults[0].fault.kind().name(), form.name);

@@ -5,20 +5,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use elara::run::{RunOptions, run_on};
-use elara::system::OwnSystem;
+use elara_base::node::Node;
 use elara_base::node::context::Context;
-use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
 use elara_run::repeat::{Repeater, Repetition};
 
 use crate::common;
+use crate::common::clusters::opaque;
 
 /// Counts its starts in a place that outlives the run, and so behaves differently each time.
 struct Leaky;
 
 #[derive(Clone, Debug, Hash)]
 struct Tell(u64);
-impl Message for Tell {}
 
 static STARTS: AtomicU64 = AtomicU64::new(0);
 
@@ -42,7 +41,7 @@ impl Node for Leaky {
 
 #[test]
 fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
-    let system = OwnSystem::new(|_| Leaky);
+    let system = opaque("own", |_| Leaky);
     let text = r#"{ "elara": 1, "name": "leaky", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "duration": "1s" }"#;
     let scenario = elara::scenario::parse(&system, text).expect("it is valid");

@@ -21,7 +21,6 @@ use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -32,6 +31,7 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 
 use crate::common::builder::SimulationBuilder;
+use crate::common::clusters::opaque;
 use crate::common::steps::{MILLI, millis};
 
 /// The code of a message that panics.
@@ -284,7 +284,7 @@ fn believers(nodes: usize) -> Scenario {
 
 #[test]
 fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_it() {
-    let system = OwnSystem::new(|_| Believer(0));
+    let system = opaque("own", |_| Believer(0));
     let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(&system, &believers(3), &keep).expect("it runs");
     let misaddressed: Vec<(NodeId, NodeId)> = run
@@ -306,7 +306,7 @@ fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_i
 
 #[test]
 fn shrinking_takes_nodes_away_that_others_still_believe_in() {
-    let system = OwnSystem::new(|_| Believer(0)).checker(Unsociable::default);
+    let system = opaque("own", |_| Believer(0)).checker(Unsociable::default);
     let scenario = Scenario { checks: Checks::Default, ..believers(7) };
     let options = ShrinkOptions { checker: Some("unsociable".into()), ..ShrinkOptions::default() };
     let shrunk = shrink(&system, &scenario, &options).expect("it fails");

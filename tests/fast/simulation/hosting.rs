@@ -16,6 +16,7 @@ use elara_simulation::world::options::DiskOptions;
 use serde_json::json;
 
 use crate::common::builder::SimulationBuilder;
+use crate::common::clusters::opaque;
 use crate::common::steps::{MILLI, millis, n};
 
 /// The interface that a foreign crate wants from its host.
@@ -159,9 +160,7 @@ impl Node for Asserting {
 
 #[test]
 fn only_a_fault_of_the_nodes_disk_excuses_a_failed_assertion() {
-    static ASSERTING: Description =
-        Description { fault_points: &["assertion"], ..Description::new("asserting") };
-    let system = OwnSystem::described(&ASSERTING, |_, _| Asserting);
+    let system = opaque("asserting", |_| Asserting).fault_point("assertion");
 
     let disk = |node: &str, effect: &str, value: u32| {
         let disk = json!({ "nodes": node, effect: value });
@@ -187,7 +186,7 @@ fn only_a_fault_of_the_nodes_disk_excuses_a_failed_assertion() {
             "cluster": { "nodes": 3 }, "faults": faults, "duration": "16s",
         })
         .to_string();
-        let scenario = Scenario::parse_with(&[&ASSERTING], "a.json", text.as_bytes(), &[]).unwrap();
+        let scenario = elara::scenario::parse(&system, &text).unwrap();
         let run = elara_run::run_on(&system, &scenario, &RunOptions::default()).unwrap();
 
         let panic = run.violations.iter().find(|found| found.checker == "panic");

@@ -16,6 +16,7 @@ use elara_run::{run_on, run_until, systems};
 use temp_dir::TempDir;
 
 use crate::common;
+use crate::common::clusters::opaque;
 use crate::common::storm::{Storm, run, storm};
 
 const LITTLE_MEMORY: &str = "limits.memory=1MiB";
@@ -84,7 +85,7 @@ fn a_client_that_never_waits_is_named() {
 
 #[test]
 fn sweeps_and_shrinking_report_the_violation_of_a_storm() {
-    let (system, scenario) = (OwnSystem::new(|_| Storm::TwoLeaders), storm(&[LITTLE_MEMORY]));
+    let (system, scenario) = (opaque("own", |_| Storm::TwoLeaders), storm(&[LITTLE_MEMORY]));
     let options = SweepOptions { seeds: Seeds { from: 1, to: 2 }, ..SweepOptions::default() };
     let swept = sweep(&system, &scenario, &options).expect("it can be run");
     assert_eq!(swept.failures.len(), 2);
@@ -121,7 +122,7 @@ fn soon() -> impl Fn() -> bool + Sync {
 
 #[test]
 fn an_interrupted_failure_is_replayed_up_to_the_same_event() {
-    let (system, scenario) = (OwnSystem::new(|_| Storm::TwoLeaders), storm(&[]));
+    let (system, scenario) = (opaque("own", |_| Storm::TwoLeaders), storm(&[]));
     let options = RunOptions::default();
     let run = run_until(&system, &scenario, &options, &soon()).expect("it can be run");
     assert!(run.was_stopped_by(StopCause::Interrupted));

@@ -1,6 +1,7 @@
 //! Stepped runs: what is not listed does not happen, and the scheduler makes only legal runs.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
@@ -21,7 +22,6 @@ struct Announcer {
 
 #[derive(Clone, Debug, Hash)]
 struct Announcement(u64);
-impl Message for Announcement {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Tick;
@@ -55,16 +55,26 @@ impl Node for Announcer {
     fn on_request(&mut self, _: Request, _: &mut Context<'_, Self>) {}
 }
 
-const PLAIN: Description = Description {
-    promises: Some(&[]),
-    survives: &["partition", "pause"],
-    ..Description::new("announcers")
-};
-const HARDY: Description =
-    Description { survives: &["partition", "pause", "link", "crash"], ..PLAIN };
+const PLAIN: &[Fault] = &[Fault::Partition, Fault::Pause];
+const HARDY: &[Fault] = &[Fault::Partition, Fault::Pause, Fault::Link, Fault::Crash];
 
-fn system(description: &'static Description) -> OwnSystem<Announcer> {
-    OwnSystem::described(description, |_, _| Announcer::default())
+/// These nodes, which survive no other than these faults.
+fn cluster<N: Node<Message = Announcement> + Debug>(
+    nodes: Nodes<N>,
+    faults: &[Fault],
+) -> Cluster<N> {
+    Cluster::new("announcers", nodes.may_lose(AtMost::Minority))
+        .assumes_no([Fault::Partition, Fault::Pause, Fault::Link])
+        .survives(faults.to_vec())
+        .promises(&[])
+}
+
+fn announcers() -> Nodes<Announcer> {
+    Nodes::new("node", 1, |_| Announcer::default())
+}
+
+fn system(faults: &[Fault]) -> Cluster<Announcer> {
+    cluster(announcers(), faults)
         .always("has-a-timer", |nodes| nodes.iter().all(|node| node.due.is_some()))
 }
 
@@ -95,12 +105,8 @@ fn arrivals(run: &RunReport) -> BTreeMap<(u32, u32), Vec<u64>> {
 }
 
 /// The stepped runs among the first seeds of a swarm. Each is ok, and its list of steps repeats it.
-fn stepped_runs(
-    description: &'static Description,
-    is_ordered: bool,
-    seeds: u64,
-) -> impl Iterator<Item = RunReport> {
-    let system = system(description);
+fn stepped_runs(faults: &[Fault], is_ordered: bool, seeds: u64) -> impl Iterator<Item = RunReport> {
+    let system = system(faults);
     let keys = format!(r#""nemesis": "swarm", "network": {{ "ordered": {is_ordered} }}"#);
     let scenario = parse(&system, &keys).unwrap();
 
@@ -119,7 +125,7 @@ fn stepped_runs(
 /// Checks a sample of stepped runs, and then further ones until `check` has returned true for one.
 #[track_caller]
 fn check_until_found(
-    description: &'static Description,
+    faults: &[Fault],
     is_ordered: bool,
     mut check: impl FnMut(&RunReport) -> bool,
 ) {
@@ -128,7 +134,7 @@ fn check_until_found(
     let seeds_min = effort::sample_size(24, SEEDS_MAX);
 
     let mut is_found = false;
-    for run in stepped_runs(description, is_ordered, SEEDS_MAX) {
+    for run in stepped_runs(faults, is_ordered, SEEDS_MAX) {
         is_found |= check(&run);
         if is_found && run.seed >= seeds_min {
             break;
@@ -154,7 +160,7 @@ fn only_the_listed_messages_arrive_and_in_the_listed_order() {
         { "deliver": "announcement", "from": "n1", "to": "n2", "sent-in": 2, "copy": true },
         { "wait": "10s" }
     ]"#;
-    let system = system(&PLAIN);
+    let system = system(PLAIN);
     let strict = parse(&system, steps).unwrap();
     let error = run_on(&system, &strict, &RunOptions::default()).unwrap_err().to_string();
     let expected = "step 4 cannot happen: no `announcement` from n3 to n2 is in flight. In \
@@ -169,7 +175,7 @@ fn only_the_listed_messages_arrive_and_in_the_listed_order() {
 
 #[test]
 fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
-    check_until_found(&PLAIN, false, |run| {
+    check_until_found(PLAIN, false, |run| {
         assert!(run.messages.duplicated == 0 && !has_restart(run), "seed {}", run.seed);
         arrivals(run).values().any(|numbers| !numbers.is_sorted())
     });
@@ -179,7 +185,7 @@ fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
 fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
     let mut has_duplicated = false;
     let mut has_restarted = false;
-    check_until_found(&HARDY, false, |run| {
+    check_until_found(HARDY, false, |run| {
         has_duplicated |= run.messages.duplicated > 0;
         has_restarted |= has_restart(run);
         has_duplicated && has_restarted
@@ -188,7 +194,7 @@ fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
 
 #[test]
 fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
-    check_until_found(&HARDY, true, |run| {
+    check_until_found(HARDY, true, |run| {
         let mut gaps = 0;
         let mut expected = BTreeMap::new();
         for event in &run.recording.trace {
@@ -207,10 +213,8 @@ fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
 
 #[test]
 fn a_system_that_relies_on_time_has_no_stepped_runs() {
-    const TIMELY: Description = Description { relies_on: &[Assumption::BoundedDelays], ..HARDY };
-    const NEVER_PAUSED: Description = Description { survives: &["partition"], ..PLAIN };
-    assert!(stepped_runs(&TIMELY, false, 24).next().is_none());
-    assert!(stepped_runs(&NEVER_PAUSED, false, 24).next().is_none());
+    assert!(stepped_runs(&[Fault::Partition, Fault::Crash], false, 24).next().is_none());
+    assert!(stepped_runs(&[Fault::Pause, Fault::Crash], false, 24).next().is_none());
 }
 
 /// Doubles its timeout without a limit, until a peer answers.
@@ -246,8 +250,8 @@ impl Node for Retrier {
 
 #[test]
 fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
-    let retrier = |_, _: &SystemConfig| Retrier { timeout: PERIOD, is_answered: false };
-    let system = OwnSystem::described(&PLAIN, retrier)
+    let retrier = |_: &NodeConfig| Retrier { timeout: PERIOD, is_answered: false };
+    let system = cluster(Nodes::new("node", 1, retrier), PLAIN)
         .eventually("answered", |nodes| nodes.iter().all(|node| node.is_answered));
 
     // The next retry is 205 s away, and the default of `recovery` is 120 s.
@@ -259,9 +263,9 @@ fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
 
 #[test]
 fn a_stepped_run_does_not_depend_on_the_duration() {
-    let system = system(&HARDY);
+    let system = system(HARDY);
     let swarm = parse(&system, r#""nemesis": "swarm", "fixed": ["duration"]"#).unwrap();
-    for run in stepped_runs(&HARDY, false, 24).take(3) {
+    for run in stepped_runs(HARDY, false, 24).take(3) {
         for duration in [Duration::from_secs(2), Duration::from_secs(600)] {
             let other = traced(&system, &Scenario { seed: run.seed, duration, ..swarm.clone() });
             assert_eq!(other.digest, run.digest, "seed {} for {duration:?}", run.seed);
@@ -271,7 +275,7 @@ fn a_stepped_run_does_not_depend_on_the_duration() {
 
 #[test]
 fn each_setting_that_rules_out_stepped_runs_is_named() {
-    let system = system(&HARDY);
+    let system = system(HARDY);
     let mut sentences = String::new();
     for (keys, has_steps) in [
         (r#""nemesis": "swarm""#, true),
@@ -300,12 +304,9 @@ fn each_setting_that_rules_out_stepped_runs_is_named() {
 
 #[test]
 fn a_majority_stays_up_under_random_faults_and_a_listed_outage_of_one_proves_nothing() {
-    const DISKLESS: Description = Description {
-        relies_on: &[Assumption::MajorityStaysUp],
-        survives: &["crash", "power-failure", "stop"],
-        ..PLAIN
-    };
-    let system = system(&DISKLESS);
+    let system = cluster(announcers().may_stop(AtMost::Minority), &[])
+        .survives([Fault::Crash, Fault::PowerFailure, Fault::Shutdown])
+        .always("has-a-timer", |nodes| nodes.iter().all(|node| node.due.is_some()));
     let swarm = parse(&system, r#""nemesis": "swarm""#).unwrap();
     let mut stops = 0;
     for seed in 1..=40 {
@@ -331,15 +332,16 @@ fn a_majority_stays_up_under_random_faults_and_a_listed_outage_of_one_proves_not
 
 #[test]
 fn the_roles_of_a_closure_are_checked_like_claims() {
-    let system = system(&PLAIN)
+    let nodes = announcers()
         .role(|node| (node.count, if node.count == 2 { Role::Leader } else { Role::Follower }));
+    let system = cluster(nodes, PLAIN);
     let run = traced(&system, &parse(&system, r#""seed": 1"#).unwrap());
     assert_eq!(run.violations[0].checker, "election-safety");
 }
 
 #[test]
 fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
-    let system = system(&PLAIN).always("silent", |nodes| nodes.iter().all(|node| node.count < 2));
+    let system = system(PLAIN).always("silent", |nodes| nodes.iter().all(|node| node.count < 2));
     let steps = r#""steps": [
         { "timer": "Tick", "on": "n1", "times": "until-send" },
         { "deliver": "announcement", "from": "n1", "to": "n2" },
@@ -368,7 +370,7 @@ fn steps_that_make_no_sense_are_rejected() {
             "step 1 cannot deliver a message of step 1",
         ),
     ] {
-        let error = parse(&system(&PLAIN), keys).unwrap_err();
+        let error = parse(&system(PLAIN), keys).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
 }

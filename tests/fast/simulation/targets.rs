@@ -1,5 +1,6 @@
 //! Random targets choose nodes that their fault can hit, and a sweep tolerates a rare miss.
 
+use crate::common::clusters::with_state;
 use elara::prelude::*;
 use elara_explore::sweep::{SweepOptions, sweep};
 use elara_run::options::RunOptions;
@@ -17,7 +18,7 @@ impl Node for Idle {
 }
 
 fn system() -> impl System {
-    OwnSystem::new(|_| Idle).always("anything", |_| true)
+    with_state("own", |_| Idle).always("anything", |_| true)
 }
 
 fn scenario(nodes: u32, faults: &Json) -> Scenario {

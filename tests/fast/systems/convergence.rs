@@ -82,6 +82,6 @@ fn a_violation_under_a_lasting_isolation_names_the_nodes_and_the_cut() {
     let run = run_on(&system, &scenario(&system, &set), &RunOptions::default()).unwrap();
 
     let [found] = &run.violations[..] else { panic!("{run}") };
-    let setting = "on n1, n2 while the cut of n3 from n1, n2 lasts for ever";
+    let setting = "among n1, n2 while the cut of n3 from n1, n2 lasts for ever";
     assert!(found.message.ends_with(setting), "{}", found.message);
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::common::clusters::{Described, opaque};
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
 use elara_base::history::{Value, functions};
@@ -18,7 +19,7 @@ use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::{OwnSystem, System};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
@@ -108,9 +109,9 @@ impl Node for Register {
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_clients_see() {
     let scenario = scenario(&elara_base::system::DEFAULT_DESCRIPTION);
-    let correct = run(&OwnSystem::new(|_| Register::new(true)), &scenario);
+    let correct = run(&opaque("own", |_| Register::new(true)), &scenario);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
-    let broken = run(&OwnSystem::new(|_| Register::new(false)), &scenario);
+    let broken = run(&opaque("own", |_| Register::new(false)), &scenario);
     assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
 }
 
@@ -137,7 +138,7 @@ impl Checker for Content {
 
 #[test]
 fn a_checker_of_ones_own_is_added_to_the_others() {
-    let system = OwnSystem::new(|_| Register::new(false)).checker(|| Content);
+    let system = opaque("own", |_| Register::new(false)).checker(|| Content);
     let broken = run(&system, &scenario(&elara_base::system::DEFAULT_DESCRIPTION));
     assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
 }
@@ -189,7 +190,7 @@ fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
         workload: WorkloadOptions::default(),
         ..scenario(&elara_base::system::DEFAULT_DESCRIPTION)
     };
-    let decree = |chooses| OwnSystem::new(move |_| Decree { chooses, chosen: None });
+    let decree = |chooses| opaque("own", move |_| Decree { chooses, chosen: None });
     let correct = run(&decree(true), &calm);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
     let broken = run(&decree(false), &calm);
@@ -221,11 +222,11 @@ fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
     static STRICT: Description =
         Description { invariants: &["log-matching"], ..Description::new("strict") };
     let slots = run(
-        &OwnSystem::new(|_| Slots),
+        &opaque("own", |_| Slots),
         &scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION),
     );
     assert_eq!(slots.verdict, RunVerdict::Ok, "{slots}");
-    let strict = OwnSystem::described(&STRICT, |_, _| Slots);
+    let strict = Described::new(&STRICT, |_, _| Slots);
     let strict = run(&strict, &scenario_without_clients(&STRICT));
     assert_eq!(objecting(&strict), ["log-matching"], "{strict}");
 }
@@ -238,7 +239,7 @@ fn scenario_without_clients(system: &'static Description) -> Scenario {
 fn a_promise_that_nobody_could_check_makes_the_run_unknown() {
     static LOCKS: Description =
         Description { promises: Some(&["mutual-exclusion"]), ..Description::new("locks") };
-    let system = OwnSystem::described(&LOCKS, |_, _| Register::new(true));
+    let system = Described::new(&LOCKS, |_, _| Register::new(true));
     let report = run(&system, &scenario(&LOCKS));
     assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
     assert!(report.unknown_because[0].starts_with("mutual-exclusion"), "{report}");
@@ -270,7 +271,7 @@ static REGISTER: Description = Description {
 };
 
 fn register() -> impl System {
-    OwnSystem::described(&REGISTER, |_, config: &SystemConfig| {
+    Described::new(&REGISTER, |_, config: &SystemConfig| {
         assert_eq!((config.number("first"), config.word("mode")), (7, "plain"));
         Register::new(!config.is_off("primary"))
     })

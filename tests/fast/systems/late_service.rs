@@ -1,7 +1,9 @@
 //! A service that comes back late after a restart, or not for every client, cannot hide that.
 
+use crate::common::clusters::Described;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+use elara_base::system::Description;
 
 static REGISTER: Description = Description {
     standard_functions: &["read", "write"],
@@ -51,8 +53,7 @@ impl Node for Register {
 
 /// The node restarts 100 ms before the end of the load.
 fn run(defect: Defect, set: &[&str]) -> RunReport {
-    let system =
-        OwnSystem::described(&REGISTER, move |_, _| Register { defect, has_restarted: false });
+    let system = Described::new(&REGISTER, move |_, _| Register { defect, has_restarted: false });
     let text = br#"{ "elara": 1, "name": "late", "system": { "kind": "register" },
         "cluster": { "nodes": 1 }, "network": { "delay": "1ms" },
         "workload": { "clients": [{ "count": 3 }], "rate": 50 },

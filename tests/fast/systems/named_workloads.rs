@@ -10,6 +10,9 @@ use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use serde_json::json;
 
 use crate::common;
+use crate::common::clusters::Described;
+use elara_base::node::Message;
+use elara_base::system::Description;
 
 /// Admits a request every 100 ms. As a set or a job queue, it shows each value after a delay.
 #[derive(Default)]
@@ -52,7 +55,7 @@ static STORE: Description =
 
 fn run(workload: &str, delay: u64, change: &str) -> RunReport {
     let delay = Duration::from_secs(delay);
-    let system = OwnSystem::described(&STORE, move |_, _| Store { delay, ..Store::default() });
+    let system = Described::new(&STORE, move |_, _| Store { delay, ..Store::default() });
     let scenario = json!({
         "elara": 1, "name": "s", "system": { "kind": "store" }, "cluster": { "nodes": 1 },
         "workload": { "kind": workload, "routing": "fixed" }, "duration": "2s",

@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::common::clusters::{Described, opaque};
 use elara::prelude::*;
 use elara_base::history::{HistoryEvent, Phase, Value};
+use elara_base::system::Description;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
@@ -78,7 +80,7 @@ fn run(
 fn transactions_are_judged_at_the_level_that_the_system_promises() {
     for is_careless in [false, true] {
         let node = move |_| Database { is_careless, ..Database::default() };
-        let system = OwnSystem::described(&LISTS, move |id, _| node(id));
+        let system = Described::new(&LISTS, move |id, _| node(id));
         let report = run(&system, &LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
         let expected = if is_careless { RunVerdict::Violation } else { RunVerdict::Ok };
         assert_eq!(report.verdict, expected, "{report}");
@@ -90,7 +92,7 @@ fn transactions_are_judged_at_the_level_that_the_system_promises() {
 #[test]
 fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     let node = |_| Database { is_careless: true, ..Database::default() };
-    let system = OwnSystem::described(&LISTS, move |id, _| node(id));
+    let system = Described::new(&LISTS, move |id, _| node(id));
     let scenario = scenario(&LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
     let options = ShrinkOptions {
         checker: None,
@@ -123,7 +125,7 @@ impl Node for Silent {
 
 /// The values with which clients have called a function of a system that never answers.
 fn asked(function: &str, once: bool) -> Vec<i64> {
-    let system = OwnSystem::new(|_| Silent);
+    let system = opaque("own", |_| Silent);
     let arguments = vec![("withdraw".to_owned(), (-5, 5))];
     let workload = WorkloadOptions { arguments, once, ..WorkloadOptions::of(2, &[(function, 1)]) };
     let report = run(&system, system.description(), workload);
@@ -155,7 +157,7 @@ fn no_update_is_repeated_if_a_checker_needs_unique_values() {
     static CAUSAL: Description =
         Description { promises: Some(&["causal-consistency"]), ..Description::new("causal") };
     for (description, function) in [(&LISTS, "txn"), (&LISTS, "txn-rw"), (&CAUSAL, "write")] {
-        let system = OwnSystem::described(description, |_, _| Silent);
+        let system = Described::new(description, |_, _| Silent);
         let report = run(&system, description, WorkloadOptions::of(8, &[(function, 1)]));
         let mut updates = report.recording.history;
         updates.retain(|event| event.phase == Phase::Invoke && !event.operation.is_read());

@@ -217,23 +217,16 @@ fn a_sweep_ends_when_its_time_is_up() {
 }
 
 #[test]
-fn a_spared_leader_is_never_struck_and_the_first_line_says_that_nothing_failed_over() {
+fn the_first_line_says_if_nothing_has_failed_over() {
     let place = Place::new();
-    let sweep = concat!(
-        "sweep calm.json --seeds 20 --set system.options.first-leader=n1 --set faults=[] ",
-        r#"--set nemesis={"swarm":["crash","power-failure","pause"]}"#
-    );
-    let first_line = |more: &str| {
-        let report = out(&place.elara(&format!("{sweep} -q{more}")));
-        let (first, rest) = report.split_once('\n').expect("it has a line");
-        assert!(rest.starts_with("  stepped runs are off, because "), "{report}");
-        first.to_owned()
-    };
-    assert!(first_line("").ends_with("ok: all 20 runs passed"));
-    let spared = first_line(r#" --set cluster.spared=["n1","n2"]"#);
-    assert!(
-        spared.ends_with("all 20 runs passed; but no run failed over to another leader"),
-        "{spared}"
-    );
-    place.refused(r#"run calm.json --set cluster.spared=["n1","n2","n3"]"#, "all nodes are spared");
+    let sweep =
+        "sweep calm.json --seeds 20 --set system.options.first-leader=n1 --set faults=[] -q";
+    let report = |nemesis: &str| out(&place.elara(&format!("{sweep} --set nemesis={nemesis}")));
+
+    let of_swarm = report(r#"{"swarm":["crash","power-failure","pause"]}"#);
+    assert!(of_swarm.contains("ok: all 20 runs passed\n  stepped runs are off, "), "{of_swarm}");
+
+    let of_follower = report(r#"[{"every":"1s","crash":"n3","restart":"100ms"}]"#);
+    let warning = "all 20 runs passed; but no run failed over to another leader";
+    assert!(of_follower.contains(warning), "{of_follower}");
 }

@@ -6,6 +6,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 
+use crate::common::clusters::opaque;
 use crate::common::program::{elara, out};
 use crate::common::{self, judge};
 
@@ -75,7 +76,7 @@ fn a_view_change_is_shown_with_the_log_that_it_keeps() {
         "checks": { "only": ["leader-completeness"] },
         "faults": [{ "at": "0s", "link": { "from": "n3", "to": "n1", "delay": "20ms" } }] }"#;
     let scenario = Scenario::parse("views", text.as_bytes(), &[]).expect("it is right");
-    let system = OwnSystem::new(|_| LongestLogWins { has_won: false });
+    let system = opaque("own", |_| LongestLogWins { has_won: false });
     let run = elara_run::run_on(&system, &scenario, &traced(&[])).expect("it runs");
     let (_, text) = judged(&scenario, &run);
     for step in

@@ -7,20 +7,21 @@ use std::process::Command;
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
-use elara_base::node::{Message, Node, Reply, Request};
+use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_explanation::Explanation;
 use elara_explore::shrink::explained::explain;
 use elara_report::shrink::explanation_text;
 use elara_run::options::RunOptions;
 use elara_run::run_on;
-use elara_run::systems::{OwnSystem, shipped};
+use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 
 use crate::common;
+use crate::common::clusters::opaque;
 
 /// Systems whose rules few readers know. Their explanations have few steps.
 const SHORT: &[&str] = &["quorum-kv", "txn-kv", "consistent-core", "partition-log"];
@@ -291,7 +292,6 @@ struct Full;
 
 #[derive(Clone, Debug, Hash)]
 struct Silence;
-impl Message for Silence {}
 
 impl Node for Full {
     type Message = Silence;
@@ -313,7 +313,7 @@ fn a_write_that_fails_was_answered() {
         ..Scenario::new("full", SystemChoice::own(), Cluster::of_size(1))
     };
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_on(&OwnSystem::new(|_| Full), &scenario, &options).expect("it runs");
+    let run = run_on(&opaque("own", |_| Full), &scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("it makes no progress");
     assert!(
         explanation.violation.ends_with(" fails, though all faults are over: no room"),
@@ -363,7 +363,7 @@ fn a_crash_between_two_changes_of_the_disk_is_explained_as_one() {
             "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("remover", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_on(&OwnSystem::new(|_| Remover), &scenario, &options).expect("it runs");
+    let run = run_on(&opaque("own", |_| Remover), &scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("the register is gone");
     let text = explanation.lines().join("\n");
     let between = "n1 is interrupted between the removal of a file and the renaming of a file";

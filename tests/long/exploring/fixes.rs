@@ -7,6 +7,7 @@ use elara::run::{RunOptions, run_on};
 use elara::testing::{expect_fixed, expect_ok_on, load_for};
 use serde_json::{Value as Json, json};
 
+use crate::common::clusters::with_state;
 use crate::common::place::Place;
 use crate::common::{failure_of, saved_file};
 
@@ -47,13 +48,13 @@ impl Node for Transfer {
     }
 }
 
-fn transfers(other_steps: u64, is_atomic: bool) -> OwnSystem<Transfer> {
-    OwnSystem::new(move |_| Transfer { other_steps, is_atomic, ..Transfer::default() })
+fn transfers(other_steps: u64, is_atomic: bool) -> Cluster<Transfer> {
+    with_state("own", move |_| Transfer { other_steps, is_atomic, ..Transfer::default() })
         .always("atomic", |nodes| nodes.iter().all(|node| node.recovered != 1))
 }
 
-fn transfers_that_check(other_steps: u64, check: fn(usize)) -> OwnSystem<Transfer> {
-    OwnSystem::new(move |_| Transfer { other_steps, check: Some(check), ..Transfer::default() })
+fn transfers_that_check(other_steps: u64, check: fn(usize)) -> Cluster<Transfer> {
+    with_state("own", move |_| Transfer { other_steps, check: Some(check), ..Transfer::default() })
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn a_panic_that_has_moved_is_not_fixed_and_another_failure_is_not_taken_for_it()
     let scenario = elara::scenario::parse(&buggy, json).expect("it is valid");
     let message = failure_of(|| expect_ok_on(&buggy, &scenario, 1..=1));
     let record = saved_file(&message);
-    let verdict = |system: &OwnSystem<Transfer>| failure_of(|| expect_fixed(system, record));
+    let verdict = |system: &Cluster<Transfer>| failure_of(|| expect_fixed(system, record));
     assert!(verdict(&buggy).contains("Not fixed: the recorded run fails ("));
 
     // With another number of steps, only variations fail.

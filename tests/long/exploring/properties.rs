@@ -11,7 +11,7 @@ use std::{env, fs};
 
 use elara::explore::{Seeds, SweepOptions, sweep};
 use elara::run::{RunOptions, run_on};
-use elara::testing::{load_for, replay_on};
+use elara::testing::replay_on;
 use elara_proptest::cases;
 use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 use proptest::{prop_assert_eq, proptest};
@@ -20,7 +20,6 @@ use temp_dir::TempDir;
 use self::adapter::viewstamped;
 use crate::common::{failure_of, saved_file};
 
-const SCENARIO: &str = "docs/examples/viewstamped/scenario.json";
 const BUG: &str = "log-transfer";
 
 fn config(cases: u32, seed: u64) -> Config {
@@ -32,21 +31,24 @@ fn a_sweep_injects_only_the_faults_that_the_protocol_survives() {
     let system = viewstamped();
     let runs = effort::sample_size(60, 300);
     let options = SweepOptions { seeds: Seeds { from: 1, to: runs }, ..SweepOptions::default() };
-    let report = sweep(&system, &load_for(&system, SCENARIO), &options).expect("it can be run");
+    let report = sweep(&system, &system.scenario(), &options).expect("it can be run");
     assert!(
         report.as_expected() && report.ok == runs,
         "{:?} {:?}",
         report.causes,
         report.unknown_because
     );
-    assert_eq!(report.faults.keys().collect::<Vec<_>>(), ["heal", "link", "partition", "pause"]);
+
+    // The power failures are those with which nodes are lost for good. None restarts.
+    let kinds = ["heal", "link", "partition", "pause", "power-failure"];
+    assert_eq!(report.faults.keys().collect::<Vec<_>>(), kinds);
 }
 
 #[test]
 fn the_protocol_fails_if_the_scenario_asks_for_crashes() {
     let config = Config { max_shrink_iters: 0, ..config(100, 1) };
     let message = failure_of(|| {
-        proptest!(config, |(case in cases(SCENARIO))| {
+        proptest!(config, |(case in cases())| {
             case.set(r#"nemesis={ "swarm": ["crash"] }"#).check(&viewstamped())?;
         });
     });
@@ -56,8 +58,8 @@ fn the_protocol_fails_if_the_scenario_asks_for_crashes() {
 #[test]
 fn a_case_is_the_run_that_a_sweep_makes_of_its_seed() {
     let system = viewstamped();
-    let scenario = load_for(&system, SCENARIO);
-    proptest!(config(20, 1), |(case in cases(SCENARIO))| {
+    let scenario = system.scenario();
+    proptest!(config(20, 1), |(case in cases())| {
         let options = RunOptions { seed: Some(case.seed()), ..RunOptions::default() };
         prop_assert_eq!(case.check(&system)?.digest, run_on(&system, &scenario, &options)?.digest);
     });
@@ -66,7 +68,7 @@ fn a_case_is_the_run_that_a_sweep_makes_of_its_seed() {
 #[test]
 fn a_swarm_keeps_what_a_case_sets() {
     let system = viewstamped();
-    proptest!(config(20, 1), |(case in cases(SCENARIO))| {
+    proptest!(config(20, 1), |(case in cases())| {
         let run = case.set("cluster.nodes=5").check(&system)?;
         prop_assert_eq!(run.overview.cluster.size(), 5);
     });
@@ -80,7 +82,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     let test = |seed| {
         let persistence = Box::new(FileFailurePersistence::Direct(regressions));
         let config = Config { failure_persistence: Some(persistence), ..config(2_000, seed) };
-        proptest!(config, |(case in cases(SCENARIO))| {
+        proptest!(config, |(case in cases())| {
             seeds.borrow_mut().push(case.seed());
             case.without(BUG).check(&viewstamped())?;
         });
@@ -99,7 +101,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     assert!(sample.split("...\n").all(|quote| message.contains(quote)), "{message}");
     assert!(!replay_on(&viewstamped(), saved_file(&message)).violations.is_empty());
     let saved = fs::read_to_string(regressions).expect("proptest has written it");
-    assert!(saved.ends_with(&format!("# shrinks to case = {SCENARIO} --seed {seed}\n")), "{saved}");
+    assert!(saved.ends_with(&format!("# shrinks to case = seed {seed}\n")), "{saved}");
 
     failure_of(|| test(2));
     assert_eq!(seeds.take(), [seed]);

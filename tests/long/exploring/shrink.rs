@@ -13,15 +13,14 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::system::{Description, OptionKind, OptionSchema};
 use elara_base::trace::{Event, Fact, Interest, Stop};
-use elara_checkers::{Checker, Property, Rule, Verdict, Violation, When};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_explore::shrink::{ShrinkError, ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;
-use elara_run::systems::{OwnSystem, System, shipped};
+use elara_run::systems::{System, shipped};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -31,6 +30,8 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
 
 use crate::common;
+use crate::common::clusters::opaque;
+use crate::common::rule::Rule;
 
 /// Says yes to everything.
 struct Yes;
@@ -91,7 +92,7 @@ impl Checker for Recipe {
 }
 
 fn recipe() -> impl System {
-    OwnSystem::new(|_| Yes).checker(Recipe::default)
+    opaque("own", |_| Yes).checker(Recipe::default)
 }
 
 fn at(seconds: u64) -> Instant {
@@ -244,7 +245,7 @@ fn operations_that_only_pass_the_time_are_left_out() {
         ..Scenario::new("patient", SystemChoice::own(), Cluster::of_size(1))
     };
     scenario.network.link.delay = Distribution::Constant(Duration::from_millis(10));
-    let system = OwnSystem::new(|_| Yes).checker(|| Late);
+    let system = opaque("own", |_| Yes).checker(|| Late);
     let shrunk = shrunk(&system, &scenario);
     assert_eq!((shrunk.before.operations, shrunk.after.operations), (61, 1));
     replays(&system, &shrunk);
@@ -268,26 +269,19 @@ impl Node for Shop {
 
 #[test]
 fn a_limit_that_has_to_be_reached_is_lowered() {
-    static SHOP: Description = Description {
-        options: &[OptionSchema {
-            name: "stock",
-            kind: OptionKind::Limit(300),
-            about: "how many there are",
-            exceeds: &[],
-        }],
-        ..Description::new("shop")
-    };
     let never_more = || {
         Rule::new("never-more", "sold", |_, sold, had| {
             if sold <= had { Ok(()) } else { Err(format!("{sold} of {had} are sold")) }
         })
     };
-    let shop = OwnSystem::described(&SHOP, |_, config| Shop(config.number("stock"), 0));
+    let shop = opaque("shop", |config| Shop(config.limit("stock"), 0))
+        .limit("stock", 300)
+        .checker(never_more);
     let scenario = Scenario {
         workload: WorkloadOptions::of(4, &[("buy", 1)]),
-        ..Scenario::new("sale", SystemChoice::of(&SHOP), Cluster::of_size(1))
+        ..Scenario::new("sale", SystemChoice::of(shop.description()), Cluster::of_size(1))
     };
-    let shrunk = shrunk(&shop.checker(never_more), &scenario);
+    let shrunk = shrunk(&shop, &scenario);
     assert!(shrunk.before.operations > 300);
     assert_eq!(shrunk.after.operations, 2, "one, and one more");
 }

@@ -3,9 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::common::clusters::Described;
 use elara::prelude::*;
 use elara_base::history::Value;
+use elara_base::node::Message;
 use elara_base::primitives::time::WallTime;
+use elara_base::system::Description;
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::run_on;
@@ -209,7 +212,7 @@ fn shrunk(system: &dyn System, scenario: &Scenario, checker: &str) -> Shrunk {
 
 #[test]
 fn clocks_of_different_rates_need_time_and_two_writes() {
-    let system = OwnSystem::described(&STAMPS, |_, _| LastWriteWins::default());
+    let system = Described::new(&STAMPS, |_, _| LastWriteWins::default());
     let mut scenario = scenario(
         &system,
         r#""clock": { "drift-ppm": { "uniform": [-500, 500] } },
@@ -224,7 +227,7 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
 
 #[test]
 fn a_request_that_is_never_answered_needs_only_who_blocks_it() {
-    let system = OwnSystem::described(&LOCKS, |_, _| Locks::default());
+    let system = Described::new(&LOCKS, |_, _| Locks::default());
     let mut scenario = scenario(
         &system,
         r#""workload": { "clients": [{ "count": 4 }], "routing": "roaming" },

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use crate::common::clusters::Described;
+use crate::common::rule::Rule;
 use elara_base::node::context::Context;
 use elara_base::node::disk::{FileId, OpenMode};
 use elara_base::node::host::Host;
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{Description, RECOVERY_INTERRUPTED, SystemConfig};
-use elara_checkers::{Checker, Rule};
+use elara_checkers::Checker;
 use elara_explore::failure::failure_scenario;
 use elara_explore::merge::{ShardReport, merge};
 use elara_explore::seeds::{Seeds, Shard};
@@ -20,7 +22,7 @@ use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observ
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::run_on;
-use elara_run::systems::{OwnSystem, System};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 /// Keeps a count on its disk, and forgets to sync it: a power failure may take the count back.
@@ -68,7 +70,7 @@ static COUNTERS: Description = Description {
 };
 
 pub(super) fn counters() -> impl System {
-    OwnSystem::described(&COUNTERS, |_, _| Counter(None, 0)).checker(never_twice)
+    Described::new(&COUNTERS, |_, _| Counter(None, 0)).checker(|| Box::new(never_twice()))
 }
 
 fn scenario() -> Scenario {
@@ -207,7 +209,7 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
 fn failures_behind_a_run_that_is_cut_off_are_kept() {
     // The thread that asks first hangs until the other has made 20 runs. Each starts 6 nodes.
     static STARTS: AtomicU64 = AtomicU64::new(0);
-    let system = OwnSystem::described(&COUNTERS, |_, _| {
+    let system = Described::new(&COUNTERS, |_, _| {
         STARTS.fetch_add(1, Ordering::Relaxed);
         Counter(None, 0)
     });
@@ -223,8 +225,12 @@ fn failures_behind_a_run_that_is_cut_off_are_kept() {
 
     let options = SweepOptions { pool: pool(2), ..over("60") };
     let mut watch = SweepObserver { stop: &stop, ended: &mut |_| {} };
-    let report =
-        sweep_with_observer(&system.checker(never_twice), &scenario(), &options, &mut watch);
+    let report = sweep_with_observer(
+        &system.checker(|| Box::new(never_twice())),
+        &scenario(),
+        &options,
+        &mut watch,
+    );
 
     let found = report.expect("it can be run").failures;
     let expected = swept(&over("3..=15")).failures;
@@ -309,7 +315,7 @@ impl Node for Leaky {
 fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
     let mut scenario = scenario();
     scenario.coverage.clear();
-    let leaky = OwnSystem::described(&COUNTERS, |_, _| Leaky);
+    let leaky = Described::new(&COUNTERS, |_, _| Leaky);
     let mut different = BTreeSet::new();
     let mut watch = SweepObserver {
         stop: &|| None,

@@ -5,6 +5,7 @@
 //! second, one node keeps a register, and the others read and write it for their clients, each with
 //! its own clock.
 
+use std::hash::Hash;
 use std::time::Duration;
 
 use elara_base::claim::Claim;
@@ -12,7 +13,7 @@ use elara_base::claim::versioning::Stamp;
 use elara_base::history::{Value, functions};
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
-use elara_base::node::{Message, Node, Reply, ReplyToken, Request};
+use elara_base::node::{Node, Reply, ReplyToken, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::WallTime;
 use elara_patterns::clock_bound_wait::ClockBoundWait;
@@ -21,10 +22,10 @@ use elara_patterns::versioned_value::VersionedStore;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 
 use crate::common::Mutants;
+use crate::common::clusters::opaque;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -42,7 +43,6 @@ enum Stamped {
     Question(HybridTime),
     Answer(HybridTime),
 }
-impl Message for Stamped {}
 
 struct Clocked {
     mistake: Mistake,
@@ -126,13 +126,13 @@ fn scenario(more: &str) -> Scenario {
     Scenario::parse("clocks.json", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn run<N: Node>(
+fn run<N: Node<Message: Hash>>(
     node: impl Fn() -> N + Send + Sync + 'static,
     scenario: &Scenario,
     seed: u64,
 ) -> RunReport {
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| node()), scenario, &options)
+    run_on(&opaque("own", move |_| node()), scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -186,7 +186,6 @@ enum Wire {
     Get(ReplyToken, Version),
     Got(ReplyToken, Value),
 }
-impl Message for Wire {}
 
 struct Server {
     wait: Wait,

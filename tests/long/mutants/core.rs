@@ -16,7 +16,6 @@ use elara_patterns::emergent_leader::Member;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_systems::components::core_state::{MemberReport, Owners};
 use elara_systems::components::fenced_store::StoreAction;
@@ -26,6 +25,7 @@ use elara_systems::consistent_core::{
 };
 
 use crate::common::Mutants;
+use crate::common::clusters::Described;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -208,8 +208,7 @@ impl Node for Careless {
 }
 
 fn run(mistake: Mistake, scenario: &Scenario, seed: u64) -> RunReport {
-    let system =
-        OwnSystem::described(&DESCRIPTION, move |_, config| Careless::new(mistake, config));
+    let system = Described::new(&DESCRIPTION, move |_, config| Careless::new(mistake, config));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }

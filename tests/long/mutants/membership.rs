@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::common::clusters::Described;
 use elara_base::claim::Claim;
 use elara_base::claim::membership::Membership;
 use elara_base::claim::ownership::{KeyRange, Ownership};
@@ -22,7 +23,6 @@ use elara_patterns::gossip_dissemination::{Record, Records, Version};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
@@ -361,7 +361,7 @@ fn explain(mistake: Mistake, tail: HealScope, seed: u64) -> RunReport {
     };
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(
-        &OwnSystem::described(&TELLERS, move |_, _| Teller::new(mistake, detects)),
+        &Described::new(&TELLERS, move |_, _| Teller::new(mistake, detects)),
         &scenario,
         &options,
     )
@@ -392,7 +392,7 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
         cut(7_500, &alone, 400),
     ];
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    let system = OwnSystem::described(&GREETERS, move |_, _| Greeter::new(mistake));
+    let system = Described::new(&GREETERS, move |_, _| Greeter::new(mistake));
     run_on(&system, &scenario(&GREETERS, nodes as usize, faults), &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }

@@ -6,12 +6,12 @@
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_systems::partition_log::description::{DESCRIPTION, settings};
 use elara_systems::partition_log::{PartitionLog, Parts, Settings};
 
 use crate::common::Mutants;
+use crate::common::clusters::Described;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +98,7 @@ fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse("mutants", TROUBLE.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
-    let system = OwnSystem::described(&DESCRIPTION, move |_, config| {
+    let system = Described::new(&DESCRIPTION, move |_, config| {
         PartitionLog::new(Settings { parts: parts(mistake), ..settings(config) })
     });
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

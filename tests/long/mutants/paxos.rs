@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
+use elara_base::node::Node;
 use elara_base::node::context::Context;
-use elara_base::node::{Message, Node};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{LogIndex, NodeId};
 use elara_base::primitives::random::Probability;
@@ -20,7 +20,6 @@ use elara_patterns::paxos::{Acceptor, BallotNumber, Proposal, Proposer};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
@@ -28,6 +27,7 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 use crate::common::Mutants;
+use crate::common::clusters::opaque;
 
 const NODES: usize = 5;
 /// How many slots are filled.
@@ -61,7 +61,6 @@ enum Letter {
     Accept(u64, Proposal<u64>),
     Accepted(u64, BallotNumber),
 }
-impl Message for Letter {}
 
 /// The attempt of this node.
 struct Attempt {
@@ -255,7 +254,7 @@ fn run(mistake: Mistake, faults: Vec<ScheduledFault>, seed: u64) -> RunReport {
     link.delay = Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(8));
     link.loss = Probability::per_million(20_000);
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| Racer::new(mistake)), &scenario, &options)
+    run_on(&opaque("own", move |_| Racer::new(mistake)), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 

@@ -7,11 +7,11 @@ use elara_patterns::lamport_clock::Timestamp;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_systems::quorum_kv::description::{DESCRIPTION, settings};
 use elara_systems::quorum_kv::object::write_cart;
 use elara_systems::quorum_kv::{Parts, QuorumKv};
 
+use crate::common::clusters::Described;
 use crate::common::{Mutants, load};
 
 const CARTS: &str = "scenarios/patterns/18-version-vector.json";
@@ -19,8 +19,7 @@ const REGISTERS: &str = "scenarios/patterns/22-lamport-clock.json";
 
 fn run(file: &str, parts: Parts, seed: u64) -> RunReport {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
-    let system =
-        OwnSystem::described(&DESCRIPTION, move |id, _| QuorumKv::new(id, settings, parts));
+    let system = Described::new(&DESCRIPTION, move |id, _| QuorumKv::new(id, settings, parts));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, &load(file), &options).unwrap_or_else(|error| panic!("{error}"))
 }

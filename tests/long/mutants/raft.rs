@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara_base::claim::{Claim, Role};
+use elara_base::node::Node;
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
-use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 
 use crate::common::Mutants;
+use crate::common::clusters::opaque;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,6 @@ enum Letter {
     /// Through where the logs agree, or where they may: half as far.
     Reply(u64, Result<u64, u64>),
 }
-impl Message for Letter {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
@@ -397,7 +396,7 @@ fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let scenario = Scenario::parse("plain-raft", TROUBLE.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| Plain::new(mistake)), &scenario, &options)
+    run_on(&opaque("own", move |_| Plain::new(mistake)), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 

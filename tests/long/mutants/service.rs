@@ -15,7 +15,6 @@ use elara_patterns::replicated_log::Position;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_systems::components::codec::{Reader, Writer};
 use elara_systems::components::engine::{Command, Engine, EngineContext, EngineTimer, Output};
@@ -29,6 +28,7 @@ use elara_systems::raft_kv::description::{DESCRIPTION, settings};
 use elara_systems::raft_kv::{self, Settings};
 
 use crate::common::Mutants;
+use crate::common::clusters::Described;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -294,13 +294,13 @@ fn with_engine(
     Replicated::new(ServiceSettings { engine: (engine, mistake), options, rules, state })
 }
 
-fn run<N: Node>(
+fn run<N: Node<Message: elara_base::node::Message>>(
     node: fn(Mistake, &SystemConfig) -> N,
     mistake: Mistake,
     scenario: &Scenario,
     seed: u64,
 ) -> RunReport {
-    let system = OwnSystem::described(&DESCRIPTION, move |_, config| node(mistake, config));
+    let system = Described::new(&DESCRIPTION, move |_, config| node(mistake, config));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }

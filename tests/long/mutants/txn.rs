@@ -4,12 +4,13 @@
 //! Both systems are the plainest that there are. In the first, every node begins transactions in
 //! which all take part. In the second, a range is cut in two while others write to it.
 
+use std::hash::Hash;
 use std::time::Duration;
 
 use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
 use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::node::Node;
 use elara_base::node::context::Context;
-use elara_base::node::{Message, Node};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::Probability;
@@ -19,13 +20,13 @@ use elara_patterns::two_phase_commit::{Coordinator, Participant};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 
 use crate::common::Mutants;
+use crate::common::clusters::opaque;
 
 const NODES: u64 = 4;
 /// A transaction's name is its coordinator's number times this, and a count.
@@ -52,7 +53,6 @@ enum Letter {
     InDoubt(u64),
     Decided(u64, bool),
 }
-impl Message for Letter {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
@@ -192,7 +192,11 @@ impl Node for Voter {
     }
 }
 
-fn run<N: Node>(node: impl Fn() -> N + Send + Sync + 'static, loss: u64, seed: u64) -> RunReport {
+fn run<N: Node<Message: Hash>>(
+    node: impl Fn() -> N + Send + Sync + 'static,
+    loss: u64,
+    seed: u64,
+) -> RunReport {
     let mut scenario = Scenario {
         workload: WorkloadOptions::default(),
         duration: Duration::from_secs(2),
@@ -202,7 +206,7 @@ fn run<N: Node>(node: impl Fn() -> N + Send + Sync + 'static, loss: u64, seed: u
     link.delay = Distribution::Uniform(millis(1), millis(8));
     link.loss = Probability::per_million(loss);
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&OwnSystem::new(move |_| node()), &scenario, &options)
+    run_on(&opaque("own", move |_| node()), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -247,7 +251,6 @@ enum Order {
     Split,
     Take(KeyInterval),
 }
-impl Message for Order {}
 
 /// Nodes 0 and 1 have the keys, and node 2 writes and orders the split.
 struct Keeper {

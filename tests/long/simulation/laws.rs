@@ -16,10 +16,8 @@ use proptest::prelude::{Strategy, any};
 use proptest::sample::{select, subsequence};
 use serde_json::json;
 
+use crate::common::clusters::with_state;
 use crate::sample::sample;
-
-static WITNESSES: Description =
-    Description { promises: Some(&[]), ..Description::new("witnesses") };
 
 const TIMERS: u64 = 5;
 const DELAYS_MS: [u64; 8] = [0, 1, 3, 10, 30, 100, 150, 400];
@@ -97,23 +95,25 @@ impl World {
         self.faults.iter().any(|kind| kind.starts_with(prefix))
     }
 
-    fn system(&self, findings: &Findings) -> OwnSystem<Witness> {
+    fn system(&self, findings: &Findings) -> Cluster<Witness> {
         let world = self.clone();
         let findings = findings.clone();
-        let witness = move |_, _: &SystemConfig| Witness {
+        let witness = move |_: &NodeConfig| Witness {
             findings: findings.clone(),
             is_ordered: world.is_ordered,
             loses_power: world.has_fault("power"),
             has_clock_faults: world.has_fault("clock"),
             ..Witness::default()
         };
-        OwnSystem::described(&WITNESSES, witness)
+        with_state("witnesses", witness)
+            .promises(&[])
             .always("has-started", |nodes| nodes.iter().all(|node| node.file.is_some()))
     }
 }
 
 fn parse(text: &str) -> Scenario {
-    Scenario::parse_with(&[&WITNESSES], "laws", text.as_bytes(), &[]).unwrap()
+    elara::scenario::parse(&with_state("witnesses", |_| Witness::default()).promises(&[]), text)
+        .unwrap()
 }
 
 fn run(system: &dyn System, scenario: &Scenario) -> RunReport {
@@ -157,8 +157,6 @@ struct Status {
     /// The most that the receiver has ever reported, also before it restarted.
     yours: Progress,
 }
-
-impl Message for Status {}
 
 #[derive(Debug, Default)]
 struct Witness {

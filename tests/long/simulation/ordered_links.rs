@@ -18,7 +18,6 @@ use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::options::RecordingLevel;
@@ -28,6 +27,7 @@ use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 
 use crate::common::builder::SimulationBuilder;
+use crate::common::clusters::Described;
 
 static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCRIPTION };
 
@@ -108,11 +108,11 @@ impl Checker for Arrivals {
 }
 
 fn run(seed: u64, ordered: bool) -> RunReport {
-    let system = OwnSystem::described(&STREAMS, move |_, _| Streamer {
+    let system = Described::new(&STREAMS, move |_, _| Streamer {
         is_strict: ordered,
         ..Streamer::default()
     })
-    .checker(Arrivals::default);
+    .checker(|| Box::<Arrivals>::default());
     let rare = Probability::per_million(10_000);
     let link = LinkOptions {
         delay: Distribution::Uniform(Duration::from_micros(500), Duration::from_millis(20)),

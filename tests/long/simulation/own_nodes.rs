@@ -11,12 +11,11 @@ use std::time::Duration;
 use elara_base::history::{Value, functions};
 use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
-use elara_base::system::Description;
 use elara_explore::testing::{expect_ok, expect_ok_on, replay_on};
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;
-use elara_run::systems::OwnSystem;
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -25,6 +24,7 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::Nemesis;
 
 use self::example::own_node as counters;
+use crate::common::clusters::opaque;
 use crate::common::place::Place;
 use crate::common::{failure_of, saved_file};
 
@@ -83,13 +83,15 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     let run = replay_on(&counters::counters(), file);
     assert_eq!(run.verdict, RunVerdict::Violation);
     // Another system makes another run of it.
-    let other = OwnSystem::described(&counters::COUNTERS, |_, _| Register::default())
-        .checker(counters::never_twice);
+    let other = opaque("counters", |_| Register::default())
+        .promises(&["progress"])
+        .checker(counters::NeverTwice::default);
     let message = failure_of(|| drop(replay_on(&other, file)));
     let changed = "the run is the same each time, so the code has changed";
     assert!(message.contains(changed), "{message}");
-    let leaky =
-        OwnSystem::described(&counters::COUNTERS, |_, _| Leaky).checker(counters::never_twice);
+    let leaky = opaque("counters", |_| Leaky)
+        .promises(&["progress"])
+        .checker(counters::NeverTwice::default);
     let message = failure_of(|| drop(replay_on(&leaky, file)));
     assert!(message.contains("the nodes are not deterministic; the first event that differs is\n"));
     assert!(message.lines().any(|line| line.contains("n1 is life ")), "{message}");
@@ -135,7 +137,7 @@ impl Node for Register {
 /// A checker of ours is named, the custom one is there all the same.
 #[test]
 fn our_checkers_judge_ones_own_nodes_too() {
-    let system = OwnSystem::new(|_| Register::default()).checker(counters::never_twice);
+    let system = opaque("own", |_| Register::default()).checker(counters::NeverTwice::default);
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
     let workload = WorkloadOptions {
         keys: 1,
@@ -167,7 +169,7 @@ fn our_checkers_judge_ones_own_nodes_too() {
 
 #[test]
 fn ones_own_nodes_may_have_functions_of_their_own() {
-    let system = OwnSystem::new(|_| Register::default()).checker(counters::never_twice);
+    let system = opaque("own", |_| Register::default()).checker(counters::NeverTwice::default);
     let workload = WorkloadOptions::of(2, &[("increment-twice", 1)]);
     let scenario = Scenario { workload, system: SystemChoice::own(), ..calm() };
     let systems = [scenario.system.description];
@@ -182,16 +184,17 @@ fn ones_own_nodes_may_have_functions_of_their_own() {
 /// Nodes need not know the reads by which ours are audited.
 #[test]
 fn nodes_that_answer_no_read_are_judged_by_their_own_checker() {
-    let deaf = OwnSystem::described(&DEAF, |_, _| Deaf(0)).checker(counters::never_twice);
+    let deaf = opaque("deaf", |_| Deaf(0)).promises(&[]).checker(counters::NeverTwice::default);
     expect_ok_on(
         &deaf,
-        &Scenario { name: "deaf-counters".into(), system: SystemChoice::of(&DEAF), ..calm() },
+        &Scenario {
+            name: "deaf-counters".into(),
+            system: SystemChoice::of(deaf.description()),
+            ..calm()
+        },
         1..=3,
     );
 }
-
-/// It promises nothing that a checker of elara judges.
-static DEAF: Description = Description { promises: Some(&[]), ..Description::new("deaf") };
 
 /// A counter that answers no read.
 struct Deaf(u64);

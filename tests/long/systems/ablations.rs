@@ -9,7 +9,7 @@ use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::random::Probability;
 use elara_base::system::{Ablation, Description};
 use elara_explore::ablate::{AblateOptions, ablate};
-use elara_run::systems::{OwnSystem, System};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;
@@ -17,6 +17,7 @@ use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 
 use crate::common;
+use crate::common::clusters::Described;
 
 /// A system of your own is held to its ablations like those that come with elara.
 #[test]
@@ -30,7 +31,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         }],
         ..Description::new("placebo")
     };
-    let mute = |is_mute: bool| OwnSystem::described(&PLACEBO, move |_, _| Echo { is_mute });
+    let mute = |is_mute: bool| Described::new(&PLACEBO, move |_, _| Echo { is_mute });
     let pair = PairedRun {
         off: vec!["pre-vote".into()],
         violates: vec!["progress".into()],

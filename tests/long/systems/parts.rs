@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::common::clusters::Described;
 use elara_base::claim::Claim;
 use elara_base::history::{Value, functions};
 use elara_base::node::context::{Context, PartContext};
@@ -14,7 +15,6 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{Description, SessionSupport, SystemConfig};
 use elara_run::report::RunVerdict;
-use elara_run::systems::OwnSystem;
 use elara_run::{options::RunOptions, run_on};
 use elara_scenario::Scenario;
 use elara_systems::components::key_value::Update;
@@ -156,7 +156,7 @@ static HUB: Description = Description {
 
 #[test]
 fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
-    let system = OwnSystem::described(&HUB, |_, _| Hub::new());
+    let system = Described::new(&HUB, |_, _| Hub::new());
     let file = r#"{ "elara": 1, "name": "hub", "system": { "kind": "hub" },
         "cluster": { "nodes": 5 },
         "workload": {

@@ -2,7 +2,7 @@
 
 use elara::book::system;
 use elara::testing::{load, replay_on};
-use elara_proptest::cases;
+use elara_proptest::cases_of;
 use proptest::proptest;
 use proptest::test_runner::{Config, RngSeed};
 
@@ -22,7 +22,7 @@ proptest! {
     #![proptest_config(config(effort::sample_size(25, 500)))]
 
     #[test]
-    fn raft_is_safe(nodes in 3..=5, case in cases("scenarios/raft-kv/swarm.json")) {
+    fn raft_is_safe(nodes in 3..=5, case in cases_of("scenarios/raft-kv/swarm.json")) {
         case.set(format!("cluster.nodes={nodes}")).check(system("raft-kv"))?;
     }
 }
@@ -32,7 +32,7 @@ fn without_a_majority_quorum_the_property_fails_and_shrinks() {
     // The same cases each time, because some failures need more faults than others.
     let config = Config { rng_seed: RngSeed::Fixed(1), ..config(100) };
     let message = failure_of(|| {
-        proptest!(config, |(case in cases("scenarios/raft-kv/swarm.json"))| {
+        proptest!(config, |(case in cases_of("scenarios/raft-kv/swarm.json"))| {
             case.without("majority-quorum").check(system("raft-kv"))?;
         });
     });

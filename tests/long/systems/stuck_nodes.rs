@@ -10,6 +10,7 @@ use elara_explore::sweep::{SweepOptions, sweep};
 use elara_scenario::Scenario;
 use proptest::sample::select;
 
+use crate::common::clusters::opaque;
 use crate::common::replicas::{self, Observer, Repair};
 use crate::sample::sample;
 use crate::stuck::{Store, assert_none_passes, settings};
@@ -34,7 +35,7 @@ fn no_stuck_node_passes() {
         "cluster": { "nodes": 1 }, "network": { "delay": "1ms" } }"#;
     assert_none_passes(effort::sample_size(200, 1_000), |case| {
         let defect = case.defect;
-        let system = OwnSystem::new(move |_| Store::new(defect));
+        let system = opaque("own", move |_| Store::new(defect));
         let set = [&case.set[..], &[Store::CHECKS.to_owned()]].concat();
         let scenario = Scenario::parse_with(&[system.description()], "stuck", text, &set).unwrap();
         run_on(&system, &scenario, &RunOptions::default()).unwrap()

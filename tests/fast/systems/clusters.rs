@@ -1,0 +1,328 @@
+//! The builder of clusters: kinds, actions, twins, settings, and the default scenario.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use elara::explore::{Pool, Seeds, SweepOptions, sweep};
+use elara::prelude::*;
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+use elara::testing::replay_on;
+use proptest::prelude::*;
+
+use crate::common::{failure_of, saved_file};
+
+/// A message of another crate: it has no `Hash`, and a field names its kind.
+#[derive(Clone, Debug)]
+struct Foreign {
+    kind: ForeignKind,
+    weight: f64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum ForeignKind {
+    Heartbeat,
+    Deposit,
+}
+
+#[derive(Debug)]
+struct Deposit(u64);
+
+/// Sends heartbeats, and suspects each peer that was silent for ten of them.
+#[derive(Debug)]
+struct Peer {
+    config: NodeConfig,
+    period: Duration,
+    ticks: u64,
+    /// The tick at which it last heard each node.
+    heard: Vec<u64>,
+    received: f64,
+}
+
+impl Peer {
+    fn new(config: &NodeConfig, period: Duration) -> Self {
+        let heard = vec![0; config.cluster_size()];
+        Self { config: config.clone(), period, ticks: 0, heard, received: 0.0 }
+    }
+
+    fn suspects(&self) -> usize {
+        let is_silent = |node: &usize| self.heard[*node] + 10 < self.ticks;
+        (0..self.heard.len())
+            .filter(|node| *node != self.config.id().index())
+            .filter(is_silent)
+            .count()
+    }
+
+    #[expect(clippy::unused_self, clippy::needless_pass_by_value, reason = "it is a handler")]
+    fn deposit(&mut self, deposit: Deposit, ctx: &mut Context<'_, Self>) {
+        ctx.broadcast(&Foreign { kind: ForeignKind::Deposit, weight: deposit.0 as f64 });
+    }
+}
+
+impl Node for Peer {
+    type Message = Foreign;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), self.period);
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.ticks += 1;
+        ctx.broadcast(&Foreign { kind: ForeignKind::Heartbeat, weight: 0.0 });
+        ctx.set_timer((), self.period);
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Foreign, _: &mut Context<'_, Self>) {
+        self.heard[from.index()] = self.ticks;
+        self.received = self.received.max(message.weight);
+    }
+}
+
+/// A second type of node, which only listens.
+#[derive(Debug, Default)]
+struct Auditor {
+    senders: BTreeSet<NodeId>,
+}
+
+impl Node for Auditor {
+    type Message = Foreign;
+    type Timer = ();
+
+    fn on_message(&mut self, from: NodeId, _: Foreign, _: &mut Context<'_, Self>) {
+        self.senders.insert(from);
+    }
+}
+
+const PERIOD: Duration = Duration::from_millis(50);
+
+fn peers(count: impl elara::system::NodeCount, period: Duration) -> Nodes<Peer, f64, ()> {
+    Nodes::new("peer", count, move |config| Peer::new(config, period))
+        .show(|peer| peer.received)
+        .message_kind(|message| &message.kind)
+}
+
+fn depositors() -> Cluster<Peer> {
+    let peers = peers(3, PERIOD).action(|random, _| Deposit(random.below(10)), Peer::deposit);
+    Cluster::new("bank", peers)
+}
+
+fn run(cluster: &Cluster<Peer>, seed: u64) -> RunReport {
+    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+    run_on(cluster, &cluster.scenario(), &options).expect("it is valid")
+}
+
+#[test]
+fn a_cluster_that_makes_no_sense_is_refused_before_any_run() {
+    let auditors = |name| Nodes::new(name, 1, |_| Auditor::default());
+    let messages = [
+        failure_of(|| drop(Cluster::new("a", peers(2, PERIOD).may_lose(3)))),
+        failure_of(|| drop(Cluster::new("a", peers(2..=5, PERIOD).may_stop(3)))),
+        failure_of(|| drop(Cluster::new("a", peers(5, PERIOD).may_lose(2).may_stop(1)))),
+        failure_of(|| drop(Cluster::new("a", peers(0, PERIOD)))),
+        failure_of(|| drop(Cluster::new("a", peers(2, PERIOD).twins(2)))),
+        failure_of(|| drop(depositors().nodes(auditors("peer")))),
+        failure_of(|| drop(depositors().nodes(auditors("auditor").spared().may_lose(1)))),
+        failure_of(|| drop(depositors().limit("batch", 0))),
+        failure_of(|| drop(depositors().limit("batch", 4).switch("batch"))),
+        failure_of(|| drop(depositors().safeguard("fsync", "No fsync.").without("fsnc"))),
+        failure_of(|| drop(depositors().set("tail=majority").scenario())),
+        failure_of(|| drop(depositors().ordered_links().set("network.ordered=false").scenario())),
+        failure_of(|| {
+            drop(depositors().nodes(auditors("auditor")).set("cluster.nodes=4").scenario())
+        }),
+        failure_of(|| {
+            drop(Cluster::new("a", peers(5, PERIOD).may_lose(2)).set("cluster.nodes=1").scenario());
+        }),
+    ];
+    expect_test::expect_file!["golden/senseless_clusters.txt"]
+        .assert_eq(&(messages.join("\n") + "\n"));
+}
+
+#[test]
+fn the_default_scenario_suits_timers_of_microseconds_and_of_minutes() {
+    for period in [Duration::from_micros(200), PERIOD, Duration::from_secs(60)] {
+        Cluster::new("detector", peers(3, period))
+            .sometimes("suspicion", |nodes| nodes.iter().any(|node| node.suspects() > 0))
+            .eventually("trust", |nodes| nodes.iter().all(|node| node.suspects() == 0))
+            .expect_ok(1..=24);
+    }
+}
+
+#[test]
+fn a_failure_shrinks_to_the_action_that_it_needs_and_its_record_replays() {
+    let cluster =
+        depositors().always("small", |nodes| nodes.iter().all(|node| node.received < 9.0));
+    let message = failure_of(|| cluster.expect_ok(1..=20));
+
+    let actions = message.lines().filter(|line| line.contains("Deposit(9)"));
+    assert_eq!(actions.count(), 1, "{message}");
+    assert!(replay_on(&cluster, saved_file(&message)).fails());
+}
+
+#[test]
+fn steps_name_actions_and_the_kinds_of_foreign_messages() {
+    let cluster =
+        depositors().always("small", |nodes| nodes.iter().all(|node| node.received < 9.0));
+    let verdict = |amount: u64| {
+        let json = format!(
+            r#"{{ "elara": 1, "name": "by-hand", "duration": "1s", "steps": [
+                {{ "action": "Deposit({amount})", "on": "n1" }},
+                {{ "deliver": "deposit", "from": "n1", "to": "n2" }}
+            ] }}"#
+        );
+        let scenario = elara::scenario::parse(&cluster, &json).unwrap();
+        run_on(&cluster, &scenario, &RunOptions::default()).unwrap().verdict
+    };
+    assert_eq!(verdict(8), RunVerdict::Ok);
+    assert_eq!(verdict(9), RunVerdict::Violation);
+}
+
+#[test]
+fn a_sweep_says_what_it_has_tested() {
+    let cluster = depositors().always("true", |_| true);
+    let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
+    let report = sweep(&cluster, &cluster.scenario(), &options).unwrap();
+
+    let lines = report.exposure.summary(&report.faults_off);
+    let lines: Vec<_> = lines.iter().map(|(label, text)| format!("{label}: {text}\n")).collect();
+    expect_test::expect_file!["golden/tested.txt"].assert_eq(&lines.concat());
+}
+
+#[test]
+fn the_first_failure_is_the_same_for_any_number_of_threads() {
+    let cluster = depositors().always("rare", |nodes| {
+        nodes.iter().all(|node| node.suspects() < 2 || node.received < 9.0)
+    });
+    let first_failure = |threads: usize| {
+        let options = SweepOptions {
+            seeds: Seeds { from: 1, to: 500 },
+            failures_max: 1.try_into().ok(),
+            pool: Pool::new(threads.try_into().unwrap()),
+            ..SweepOptions::default()
+        };
+        let run = sweep(&cluster, &cluster.scenario(), &options).unwrap().first_failure.unwrap();
+        (run.seed, run.digest)
+    };
+    let alone = first_failure(1);
+    assert_eq!([first_failure(2), first_failure(7)], [alone.clone(), alone.clone()]);
+
+    let message = failure_of(|| cluster.expect_ok_for(Duration::from_secs(60)));
+    assert!(message.contains(&format!("ELARA_SEED={} ", alone.0)), "{message}");
+}
+
+#[test]
+fn seeds_vary_the_sizes_and_the_settings() {
+    let seen = Arc::new(Mutex::new(BTreeSet::new()));
+    let shared = Arc::clone(&seen);
+    let nodes = Nodes::new("peer", 2..=3, move |config| {
+        shared.lock().unwrap().extend([
+            format!("{} nodes", config.cluster_size()),
+            format!("pre-vote {}", config.is_on("pre-vote")),
+            format!("reads {}", config.choice("reads")),
+            format!("full batch {}", config.limit("batch") == 64),
+            format!("fsync {}", config.is_on("fsync")),
+        ]);
+        Peer::new(config, PERIOD)
+    });
+
+    Cluster::new("settings", nodes.message_kind(|message| &message.kind))
+        .switch("pre-vote")
+        .choice("reads", &["lease", "index"])
+        .limit("batch", 64)
+        .safeguard("fsync", "Nothing is synced.")
+        .always("true", |_| true)
+        .expect_ok(1..=30);
+    assert_eq!(seen.lock().unwrap().len(), 9, "{seen:?}");
+    assert!(!seen.lock().unwrap().contains("fsync false"));
+}
+
+#[test]
+fn twins_share_an_id_and_invariants_see_neither() {
+    let cluster = Cluster::new("twins", peers(4, PERIOD).twins(1))
+        .nodes(Nodes::new("auditor", 1, |_| Auditor::default()))
+        .always("honest", |nodes| nodes.iter().all(|node| node.config.id() != NodeId(0)))
+        .eventually("four-senders", |nodes| {
+            nodes.of::<Auditor>().iter().all(|auditor| auditor.senders.len() == 4)
+        });
+    cluster.expect_ok(1..=20);
+
+    let names = cluster.scenario().cluster.names;
+    assert_eq!(names, ["peer1", "peer2", "peer3", "peer4", "auditor1", "peer1-twin"]);
+}
+
+/// Registers on one node.
+#[derive(Debug, Default)]
+struct Store {
+    values: BTreeMap<Value, Value>,
+}
+
+impl Node for Store {
+    type Message = ();
+    type Timer = ();
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let Request { token, operation, .. } = request;
+        if operation.is_read() {
+            let value = self.values.get(&operation.key).cloned().unwrap_or(Value::Nil);
+            ctx.reply(token, Reply::ok(value));
+        } else {
+            self.values.insert(operation.key, operation.value);
+            ctx.reply(token, Reply::ok(Value::Nil));
+        }
+    }
+}
+
+#[test]
+fn clients_alone_find_a_store_that_forgets() {
+    let store = || Cluster::of(1, |_| Store::default()).clients(&workload::REGISTER);
+    store().expect_ok(1..=10);
+
+    let message = failure_of(|| store().survives([Fault::Crash]).expect_ok(1..=50));
+    assert!(message.contains("(linearizability)"), "{message}");
+}
+
+#[test]
+fn a_failure_shows_the_states_of_each_type_of_node_apart() {
+    let nodes = Nodes::new("peer", 2, |config| Peer::new(config, PERIOD));
+    let cluster = Cluster::new("types", nodes.message_kind(|message| &message.kind))
+        .nodes(Nodes::new("auditor", 1, |_| Auditor::default()))
+        .assumes_no([Fault::Partition])
+        .always("silent", |nodes| nodes.of::<Auditor>().iter().all(|node| node.senders.is_empty()));
+
+    let message = failure_of(|| cluster.expect_ok(1..=1));
+    assert!(message.contains("\n  auditor1: Auditor { senders: {peer"), "{message}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: effort::sample_size(60, 3_000),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    /// The faults may take any number of nodes for a while. In the end, each kind has lost at most
+    /// as many as it tolerates.
+    #[test]
+    fn no_run_loses_more_nodes_of_a_kind_than_it_tolerates(
+        (peer_count, peers_lost) in (1..=5_usize).prop_flat_map(|count| (Just(count), 0..count)),
+        (auditor_count, auditors_lost) in
+            (1..=3_usize).prop_flat_map(|count| (Just(count), 0..=count)),
+        crashes: bool,
+        seed in 1..10_000_u64,
+    ) {
+        let auditors = Nodes::new("auditor", auditor_count, |_| Auditor::default());
+        let cluster = Cluster::new("kinds", peers(peer_count, PERIOD).may_lose(peers_lost))
+            .nodes(auditors.may_lose(auditors_lost))
+            .survives(crashes.then_some(Fault::Crash))
+            .eventually("enough", move |nodes| {
+                // Auditors send nothing, so they are always suspected.
+                let hears_enough = |node: &Peer| node.suspects() <= peers_lost + auditor_count;
+                nodes.iter().count() >= peer_count - peers_lost
+                    && nodes.of::<Auditor>().iter().count() >= auditor_count - auditors_lost
+                    && nodes.iter().all(hears_enough)
+            });
+
+        let run = run(&cluster, seed);
+        prop_assert!(!run.fails(), "{run}");
+    }
+}
