@@ -264,7 +264,7 @@ impl Statements {
             relies_on: self.assumptions().leak(),
             fault_points: self.fault_points.clone().leak(),
             options: [base.options, &self.options].concat().leak(),
-            ablations: Vec::from_iter(self.safeguards.iter().map(ablation)).leak(),
+            ablations: self.safeguards.iter().map(ablation).collect::<Vec<_>>().leak(),
             promises: self.promises.clone().map(|promises| &*promises.leak()),
             workloads: Vec::from_iter(own_workload.map(|own| own as &dyn OwnWorkload)).leak(),
             sessions: self.sessions,

@@ -156,6 +156,7 @@ pub fn sweep() -> SweepReport {
             operations_in_faults: 5_000,
             steps: 0,
             lossy_power_failures: 2,
+            ..Exposure::default()
         },
         coverage: BTreeMap::from([("raft.elected".into(), 79), ("wal.torn-tail-cut".into(), 2)]),
         never_reached: ["raft.joint-left".to_owned()].into(),

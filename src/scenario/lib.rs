@@ -274,6 +274,7 @@ impl Scenario {
     ///
     /// # Errors
     /// As [`parse`](Self::parse).
+    #[doc(hidden)]
     pub fn parse_with(
         systems: &[&'static Description],
         file: &str,

@@ -128,7 +128,7 @@ fn a_cluster_that_makes_no_sense_is_refused_before_any_run() {
         failure_of(|| drop(depositors().set("tail=majority").scenario())),
         failure_of(|| drop(depositors().ordered_links().set("network.ordered=false").scenario())),
         failure_of(|| {
-            drop(depositors().nodes(auditors("auditor")).set("cluster.nodes=4").scenario())
+            drop(depositors().nodes(auditors("auditor")).set("cluster.nodes=4").scenario());
         }),
         failure_of(|| {
             drop(Cluster::new("a", peers(5, PERIOD).may_lose(2)).set("cluster.nodes=1").scenario());

@@ -84,7 +84,7 @@ impl Node for Replica {
     }
 
     fn on_message(&mut self, _: NodeId, message: Self::Message, ctx: &mut Context<'_, Self>) {
-        self.step(ctx, |paxos| paxos.handle_incoming(message.0));
+        self.step(ctx, |paxos| paxos.handle_incoming(message));
     }
 
     fn on_link(&mut self, peer: NodeId, state: LinkState, ctx: &mut Context<'_, Self>) {

@@ -152,7 +152,7 @@ impl Node for Replica {
 
     fn on_message(&mut self, _: NodeId, message: Self::Message, ctx: &mut Context<'_, Self>) {
         // raft returns an error for obsolete messages, which can be ignored.
-        self.step(ctx, |raft| raft.step(message.0));
+        self.step(ctx, |raft| raft.step(message));
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {

@@ -51,7 +51,7 @@ impl Node for Controller {
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Context<'_, Self>) {
         match message {
             Message::Heartbeat { restarts, version } => {
-                self.on_heartbeat(from, restarts, version, ctx)
+                self.on_heartbeat(from, restarts, version, ctx);
             }
             Message::AlterIsr { version, isr } => {
                 if version == self.metadata.partition.version && isr.is_disjoint(&self.fenced) {
