@@ -14,6 +14,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::system::AtMost;
 use elara_base::trace::{Absence, CommandEnd, FaultKind, Health, LinkSet, LossReason};
 use elara_checkers::Checkers;
 use proptest::collection::vec;
@@ -24,8 +25,7 @@ use proptest::sample::select;
 use crate::Simulation;
 use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
-use crate::world::cluster::Cluster;
-use crate::world::cluster::KindTolerance;
+use crate::world::cluster::{Cluster, KindTolerance};
 use crate::world::fault::{
     ClockFault, DamageKind, DiskFault, DropMessage, Fault, FaultEnd, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
@@ -33,7 +33,6 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, Network};
-use elara_base::system::AtMost;
 
 const NODES: u32 = 5;
 
