@@ -107,16 +107,14 @@ fn a_key_for_servers_is_rejected_as_such() {
 
 #[test]
 fn invariants_see_the_state_of_the_service_which_sees_its_options() {
-    let cluster = service(async |host| Ok(u64::from(host.index()) * host.config().limit("step")))
-        .limit("step", 1)
+    let step = |host: &HostContext| if host.config().is_on("small-steps") { 1 } else { 3 };
+    let cluster = service(async move |host| Ok(u64::from(host.index()) * step(&host)))
+        .safeguard("small-steps", "The numbers of the nodes are three apart.")
         .host("other", async |_| Ok(u64::MAX))
         .always("small", |nodes| nodes.iter().all(|number| *number < 3));
     cluster.expect_ok(1..=5);
     let parts = ["`small` is false after a step of n2", "counterexample: 3 nodes"];
-    expect_failure(
-        &cluster.set("system.options.step=3").set(r#"fixed=["system.options.step"]"#),
-        &parts,
-    );
+    expect_failure(&cluster.without("small-steps"), &parts);
 }
 
 #[test]
