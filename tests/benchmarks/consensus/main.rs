@@ -4,7 +4,7 @@
 //! only the default scenario. `proofs/` has schedules that show the bugs of the first two groups
 //! without a search.
 //!
-//! `consensus-bugs score [NAME ...]` prints the table of `docs/explanation/search.md`, for the
+//! `consensus-bugs score [NAME ...]` measures the tables of `docs/explanation/search.md`, for the
 //! bugs, the systems or the group (`guiding`, `set-aside`, `shapes`) with these names. With any
 //! other arguments, the program is elara's command line for these systems.
 

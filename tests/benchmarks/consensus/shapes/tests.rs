@@ -7,7 +7,7 @@ use super::{hotstuff, kafka, subjects};
 use crate::score::{CASES, first_failure};
 use crate::subject::{Bug, Subject};
 
-/// The bugs that the search misses. `docs/explanation/search.md` says why.
+/// The bugs that the search nearly always misses.
 const MISSED: [&str; 2] = ["join-at-epoch-start", "consecutive-rounds"];
 
 fn bug(subject: &Subject, name: &str) -> &'static Bug {
