@@ -62,6 +62,7 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "clock" => (r#"{"nodes": "n1", "step": "5s"}"#, Symptom("clock.jumped")),
         "reconfigure" => (r#"["n1", "n2"]"#, Symptom("members.requested")),
         "administer" => (r#""true""#, Refusal("only real servers can be administered")),
+        "action" => (r#""any""#, Refusal("have no actions")),
         // They end the outage that precedes them.
         "restart" | "heal" => (r#""n1""#, Symptom("peer.back")),
         _ => panic!("state here what a service notices of the new fault `{kind}`"),

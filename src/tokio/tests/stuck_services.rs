@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::future::pending;
 
-use elara_tokio::{Cluster, service};
+use elara_tokio::{AtMost, Cluster, service};
 use tokio::time::Instant;
 
 use crate::common::run;
@@ -23,7 +23,8 @@ fn no_stuck_service_passes() {
                 None => pending().await,
             }
         });
-        let cluster = case.set.iter().fold(cluster.nodes(1).set(Store::CHECKS), Cluster::set);
+        let cluster = cluster.nodes(1).may_lose(AtMost::Minority).set(Store::CHECKS);
+        let cluster = case.set.iter().fold(cluster, Cluster::set);
         run(&cluster, cluster.scenario().seed)
     });
 }
