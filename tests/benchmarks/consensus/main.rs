@@ -154,7 +154,7 @@ mod tests {
             // Its primaries take turns, so the nodes must be renumbered.
             ("vr", "last-normal-view", 200, 20),
             // Its timeouts are random numbers of ticks.
-            ("raft-snapshots", "commit-before-read", 7, 12),
+            ("raft-snapshots", "commit-before-read", 75, 12),
         ] {
             let subject = all().into_iter().find(|subject| subject.name() == name);
             let Subject { system, swarm, .. } = subject.expect("it exists");
