@@ -1,4 +1,4 @@
-//! The scenario of a cluster whose test names none: the full swarm, at the pace of its nodes.
+//! The scenario of a cluster whose test names none: the full swarm, scaled to its timers.
 //!
 //! A fixed scenario suits only one order of magnitude. Five seconds hold no election of a protocol
 //! with timeouts of ten, and a delay of 5 ms stalls one with timeouts of 2 ms. So the nodes run
@@ -24,7 +24,7 @@ const USUAL_TIMES: NodeTimes = NodeTimes {
 };
 
 /// The longest timer counts as a timeout of between these multiples of the shortest. A longer one
-/// is housekeeping, and a run that waited for it would consist of heartbeats.
+/// is probably for background work, and a run that waited for it would consist of heartbeats.
 const TIMEOUT_TICKS_MIN: u32 = 8;
 const TIMEOUT_TICKS_MAX: u32 = 20;
 
@@ -40,7 +40,7 @@ pub fn default_scenario(
     system: &dyn System,
     changes: &[String],
 ) -> Result<Scenario, ScenarioError> {
-    // Timers of an idle cluster show its pace best, but some nodes set theirs only when asked.
+    // An idle cluster shows its timeouts best, but some nodes set timers only for a request.
     let times = match measure(system, changes, Load::None)? {
         Some(times) => times,
         None => measure(system, changes, Load::Usual)?.unwrap_or(USUAL_TIMES),

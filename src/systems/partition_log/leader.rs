@@ -28,7 +28,7 @@ pub struct Leadership {
     /// this leader has proposed, because any proposal may still take effect. Kafka calls this the
     /// maximal ISR.
     required: SortedSet<NodeId>,
-    /// Since when it has proposed a new in-sync set in vain.
+    /// When it first proposed the change of the in-sync set that is still pending.
     proposes_since: Option<LocalTime>,
     pub(super) producers: Producers,
 }

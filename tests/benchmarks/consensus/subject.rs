@@ -16,7 +16,7 @@ pub struct Bug {
 
 pub struct Subject {
     pub system: Box<dyn System>,
-    /// The default scenario, which is all that the search is told.
+    /// The default scenario. It contains no hint about any bug.
     pub swarm: Scenario,
     pub bugs: &'static [Bug],
 }
