@@ -216,6 +216,12 @@ impl Description {
         self.kinds.iter().any(NodeKind::tolerates_losses)
     }
 
+    /// Whether it describes a cluster from the public builder, and none of elara's own systems.
+    #[must_use]
+    pub const fn is_built_by_user(&self) -> bool {
+        self.default_keys.is_some()
+    }
+
     /// Whether any of its nodes take actions.
     #[must_use]
     pub fn has_actions(&self) -> bool {

@@ -179,7 +179,7 @@ fn system_entry(system: &Description) -> ListEntry {
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
 
-    if system.default_keys.is_some() {
+    if system.is_built_by_user() {
         text += &format!("\nIts default scenario is called `{}` too.", system.name);
     }
 

@@ -242,7 +242,9 @@ impl<'a> Listing<'a> {
     /// Describes an event briefly, for the list of its step's effects.
     fn effect(&self, event: &Event) -> String {
         let mut sentence = match event.fact {
-            Fact::DiskLost { .. } | Fact::Note(_) => self.renderer.sentence(event),
+            Fact::DiskLost { .. } | Fact::Note(_) | Fact::Delivered { .. } => {
+                self.renderer.sentence(event)
+            }
             _ => self.renderer.words.sentence(event),
         };
         if matches!(event.fact, Fact::Claimed(_)) {
@@ -340,6 +342,8 @@ fn is_notable(event: &Event, shows_state: bool) -> bool {
             !note.text.is_empty() && !matches!(note.kind, NoteKind::State | NoteKind::Routine)
         }
         Fact::DiskLost { lost, torn, changes, .. } => lost + torn + changes > 0,
+        // A message to oneself needs no step, but explains the changes of the step that sent it.
+        Fact::Delivered { from, .. } => event.node == Some(NodeId(from.0)),
         Fact::Stopped(stop) => matches!(stop, Stop::Exit(_)),
         Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => true,
         Fact::Claimed(Claim::Durable { .. } | Claim::Gauge { .. }) => false,

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use elara_base::node::variant::variant_of;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::system::{OptionKind, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, join_list, with_thousands_separators};
+use elara_scenario::Scenario;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
 use elara_simulation::world::fault::Fault;
 use serde::{Deserialize, Serialize};
@@ -54,6 +56,18 @@ pub struct Exposure {
     /// The number of actions of each kind.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub actions: BTreeMap<String, u64>,
+    /// For each switch and choice of a user's cluster, the number of runs with each value.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The number of operations with each result, if a user's cluster has clients.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub operations: BTreeMap<String, u64>,
+    /// How often the nodes of a user's cluster have reached each coverage point.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub coverage: BTreeMap<String, u64>,
+    /// Whether the scenario has no clients, so that no operation could overlap a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_clients: bool,
 }
 
 impl Exposure {
@@ -61,6 +75,7 @@ impl Exposure {
     /// random. They are listed even if none occurred, so that a report can show what was not
     /// tested.
     pub(crate) fn of(
+        scenario: &Scenario,
         overview: &Overview,
         possible: &[FaultKind],
         searches: &[Search],
@@ -104,7 +119,7 @@ impl Exposure {
             }
         }
 
-        Self {
+        let mut exposure = Self {
             faults,
             searches,
             messages,
@@ -114,6 +129,39 @@ impl Exposure {
             command_successes: outcome.command_successes.clone(),
             lossy_power_failures: outcome.lossy_power_failures,
             steps: overview.played.steps.as_ref().map_or(0, Vec::len) as u64,
+            has_no_clients: overview.clients.is_empty(),
+            ..Self::default()
+        };
+        if scenario.system.description.is_built_by_user() {
+            exposure.add_own_features(scenario, outcome);
+        }
+        exposure
+    }
+
+    /// Counts the settings, the operations and the coverage points of one run of a user's cluster.
+    fn add_own_features(&mut self, scenario: &Scenario, outcome: &Outcome) {
+        let is_choice = |name: &str| {
+            let mut declared = scenario.system.description.options.iter();
+            declared.any(|own| own.name == name && matches!(own.kind, OptionKind::Choice(_)))
+        };
+        for (name, value) in &scenario.system.options {
+            if let OptionValue::Word(word) = value
+                && is_choice(name)
+            {
+                self.settings.insert(name.clone(), [((*word).to_owned(), 1)].into());
+            }
+        }
+
+        let counts = outcome.operations;
+        let results = [("ok", counts.ok), ("failed", counts.fail), ("unknown", counts.info)];
+        for (result, count) in results {
+            if count > 0 {
+                self.operations.insert(result.to_owned(), count);
+            }
+        }
+
+        for (point, count) in &outcome.coverage {
+            self.coverage.insert((*point).to_owned(), *count);
         }
     }
 
@@ -143,6 +191,11 @@ impl Exposure {
         add_counts(&mut self.searches, &other.searches);
         add_counts(&mut self.messages, &other.messages);
         add_counts(&mut self.actions, &other.actions);
+        add_counts(&mut self.operations, &other.operations);
+        add_counts(&mut self.coverage, &other.coverage);
+        for (name, values) in &other.settings {
+            add_counts(self.settings.entry(name.clone()).or_default(), values);
+        }
         for (command, count) in &other.command_successes {
             *self.command_successes.entry(command.clone()).or_default() += count;
         }
@@ -150,6 +203,7 @@ impl Exposure {
         if let Some(changes) = other.leader_changes {
             *self.leader_changes.get_or_insert(0) += changes;
         }
+        self.has_no_clients |= other.has_no_clients;
         self.steps += other.steps;
         self.operations_in_faults += other.operations_in_faults;
         self.lossy_power_failures += other.lossy_power_failures;
@@ -166,8 +220,11 @@ impl Exposure {
             ("Searches", self.searches_in_words()),
             ("Faults", self.injected()),
             ("", self.untested()),
+            ("Settings", self.settings_in_words()),
             ("Messages", by_frequency(&self.messages)),
             ("Actions", by_frequency(&self.actions)),
+            ("Operations", by_frequency(&self.operations)),
+            ("Reached", by_frequency(&self.coverage)),
         ];
         lines.extend(off.iter().map(|sentence| ("Not tested", sentence.clone())));
         lines.retain(|(_, text)| !text.is_empty());
@@ -195,6 +252,12 @@ impl Exposure {
             Some(lost) => format!("{all}; in {lost}, nodes could stay down for good"),
             None => all,
         }
+    }
+
+    /// A list such as `pre-vote: 26 on, 24 off`, with numbers of runs.
+    fn settings_in_words(&self) -> String {
+        let phrase = |(name, values)| format!("{name}: {}", by_frequency(values));
+        self.settings.iter().map(phrase).collect::<Vec<_>>().join("; ")
     }
 
     /// The faults that the system has been through, in words.
@@ -237,7 +300,7 @@ impl Exposure {
             missing.push("no other leader".to_owned());
         }
         if self.operations_in_faults == 0
-            && self.actions.is_empty()
+            && !self.has_no_clients
             && self.faults.values().any(|count| *count > 0)
         {
             missing.push("no operation during a fault".to_owned());

@@ -71,13 +71,16 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
     let coverage_points = coverage_points.chain(outcome.declared_coverage_points.iter().copied());
     let never_reached = coverage_points.filter(|point| !outcome.coverage.contains_key(point));
 
+    let exposure =
+        Exposure::of(scenario, &overview, &context.possible_kinds, &context.searches, &outcome);
+
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
         system: scenario.subject().to_owned(),
         seed: context.seed,
         without: context.without,
-        exposure: Exposure::of(&overview, &context.possible_kinds, &context.searches, &outcome),
+        exposure,
         setup_ns: overview.setup_end.map(Instant::as_nanos),
         roles: overview.roles.iter().map(|role| overview.role_names(role)).collect(),
         digest: format!("{:016x}", outcome.digest),

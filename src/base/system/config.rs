@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use crate::primitives::ids::NodeId;
-use crate::primitives::ids::Twins;
+use crate::primitives::ids::{NodeId, Twins};
 use crate::system::deployment::Deployment;
 use crate::system::{Description, OptionKind, OptionValue, Replacement};
 

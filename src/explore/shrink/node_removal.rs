@@ -70,7 +70,7 @@ fn without_member(scenario: &Scenario, removed: NodeId) -> Option<Cluster> {
     let mut sizes = cluster.kind_sizes();
     sizes[kind] -= 1;
 
-    if system.default_keys.is_some() {
+    if system.is_built_by_user() {
         let stated = system.kinds[kind];
         let is_too_small = system.host.can_be_stepped() && sizes[kind] < stated.count_min;
         if is_too_small || stated.check_count(sizes[kind]).is_err() || cluster.is_byzantine(removed)

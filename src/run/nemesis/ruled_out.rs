@@ -89,7 +89,7 @@ pub fn faults_off(scenario: &Scenario) -> Vec<String> {
     ];
 
     let system = scenario.system.description;
-    if system.default_keys.is_none() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
+    if !system.is_built_by_user() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
         return Vec::new();
     }
 

@@ -54,6 +54,7 @@ impl Peer {
 
     #[expect(clippy::unused_self, clippy::needless_pass_by_value, reason = "it is a handler")]
     fn deposit(&mut self, deposit: Deposit, ctx: &mut Context<'_, Self>) {
+        ctx.cover("deposited");
         ctx.broadcast(&Foreign { kind: ForeignKind::Deposit, weight: deposit.0 as f64 });
     }
 }
@@ -179,7 +180,7 @@ fn steps_name_actions_and_the_kinds_of_foreign_messages() {
 
 #[test]
 fn a_sweep_says_what_it_has_tested() {
-    let cluster = depositors().always("true", |_| true);
+    let cluster = depositors().switch("audit").always("true", |_| true);
     let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
     let report = sweep(&cluster, &cluster.scenario(), &options).unwrap();
 
@@ -325,4 +326,60 @@ proptest! {
         let run = run(&cluster, seed);
         prop_assert!(!run.fails(), "{run}");
     }
+}
+
+#[test]
+fn the_size_of_a_message_decides_how_long_a_narrow_link_needs() {
+    let has_heard = |size: fn(&Foreign) -> usize| {
+        let peers = Nodes::new("peer", 2, |config| Peer::new(config, Duration::from_millis(50)))
+            .message_kind(|message| &message.kind)
+            .message_size(size);
+        let cluster = Cluster::new("sized", peers).always("deaf", |nodes| {
+            nodes.iter().all(|node| node.heard.iter().all(|tick| *tick == 0))
+        });
+
+        let json = r#"{ "elara": 1, "name": "narrow", "duration": "1s",
+            "network": { "bandwidth": "1MiB" } }"#;
+        let scenario = elara::scenario::parse(&cluster, json).unwrap();
+        run_on(&cluster, &scenario, &RunOptions::default()).unwrap().fails()
+    };
+    assert!(has_heard(|_| 100));
+    assert!(!has_heard(|_| 100 << 20));
+}
+
+/// Counts to two: once for the action, and once for its message to itself.
+#[derive(Debug, Default)]
+struct Echo {
+    count: u32,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Again;
+
+impl Node for Echo {
+    type Message = Again;
+    type Timer = ();
+
+    fn on_message(&mut self, _: NodeId, _: Again, _: &mut Context<'_, Self>) {
+        self.count += 1;
+    }
+}
+
+#[test]
+fn a_step_names_the_messages_that_its_node_sends_to_itself() {
+    let nodes = Nodes::new("node", 2, |_| Echo::default()).action(
+        |_, _| "start",
+        |node, _, ctx| {
+            node.count += 1;
+            ctx.send(ctx.id(), Again);
+        },
+    );
+    let cluster = Cluster::new("echo", nodes)
+        .always("below-two", |nodes| nodes.iter().all(|node| node.count < 2));
+
+    let json = r#"{ "elara": 1, "name": "echo", "duration": "1s",
+        "steps": [{ "action": "\"start\"", "on": "n1" }] }"#;
+    let scenario = elara::scenario::parse(&cluster, json).unwrap();
+    let message = failure_of(|| elara::testing::expect_ok_on(&cluster, &scenario, 1..=1));
+    assert!(message.contains("count: 0 -> 2; n1 receives Again from n1"), "{message}");
 }
