@@ -26,8 +26,9 @@ const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause]
 
 /// A system under test: its kinds of nodes, the faults that it survives, and its invariants.
 ///
-/// `N` is the type of its first kind of node. Clients use those nodes, and invariants see them
-/// unless they ask for [others](NodeStates::of). [The crate's front page](crate) has an example.
+/// `N` is the type of its first kind of node. Clients use that kind. Invariants see all nodes of
+/// that type, unless they ask for [another](NodeStates::of). [The crate's front page](crate) has
+/// an example.
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
 pub struct Cluster<N: Node> {
     definition: Definition,

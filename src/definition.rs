@@ -247,12 +247,8 @@ impl Definition {
 
 impl Statements {
     fn describe(&self, base: &Description, checkers: &'static [&'static str]) -> Description {
-        let mut survives = self.fault_points.clone();
-        survives.extend(self.survives.iter().flat_map(|fault| fault.swarm_kinds(base.host)));
-        if survives.is_empty() {
-            // An empty list would stand for all faults.
-            survives.push("slow-cpu");
-        }
+        let survives = self.survives.iter().flat_map(|fault| fault.swarm_kinds(base.host));
+        let survives: Vec<&str> = survives.copied().collect();
 
         let ablation = |&(name, about)| Ablation { name, about, violates: checkers };
         let own_workload = self.workload.filter(|workload| !WORKLOADS.contains(workload));

@@ -139,16 +139,17 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     /// removes those that a failure does not need. None happens after the faults have ended.
     ///
     /// Counterexamples and scenarios name an action by its `Debug` text, which must therefore
-    /// show all of it. `draw` must depend only on its arguments. All runs choose from the same
-    /// 4,096 samples of it.
+    /// show all of it, and differ from those of other calls. `draw` must depend only on its
+    /// arguments. All runs choose from the same 4,096 samples of it.
     pub fn action<A: Debug + 'static>(
         mut self,
         draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,
         handle: fn(&mut N, A, &mut Context<'_, N>),
     ) -> Self {
         self.code.kind.has_actions = true;
+        let generator = self.code.actions.len();
         self.code.actions.push(Arc::new(move |random, config| {
-            Box::new(TypedAction { action: draw(random, config), handle })
+            Box::new(TypedAction { action: draw(random, config), generator, handle })
         }));
         self
     }
@@ -250,6 +251,7 @@ fn cast<T: 'static>(value: &impl Any) -> &T {
 
 struct TypedAction<N: Node, A> {
     action: A,
+    generator: usize,
     handle: fn(&mut N, A, &mut Context<'_, N>),
 }
 
@@ -260,6 +262,10 @@ impl<N: Node, A: Debug> Debug for TypedAction<N, A> {
 }
 
 impl<N: Node, A: Debug> DrawnAction<N> for TypedAction<N, A> {
+    fn generator(&self) -> usize {
+        self.generator
+    }
+
     fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>) {
         (self.handle)(node, self.action, ctx);
     }

@@ -318,6 +318,15 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
+/// The nodes of each further kind of a user's cluster. Each may have state of its own.
+pub(super) fn other_kinds(scenario: &Scenario) -> Vec<SortedSet<NodeId>> {
+    if !scenario.system.description.is_built_by_user() {
+        return Vec::new();
+    }
+    let further = scenario.cluster.kinds.iter().skip(1);
+    further.map(|kind| kind.nodes.iter().copied().collect()).collect()
+}
+
 /// The system's bound on the staleness of reads, given the scenario's worst latencies.
 fn staleness(scenario: &Scenario, config: &SystemConfig) -> Duration {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);

@@ -28,6 +28,9 @@ const USUAL_TIMES: NodeTimes = NodeTimes {
 const TIMEOUT_TICKS_MIN: u32 = 8;
 const TIMEOUT_TICKS_MAX: u32 = 20;
 
+/// The share of messages that are lost, if the cluster survives bad links.
+const LOSS: f64 = 0.01;
+
 /// `recovery` lasts this many timeouts, and at least as long as [`RECOVERY_MIN`].
 const RECOVERY_TIMEOUTS: u32 = 300;
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
@@ -40,17 +43,21 @@ pub fn default_scenario(
     system: &dyn System,
     changes: &[String],
 ) -> Result<Scenario, ScenarioError> {
-    // An idle cluster shows its timeouts best, but some nodes set timers only for a request.
-    let times = match measure(system, changes, Load::None)? {
-        Some(times) => times,
-        None => measure(system, changes, Load::Usual)?.unwrap_or(USUAL_TIMES),
+    // An idle cluster shows its timeouts best, but some timers are set only for a request.
+    let idle = measure(system, changes, Load::None)?;
+    let times = match (idle, measure(system, changes, Load::Usual)?) {
+        (Some(idle), Some(loaded)) if loaded.shortest_timer * 2 < idle.shortest_timer => {
+            NodeTimes { shortest_timer: loaded.shortest_timer, ..idle }
+        }
+        (idle, loaded) => idle.or(loaded).unwrap_or(USUAL_TIMES),
     };
+    let loss = if system.description().survives.contains(&"link") { LOSS } else { 0.0 };
 
     let timeout = timeout_of(times);
     let delay = (rounded(times.shortest_timer) / 8).min(timeout / 80).max(Duration::from_micros(1));
     let between = |low, high| json!({ "uniform": [duration_text(low), duration_text(high)] });
     let scenario = json!({
-        "network": { "delay": between(delay / 10, delay), "loss": 0.01 },
+        "network": { "delay": between(delay / 10, delay), "loss": loss },
         "disk": { "sync": between(delay / 10, delay / 2) },
         "workload": {
             "think": { "exponential": duration_text(timeout / 2) },

@@ -388,6 +388,7 @@ fn simulate<T>(
 
     let assumptions = Assumptions {
         voters: checker_selection::voters(scenario, &config),
+        other_kinds: checker_selection::other_kinds(scenario),
         repair: checker_selection::repair_time(scenario),
         relies_on: scenario.system.description.relies_on,
         // For a stepped run, this is decided at its end, when its length is known.

@@ -281,6 +281,13 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
     }
 
     Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
+        if entries.is_empty() && system.is_built_by_user() && system.survives.is_empty() {
+            return RunError::new(format!(
+                "{name} survives no fault, so a swarm has nothing to inject; leave one kind out of \
+                 `assumes_no`, or run a scenario without a nemesis"
+            ));
+        }
+
         let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");
         RunError::new(format!(
             "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is \

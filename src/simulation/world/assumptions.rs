@@ -55,6 +55,8 @@ pub enum Budget {
 pub struct Assumptions {
     /// The voters at the start of the run.
     pub voters: SortedSet<NodeId>,
+    /// The nodes of each further kind, which need a majority of intact disks too.
+    pub other_kinds: Vec<SortedSet<NodeId>>,
     /// Further assumptions that the system declares.
     pub relies_on: &'static [Assumption],
     /// Whether the clocks' error may exceed their reported bound even without faults.
@@ -117,7 +119,7 @@ impl Assumptions {
             });
         }
 
-        let mut voter_sets = vec![self.voters.clone()];
+        let mut voter_sets = [&[self.voters.clone()], &self.other_kinds[..]].concat();
         let mut damages: Vec<PastFault<'_>> = Vec::new();
         for (index, current) in faults.iter().enumerate() {
             if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {

@@ -383,3 +383,69 @@ fn a_step_names_the_messages_that_its_node_sends_to_itself() {
     let message = failure_of(|| elara::testing::expect_ok_on(&cluster, &scenario, 1..=1));
     assert!(message.contains("count: 0 -> 2; n1 receives Again from n1"), "{message}");
 }
+
+#[test]
+fn two_actions_with_one_text_are_refused() {
+    let nodes = Nodes::new("node", 2, |_| Echo::default())
+        .action(|_, _| (), |node, (), _| node.count += 1)
+        .action(|_, _| (), |node, (), _| node.count = 0);
+    let cluster = Cluster::new("twice", nodes).always("true", |_| true);
+
+    let message = failure_of(|| cluster.expect_ok(1..=3));
+    assert!(message.contains("give each action a type of its own"), "{message}");
+}
+
+#[test]
+fn a_cluster_gets_no_fault_that_it_has_not_declared() {
+    let cluster = depositors()
+        .assumes_no([Fault::Link, Fault::Partition])
+        .fault_point("crash")
+        .always("true", |_| true);
+    for seed in 1..=20 {
+        let run = run(&cluster, seed);
+        assert_eq!(run.messages.lost, 0, "seed {seed}");
+        assert!(!run.faults.contains_key("crash"), "seed {seed}");
+    }
+
+    let cluster = depositors().assumes_no([Fault::Link, Fault::Partition, Fault::Pause]);
+    let error = run_on(&cluster, &cluster.scenario(), &RunOptions::default()).unwrap_err();
+    assert!(error.message.contains("survives no fault"), "{error}");
+}
+
+#[test]
+fn the_only_disk_of_a_kind_is_never_wiped() {
+    let cluster = depositors()
+        .nodes(Nodes::new("auditor", 1, |_| Auditor::default()))
+        .survives([Fault::DiskLoss])
+        .always("true", |_| true)
+        .set(r#"nemesis={"swarm":["wipe"]}"#);
+
+    let mut wiped = BTreeSet::new();
+    for seed in 1..=30 {
+        let faults = run(&cluster, seed).overview.faults;
+        let wipes = faults.iter().filter(|span| span.fault.kind().name() == "wipe");
+        wiped.extend(wipes.flat_map(|span| span.nodes.clone()));
+    }
+    assert_eq!(wiped, [0, 1, 2].map(NodeId).into());
+}
+
+/// Cleans up once a minute, and gives each action a deadline of 100 ms.
+#[derive(Debug)]
+struct Patient;
+
+impl Node for Patient {
+    type Message = ();
+    type Timer = u8;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer(0, Duration::from_secs(60));
+    }
+}
+
+#[test]
+fn a_long_idle_timer_does_not_hide_the_deadline_of_a_request() {
+    let nodes = Nodes::new("node", 3, |_| Patient)
+        .action(|_, _| (), |_, (), ctx| ctx.set_timer(1, Duration::from_millis(100)));
+    let delay = Cluster::new("patient", nodes).scenario().network.link.delay.upper_bound();
+    assert!(delay < Duration::from_millis(25), "{delay:?}");
+}

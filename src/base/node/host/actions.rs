@@ -23,6 +23,9 @@ type DrawAction<N> = dyn Fn(NodeId, &mut Stream) -> Box<dyn DrawnAction<N>>;
 
 /// An action, with its handler.
 pub trait DrawnAction<N: Node>: Debug {
+    /// Which of its node's generators has drawn it.
+    fn generator(&self) -> usize;
+
     /// Calls the handler.
     fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>);
 }
@@ -49,8 +52,16 @@ impl<N: Node> Actions<N> {
     }
 
     /// The text of a random action. `word` is a random number.
-    pub(super) fn choose(&self, node: NodeId, word: u64) -> &'static str {
-        interned(&format!("{:?}", self.of_draw(node, word % DRAWS)))
+    pub(super) fn choose(&mut self, node: NodeId, word: u64) -> &'static str {
+        let action = self.of_draw(node, word % DRAWS);
+        let text = interned(&format!("{action:?}"));
+
+        // Otherwise one of two handlers would never run.
+        assert!(
+            self.find(node, text).is_none_or(|first| first.generator() == action.generator()),
+            "two calls of `action` yield the text `{text}`; give each action a type of its own"
+        );
+        text
     }
 
     /// The action with this text, if the generator yields one.

@@ -224,7 +224,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
     }
 
     fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str> {
-        Some(self.actions.as_ref()?.borrow().choose(node, word))
+        Some(self.actions.as_ref()?.borrow_mut().choose(node, word))
     }
 
     fn has_action(&self, node: NodeId, text: &str) -> bool {

@@ -46,7 +46,13 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
 
     let mut choices = Vec::new();
     for (mut choice, example) in FaultChoice::all(scope) {
-        let is_implied = has_defaults && survives.is_empty() && choice.is_common_on(host);
+        // A user lists all faults that the cluster survives, and declares its fault points.
+        let is_default = if scope.system.is_built_by_user() {
+            choice.kind == SwarmKind::Point
+        } else {
+            survives.is_empty() && choice.is_common_on(host)
+        };
+        let is_implied = has_defaults && is_default;
         let is_listed = is_implied || allowed.iter().any(|name| choice.is_called(name));
         if !is_listed && choice.stated().is_none() {
             // The names in `IN_FLIGHT` allow partitions of every shape.
