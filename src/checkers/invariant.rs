@@ -89,6 +89,8 @@ pub struct StateDump {
 /// that is Byzantine because it has a twin.
 pub struct NodeStates<'a, N> {
     nodes: &'a [NodeMemory<'a>],
+    /// The node that has just handled an input, if the check is due to one.
+    handled_by: Option<NodeId>,
     node_type: PhantomData<&'a N>,
 }
 
@@ -103,10 +105,19 @@ impl<'a, N: 'static> NodeStates<'a, N> {
         self.nodes.iter().filter_map(|&(id, node)| Some((id, node.downcast_ref()?)))
     }
 
+    /// The nodes that may have changed since the last call: usually only the one that has just
+    /// handled an input. A closure that remembers the others need not look at them again.
+    pub fn changed(&self) -> impl Iterator<Item = &'a N> + use<'a, N> {
+        let handled_by = self.handled_by;
+        let changed =
+            self.nodes.iter().filter(move |(id, _)| handled_by.is_none_or(|by| by == *id));
+        changed.filter_map(|(_, node)| node.downcast_ref())
+    }
+
     /// The nodes of another type, in a cluster with several kinds of nodes.
     #[must_use]
     pub const fn of<Other: 'static>(&self) -> NodeStates<'a, Other> {
-        NodeStates { nodes: self.nodes, node_type: PhantomData }
+        NodeStates { nodes: self.nodes, handled_by: self.handled_by, node_type: PhantomData }
     }
 
     /// Each ordered pair of two different nodes: both `(a, b)` and `(b, a)`.
@@ -151,7 +162,7 @@ impl InvariantResult for () {
 }
 
 /// Returns the problem if the invariant is false.
-type Condition = Box<dyn FnMut(&[NodeMemory<'_>]) -> Option<String>>;
+type Condition = Box<dyn FnMut(&[NodeMemory<'_>], Option<NodeId>) -> Option<String>>;
 
 /// A named closure over the memory of all nodes.
 pub struct Invariant {
@@ -170,7 +181,14 @@ impl Invariant {
     ) -> Self {
         let new_condition = move || -> Condition {
             let mut holds = holds.clone();
-            Box::new(move |nodes| holds(&NodeStates { nodes, node_type: PhantomData }).problem())
+            Box::new(move |nodes, handled_by| {
+                let nodes = NodeStates { nodes, handled_by, node_type: PhantomData };
+                // While only other kinds run, `all` would reach any coverage point.
+                if when == When::Sometimes && nodes.iter().next().is_none() {
+                    return Some(String::new());
+                }
+                holds(&nodes).problem()
+            })
         };
         Self { property: Property::new(name, when), new_condition: Box::new(new_condition) }
     }
@@ -202,8 +220,8 @@ pub struct Inspection<'a> {
     pub handled_by: Option<NodeId>,
     /// The running nodes.
     pub nodes: &'a [NodeMemory<'a>],
-    /// Whether a node waits for its disk inside a handler. Its memory is then ahead of the run.
-    pub is_unfinished: &'a dyn Fn(NodeId) -> bool,
+    /// Those that wait for their disks inside a handler. Their memory is ahead of the run.
+    pub unfinished: &'a [NodeId],
     /// Dumps their states, if the run records states now.
     pub dump: &'a dyn Fn() -> Option<Box<StateDump>>,
 }
@@ -224,12 +242,12 @@ pub(super) struct InvariantChecker {
 }
 
 impl InvariantChecker {
-    fn evaluate(&mut self, at: Instant, nodes: &[NodeMemory<'_>]) {
+    fn evaluate(&mut self, at: Instant, nodes: &[NodeMemory<'_>], handled_by: Option<NodeId>) {
         // Almost any statement about all of no nodes is true.
         if nodes.is_empty() {
             return;
         }
-        let result = catch_unwind(AssertUnwindSafe(|| (self.condition)(nodes)));
+        let result = catch_unwind(AssertUnwindSafe(|| (self.condition)(nodes, handled_by)));
         let problem = result.unwrap_or_else(|panic| {
             Some(panic_text(&*panic).lines().map(str::trim).collect::<Vec<_>>().join("; "))
         });
@@ -296,14 +314,14 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
-        let Inspection { moment, input_at, handled_by, nodes, is_unfinished, dump } = inspection;
+        let Inspection { moment, input_at, handled_by, nodes, unfinished, dump } = inspection;
         match (self.when, handled_by) {
             (When::Always, Some(node)) => {
-                if nodes.iter().any(|(node, _)| is_unfinished(*node)) {
-                    let finished = nodes.iter().filter(|(node, _)| !is_unfinished(*node));
-                    self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>());
+                if unfinished.is_empty() {
+                    self.evaluate(moment.at, nodes, handled_by);
                 } else {
-                    self.evaluate(moment.at, nodes);
+                    let finished = nodes.iter().filter(|(node, _)| !unfinished.contains(node));
+                    self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>(), handled_by);
                 }
                 if self.is_false() {
                     let message = format!("`{}` is false after a step of {node}", self.name);
@@ -313,15 +331,15 @@ impl BuiltInChecker for InvariantChecker {
                 }
             }
             (When::Eventually, _) if run.recovery.has_begun() => {
-                let healed =
-                    nodes.iter().filter(|(node, _)| run.recovery.live_since(*node).is_some());
-                self.evaluate(moment.at, &healed.copied().collect::<Vec<_>>());
+                let mut healed = nodes.to_vec();
+                healed.retain(|(node, _)| run.recovery.live_since(*node).is_some());
+                self.evaluate(moment.at, &healed, handled_by);
                 if self.is_false() {
                     self.dump = dump().or(self.dump.take());
                 }
             }
             (When::Sometimes, Some(_)) if !self.has_held => {
-                self.evaluate(moment.at, nodes);
+                self.evaluate(moment.at, nodes, handled_by);
             }
             _ => {}
         }

@@ -398,23 +398,30 @@ impl Outcome {
 impl Simulation {
     /// Shows the memory of the honest nodes to the invariants, after a node has handled `input`.
     pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, input: Moment) {
-        let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
-        let nodes: Vec<_> = running
-            .filter(|machine| !self.options.cluster.is_byzantine(machine.id))
-            .filter_map(|machine| Some((machine.id, self.host.memory(machine.id)?)))
-            .collect();
+        let mut nodes = Vec::with_capacity(self.machines.len());
+        let mut unfinished = Vec::new();
+        for machine in &self.machines {
+            if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
+                continue;
+            }
+            if let Some(memory) = self.host.memory(machine.id) {
+                nodes.push((machine.id, memory));
+            }
+            if machine.unfinished_input.is_some() {
+                unfinished.push(machine.id);
+            }
+        }
 
         let moment = Moment { at: self.now, ..input };
         let states = &self.states;
         let dump =
             &|| if states.has_budget() { states.dump(moment.at, &nodes, None) } else { None };
-        let is_unfinished = &|node: NodeId| self.machines[node.index()].unfinished_input.is_some();
         let inspection = Inspection {
             moment,
             input_at: input.at,
             handled_by,
             nodes: &nodes,
-            is_unfinished,
+            unfinished: &unfinished,
             dump,
         };
 

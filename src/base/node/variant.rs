@@ -59,12 +59,13 @@ struct NameWriter {
 
 impl Write for NameWriter {
     fn write_str(&mut self, part: &str) -> fmt::Result {
-        for &letter in part.as_bytes() {
-            if !letter.is_ascii_alphanumeric() || self.length == NAME_BYTES_MAX {
-                return Err(fmt::Error);
-            }
-            self.text[self.length] = letter;
-            self.length += 1;
+        let word = part.bytes().take_while(u8::is_ascii_alphanumeric).count();
+        let count = word.min(NAME_BYTES_MAX - self.length);
+        self.text[self.length..][..count].copy_from_slice(&part.as_bytes()[..count]);
+        self.length += count;
+
+        if count < part.len() {
+            return Err(fmt::Error);
         }
         Ok(())
     }

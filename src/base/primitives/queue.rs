@@ -77,7 +77,14 @@ impl<T: Copy> EventQueue<T> {
 
     /// All items, not sorted by time.
     pub fn items(&self) -> impl Iterator<Item = &(Instant, T)> {
-        self.buckets.iter().flatten().skip(self.front)
+        let used = BUCKETS - self.occupied.leading_zeros() as usize;
+        self.buckets[..used].iter().flatten().skip(self.front)
+    }
+
+    /// Whether it has no item.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.occupied == 0 && self.front == self.buckets[0].len()
     }
 
     /// The time of the next pop; `None` if the queue is empty.

@@ -1,5 +1,7 @@
 //! The keys `kind` and `consistency` of the workload, and the levels that judge a run.
 
+use std::sync::LazyLock;
+
 use elara_checkers::When;
 use elara_checkers::transactions::Consistency;
 use elara_workloads::level::Level;
@@ -103,11 +105,12 @@ pub fn why_level_cannot_judge(level: &Level, function: &str) -> Option<String> {
 /// workload, such a checker runs only as one of the workload's levels.
 #[must_use]
 pub fn assumes_a_model(name: &str) -> bool {
-    name == bank::ZERO_TOTAL
-        || WORKLOADS
-            .iter()
-            .flat_map(|workload| (workload.levels)())
-            .any(|level| level.property.name == name)
+    // Each run asks for each checker, and building the levels would be a part of its cost.
+    static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let levels = WORKLOADS.iter().flat_map(|workload| (workload.levels)());
+        levels.map(|level| level.property.name).chain([bank::ZERO_TOTAL]).collect()
+    });
+    NAMES.contains(&name)
 }
 
 impl Scenario {
