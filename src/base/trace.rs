@@ -116,6 +116,8 @@ pub enum Fact {
     TimerFired {
         /// The digest of the timer's value.
         timer: u64,
+        /// Whether it is work that the node has deferred.
+        is_work: Traced<bool>,
     },
     /// A client's request reached a node.
     Requested(RequestId),
@@ -253,6 +255,13 @@ impl Fact {
             Self::Incident(incident) => incident.client,
             _ => None,
         }
+    }
+
+    /// Whether a node runs work that it has deferred. That is known only in a trace that is kept.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_deferred_work(&self) -> bool {
+        matches!(self, Self::TimerFired { is_work, .. } if is_work.get() == Some(&true))
     }
 }
 

@@ -12,7 +12,8 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, join_list};
 use elara_run::report::{
-    Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
+    Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, SYNC_WORK, Stage, Step,
+    Stop,
 };
 use elara_run::state::changes;
 
@@ -69,7 +70,7 @@ impl<'a> Listing<'a> {
     fn step(&self, position: usize) -> ExplanationStep {
         let step = &self.steps[position].step;
         let events = self.events_of(position);
-        let mut candidates = events.iter().filter(|event| is_main_event(step, event));
+        let mut candidates = self.own_events(position).filter(|event| is_main_event(step, event));
         let main = match step {
             // Of several ticks, the last one has the effect.
             Step::Timer { .. } => candidates.next_back(),
@@ -102,7 +103,7 @@ impl<'a> Listing<'a> {
     /// A remark on the timers that have fired in a step before its last one; empty if none has.
     fn earlier_firings(&self, position: usize) -> String {
         let mut names = Vec::new();
-        for event in self.events_of(position) {
+        for event in self.own_events(position) {
             if matches!(event.fact, Fact::TimerFired { .. }) {
                 names.push(self.renderer.words.sentence(event).subject);
             }
@@ -154,6 +155,16 @@ impl<'a> Listing<'a> {
                 };
                 format!("{} {stops}{} and restarts", words.node(node), moment.unwrap_or_default())
             }
+            Step::Stall { node, ref work } => match &**work {
+                SYNC_WORK => format!("the background fsyncs of {} stall", words.node(node)),
+                _ => format!("the deferred {work} of {} stalls", words.node(node)),
+            },
+            Step::Resume { node, ref work, is_once } => match (&**work, is_once) {
+                (SYNC_WORK, true) => format!("the oldest fsync of {} ends", words.node(node)),
+                (SYNC_WORK, false) => format!("the fsyncs of {} go on", words.node(node)),
+                (_, true) => format!("{} runs its deferred {work} once", words.node(node)),
+                (_, false) => format!("the deferred {work} of {} goes on", words.node(node)),
+            },
             Step::Reconnect([one, other]) => format!(
                 "the connection between {} and {} loses what is in flight, and is reopened",
                 words.node(one),
@@ -299,6 +310,13 @@ impl<'a> Listing<'a> {
         self.renderer.run.recording.events_before(self.first_event(position))
     }
 
+    /// The events of a step, without the deferred work that has followed a timer by itself.
+    fn own_events(&self, position: usize) -> impl DoubleEndedIterator<Item = &'a Event> {
+        let is_timer = matches!(self.steps[position].step, Step::Timer { .. });
+        let is_work = |event: &Event| event.fact.is_deferred_work();
+        self.events_of(position).iter().filter(move |event| !(is_timer && is_work(event)))
+    }
+
     fn events_of(&self, position: usize) -> &'a [Event] {
         &self.trace_before(position + 1)[self.trace_before(position).len()..]
     }
@@ -308,13 +326,14 @@ impl<'a> Listing<'a> {
 const fn node_of(step: &Step) -> Option<NodeId> {
     match *step {
         Step::Deliver(message) => Some(message.to),
-        Step::Timer { node, .. } | Step::Action { node, .. } | Step::Restart { node, .. } => {
-            Some(node)
-        }
+        Step::Timer { node, .. }
+        | Step::Action { node, .. }
+        | Step::Restart { node, .. }
+        | Step::Resume { node, .. } => Some(node),
         Step::Request { to, .. } | Step::Retry { to, .. } | Step::Reconfigure { to, .. } => {
             Some(to)
         }
-        Step::Reconnect(_) | Step::Wait(_) => None,
+        Step::Stall { .. } | Step::Reconnect(_) | Step::Wait(_) => None,
     }
 }
 
@@ -324,7 +343,8 @@ const fn is_main_event(step: &Step, event: &Event) -> bool {
         Step::Timer { .. } => matches!(event.fact, Fact::TimerFired { .. }),
         Step::Restart { .. } => matches!(event.fact, Fact::Stopped(_)),
         Step::Action { .. } => matches!(event.fact, Fact::FaultBegan { .. }),
-        Step::Wait(_) => false,
+        Step::Resume { .. } => matches!(event.fact, Fact::TimerFired { .. } | Fact::Disk { .. }),
+        Step::Stall { .. } | Step::Wait(_) => false,
         _ => matches!(event.fact, Fact::Delivered { .. } | Fact::Lost { .. }),
     }
 }

@@ -48,7 +48,7 @@ pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
 };
 pub use elara_scenario::expectations::{Expectation, FailureId};
-pub use elara_simulation::client::step::{Firings, PlayedStep, Step};
+pub use elara_simulation::client::step::{Firings, PlayedStep, SYNC_WORK, Step};
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
     BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,

@@ -66,7 +66,7 @@ const FIRINGS: Codec<Firings> = Codec::new(
 );
 
 /// Each kind of step before its keys are read, with the key that identifies it.
-fn blank_steps() -> [(&'static str, Step); 10] {
+fn blank_steps() -> [(&'static str, Step); 12] {
     let node = NodeId(0);
     let delivery =
         MessageName { from: node, to: node, kind: "", sent_in: None, skip: 0, is_copy: false };
@@ -79,6 +79,8 @@ fn blank_steps() -> [(&'static str, Step); 10] {
         ("action", Step::Action { node, action: "" }),
         ("crash", Step::Restart { node, loses_power: false, after_disk_waits: None }),
         ("power-failure", Step::Restart { node, loses_power: true, after_disk_waits: None }),
+        ("stall", Step::Stall { node, work: "".into() }),
+        ("resume", Step::Resume { node, work: "".into(), is_once: false }),
         ("reconnect", Step::Reconnect([node; 2])),
         ("wait", Step::Wait(Duration::ZERO)),
     ]
@@ -165,6 +167,16 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
             keys.key(key, "the node that stops, and starts again").required(node, NODE);
             keys.key("after-disk-waits", "it stops inside the previous step, after N disk waits")
                 .optional(after_disk_waits, COUNT);
+        }
+        Step::Stall { node, work } => {
+            keys.key("stall", "the work that waits: `fsync`, or the name of deferred work")
+                .required(work, TIMER);
+            keys.key("on", "its node").required(node, NODE);
+        }
+        Step::Resume { node, work, is_once } => {
+            keys.key("resume", "the stalled work that goes on").required(work, TIMER);
+            keys.key("on", "its node").required(node, NODE);
+            keys.key("once", "whether only its oldest piece ends").omit_default(is_once, FLAG);
         }
         Step::Reconnect([one, other]) => {
             keys.key("reconnect", "a node whose connection breaks").required(one, NODE);

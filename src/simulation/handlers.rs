@@ -10,8 +10,10 @@ use elara_base::node::host::Input;
 use elara_base::node::script::RETURNED;
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::primitives::traced::Traced;
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
-use elara_base::trace::{Fact, Moment, Stop};
+use elara_base::trace::{Fact, Moment, Stage, Stop};
 
 use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
@@ -21,6 +23,12 @@ use crate::{QueuedEvent, Simulation};
 /// The delay after which an operator restarts a node that stopped itself in the recovery phase
 /// because of an earlier disk fault.
 const OPERATOR_RESTART_DELAY: Duration = Duration::from_millis(10);
+
+/// Deferred work usually waits for the delay of a message, divided by this.
+const WORK_DELAY_DIVISOR: u32 = 8;
+const WORK_DELAY_MIN: Duration = Duration::from_micros(1);
+/// The longest wait is that of 512 messages: some election timeouts.
+const WORK_DOUBLINGS_MAX: u32 = 12;
 
 impl Simulation {
     /// Passes an input to a running process, or queues it while the process is busy. Queued inputs
@@ -101,11 +109,37 @@ impl Simulation {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "it follows each handler, and mostly finds no timer")]
     pub(super) fn queue_timers(&mut self, node: NodeId) {
-        let machine = &mut self.machines[node.index()];
-        let incarnation = machine.incarnation;
-        while let Some((at, timer)) = machine.timers.take_pending() {
+        while let Some((mut at, timer)) = self.machines[node.index()].timers.take_pending() {
+            let machine = &self.machines[node.index()];
+            let incarnation = machine.incarnation;
+            if machine.timers.is_deferred(timer) {
+                at = self.schedule_work(node, timer, at);
+            }
             self.queue.push(at, QueuedEvent::Timer { node, incarnation, timer });
         }
+    }
+
+    /// Chooses when deferred work runs. Its usual delay is a fraction of a message's. While faults
+    /// happen, the delay is doubled with probability 1/2, again and again, so some work is
+    /// overtaken by a whole election. In a stepped run, only steps delay it.
+    fn schedule_work(&mut self, node: NodeId, work: TimerKey, earliest: Instant) -> Instant {
+        let is_stepped =
+            self.options.steps.is_some() || self.observer.outcome.played.steps.is_some();
+        let usual =
+            (self.options.network.link.delay.typical() / WORK_DELAY_DIVISOR).max(WORK_DELAY_MIN);
+        let recovery_due = self.recovery_due();
+
+        let machine = &mut self.machines[node.index()];
+        let at = match self.lifecycle.phase() {
+            Stage::Calm | Stage::Chaos if is_stepped => earliest,
+            Stage::Calm | Stage::Recovery => earliest + usual,
+            Stage::Chaos => {
+                let doublings = machine.work_delays.word().trailing_ones().min(WORK_DOUBLINGS_MAX);
+                (earliest + usual * (1 << doublings)).min(recovery_due).max(earliest + usual)
+            }
+        };
+        machine.timers.schedule_work(work, at);
+        at
     }
 
     /// Performs the effects that are due, and keeps the others pending on the machine.
@@ -381,13 +415,15 @@ impl Simulation {
     }
 
     pub(super) fn fire_timer(&mut self, node: NodeId, timer: TimerKey) {
-        let (digest, set_by) = self.machines[node.index()].timers.digest_and_cause(timer);
+        let timers = &self.machines[node.index()].timers;
+        let (digest, set_by) = timers.digest_and_cause(timer);
         // The timers of a client's machine are not traced.
         if self.node_of(node.into()).is_none() {
             return self.deliver_input(node, set_by, Input::Timer(timer));
         }
 
-        let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest });
+        let is_work = Traced::when(self.effects.tracing, || timers.was_deferred(timer));
+        let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest, is_work });
         self.describe(node, |host, text| host.describe_timer(node, timer, text));
         if self.observer.tally.is_some() {
             self.count_timer(node, timer);

@@ -52,6 +52,10 @@ impl Lifecycle {
         self.phase = phase;
     }
 
+    pub const fn phase(&self) -> Stage {
+        self.phase
+    }
+
     pub fn is_in_recovery(&self) -> bool {
         self.phase == Stage::Recovery
     }
@@ -137,7 +141,7 @@ impl Simulation {
     }
 
     /// When the recovery phase begins. It would heal the faults of a script, so it waits for one.
-    fn recovery_due(&self) -> Instant {
+    pub(super) fn recovery_due(&self) -> Instant {
         let start = self.options.recovery_start();
         if self.faults.running_scripts.is_empty() { start } else { start + self.options.recovery }
     }

@@ -25,6 +25,9 @@ use crate::world::disk::{DiskCopy, Interruption, SimulatedDisk};
 /// by a full socket buffer.
 pub(super) const MAILBOX_MAX: usize = 16_384;
 
+/// The second key of the stream for delays of deferred work. It is 0 in the node's own stream.
+const WORK_DELAY_STREAM: u64 = u64::MAX;
+
 pub(super) struct QueuedInput {
     pub cause: u64,
     pub input: Input,
@@ -88,6 +91,8 @@ pub(super) struct SimulatedMachine {
     pub last_disk_change: Option<(u64, &'static str)>,
 
     pub random: Stream,
+    /// Decides how long deferred work waits in a timed run.
+    pub work_delays: Stream,
     pub timers: Timers,
     pub mailbox: VecDeque<QueuedInput>,
     pub pending: VecDeque<PendingEffect>,
@@ -174,6 +179,7 @@ impl SimulatedMachine {
             disk_calls: 0,
             last_disk_change: None,
             random: stream(Purpose::Node),
+            work_delays: Stream::new(options.seed, Purpose::Node, name, WORK_DELAY_STREAM),
             timers: Timers::default(),
             mailbox: VecDeque::new(),
             pending: VecDeque::new(),

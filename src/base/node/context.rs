@@ -8,7 +8,7 @@ use crate::claim::{Claim, Role};
 pub use crate::node::context::disk::Disk;
 pub(super) use crate::node::context::disk::Subject;
 use crate::node::disk::DiskDriver;
-use crate::node::effects::{Effect, Effects, Outbox, Stop};
+use crate::node::effects::{Effect, Effects, Outbox, Stop, TimerUpdate};
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
@@ -235,12 +235,21 @@ impl<'a, M, T> PartContext<'a, M, T> {
     /// handler's later effects, but not its timers.
     pub fn set_timer(&mut self, timer: T, delay: Duration) {
         let at = self.machine.effects.now + self.machine.clock.true_span(delay);
-        self.outbox.timers.push((timer, Some(at)));
+        self.outbox.timers.push((timer, TimerUpdate::Set(at)));
+    }
+
+    /// Calls `on_timer(work)` soon, as another thread would: for example to apply committed
+    /// entries. If that work is already pending, nothing changes.
+    ///
+    /// There is no bound on the delay. Messages, timers and other work may come first, even whole
+    /// elections, and a crash loses the work. [`cancel_timer`](Self::cancel_timer) withdraws it.
+    pub fn defer(&mut self, work: T) {
+        self.outbox.timers.push((work, TimerUpdate::Defer(self.machine.effects.now)));
     }
 
     /// Cancels a timer. `on_timer` is not called, even if the timer fired while the node was busy.
     pub fn cancel_timer(&mut self, timer: T) {
-        self.outbox.timers.push((timer, None));
+        self.outbox.timers.push((timer, TimerUpdate::Cancel));
     }
 
     /// Runs a handler of a part of this node. Its messages and timers are wrapped into the node's
@@ -261,9 +270,8 @@ impl<'a, M, T> PartContext<'a, M, T> {
         let result = handle(&mut PartContext { machine, outbox });
 
         self.outbox.messages.extend(outbox.messages.drain(..).map(wrap_message));
-        self.outbox
-            .timers
-            .extend(outbox.timers.drain(..).map(|(timer, at)| (wrap_timer(timer), at)));
+        let timers = outbox.timers.drain(..).map(|(timer, update)| (wrap_timer(timer), update));
+        self.outbox.timers.extend(timers);
         result
     }
 }

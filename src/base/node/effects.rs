@@ -155,9 +155,20 @@ pub struct Outbox<M, T> {
     /// The messages for the `Send` effects, in order.
     #[doc(hidden)]
     pub messages: Vec<M>,
-    /// The timers that were set (with their deadline) or cancelled (`None`), in order.
+    /// The changes of timers, in order.
     #[doc(hidden)]
-    pub timers: Vec<(T, Option<Instant>)>,
+    pub timers: Vec<(T, TimerUpdate)>,
+}
+
+/// What a handler has done with a timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimerUpdate {
+    /// It fires at this time.
+    Set(Instant),
+    /// It fires at any time from this one on.
+    Defer(Instant),
+    /// It does not fire.
+    Cancel,
 }
 
 impl<M, T> Default for Outbox<M, T> {

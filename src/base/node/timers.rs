@@ -6,6 +6,9 @@
 //!
 //! A timer that fires while its node is busy waits for the node. It is recorded here as well as in
 //! the mailbox, because an earlier handler may still cancel or reschedule it.
+//!
+//! Deferred work is a timer for which the simulation chooses the time. It has no place in the order
+//! of the node's deadlines.
 
 use crate::primitives::time::Instant;
 
@@ -29,6 +32,8 @@ struct TimerEntry {
     inputs: u32,
     /// Whether it fired and waits for the busy node.
     is_waiting: bool,
+    /// Whether it was last set as deferred work.
+    is_deferred: bool,
 }
 
 impl TimerEntry {
@@ -40,6 +45,7 @@ impl TimerEntry {
             cause: 0,
             inputs: 0,
             is_waiting: false,
+            is_deferred: false,
         }
     }
 
@@ -107,6 +113,7 @@ impl Timers {
         entry.cause = self.cause;
         entry.deadline = deadline;
         entry.is_waiting = false;
+        entry.is_deferred = false;
 
         // An event that is queued for an earlier time will be queued again when it comes.
         if entry.queued > deadline {
@@ -115,11 +122,44 @@ impl Timers {
         }
     }
 
+    /// Sets a timer as deferred work, unless that work is pending. Its event is always a new one.
+    pub(super) fn defer(&mut self, key: TimerKey, earliest: Instant) {
+        let entry = &mut self.entries[key as usize];
+        if entry.is_deferred && (entry.deadline != Instant::MAX || entry.is_waiting) {
+            return;
+        }
+
+        entry.queued = Instant::MAX;
+        self.set(key, earliest);
+        self.entries[key as usize].is_deferred = true;
+    }
+
+    /// Whether this timer is deferred work that has not run yet.
+    #[must_use]
+    pub fn is_deferred(&self, key: TimerKey) -> bool {
+        let entry = &self.entries[key as usize];
+        entry.is_deferred && entry.deadline != Instant::MAX
+    }
+
+    /// Whether this timer, which has just fired, was deferred work.
+    #[must_use]
+    pub fn was_deferred(&self, key: TimerKey) -> bool {
+        self.entries[key as usize].is_deferred
+    }
+
+    /// Chooses the time of deferred work. The caller queues its event.
+    pub fn schedule_work(&mut self, key: TimerKey, at: Instant) {
+        assert!(self.is_deferred(key), "only deferred work may be moved");
+        let entry = &mut self.entries[key as usize];
+        entry.deadline = at;
+        entry.queued = at;
+    }
+
     /// Reschedules all timers that are set. `to` maps an old deadline to the new one.
     pub fn reschedule_all(&mut self, to: impl Fn(Instant) -> Instant) {
         for key in 0..self.entries.len() {
-            let TimerEntry { deadline, cause, .. } = self.entries[key];
-            if deadline != Instant::MAX {
+            let TimerEntry { deadline, cause, is_deferred, .. } = self.entries[key];
+            if deadline != Instant::MAX && !is_deferred {
                 // `set` stores `self.cause`, and the timer must keep the event that last set it.
                 self.cause = cause;
                 self.set(key as TimerKey, to(deadline));
@@ -168,7 +208,7 @@ impl Timers {
     /// Gives the timers their events again, except those whose deadlines have passed.
     pub fn restore_events(&mut self, now: Instant) {
         for (key, entry) in (0..).zip(&mut self.entries) {
-            if (now..entry.queued).contains(&entry.deadline) {
+            if (now..entry.queued).contains(&entry.deadline) && !entry.is_deferred {
                 entry.queued = entry.deadline;
                 self.pending.push((entry.deadline, key));
             }
@@ -190,10 +230,11 @@ impl Timers {
         (entry.digest, entry.cause)
     }
 
-    /// The timers that are set, each with the time at which it fires.
+    /// The timers that are set, each with the time at which it fires. Deferred work is left out.
     pub fn deadlines(&self) -> impl Iterator<Item = (TimerKey, Instant)> {
-        let all = (0..).zip(&self.entries).map(|(key, entry)| (key, entry.deadline));
-        all.filter(|(_, deadline)| *deadline != Instant::MAX)
+        let is_set = |entry: &TimerEntry| entry.deadline != Instant::MAX && !entry.is_deferred;
+        let set = (0..).zip(&self.entries).filter(move |(_, entry)| is_set(entry));
+        set.map(|(key, entry)| (key, entry.deadline))
     }
 
     /// The timer that is next, with its deadline.

@@ -48,6 +48,10 @@ impl Words<'_> {
             Fact::Lost { to, kind, .. } => {
                 format!("{} from {actor} to {}", self.message(event, kind), self.endpoint(*to))
             }
+            fact if fact.is_deferred_work() => match description(event.number) {
+                Some(name) if !name.is_empty() => format!("{actor}'s deferred {name}"),
+                _ => format!("{actor}'s deferred work"),
+            },
             Fact::TimerFired { .. } => match description(event.number) {
                 Some(name) if !name.is_empty() => format!("{actor}'s {name} timer"),
                 _ => format!("{actor}'s timer"),
@@ -115,6 +119,7 @@ impl Words<'_> {
                 format!("notices that its connection to {} is broken", self.node(*peer))
             }
 
+            fact if fact.is_deferred_work() => "runs".into(),
             Fact::TimerFired { .. } => "fires".into(),
             Fact::Addressed { request, to } => {
                 format!("{} is meant for {}", self.request(*request), self.node(*to))

@@ -75,7 +75,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Lost { .. } => Fact::Held { to, number },
         Fact::Held { .. } => Fact::Misaddressed { to: NodeId(9), kind, digest },
         Fact::Misaddressed { .. } => Fact::LinkDown { peer: NodeId(1) },
-        Fact::LinkDown { .. } => Fact::TimerFired { timer: 0 },
+        Fact::LinkDown { .. } => Fact::TimerFired { timer: 0, is_work: Traced::default() },
         Fact::TimerFired { .. } => Fact::Requested(REQUEST),
         Fact::Requested(_) => Fact::Addressed { request: REQUEST, to: NodeId(1) },
         Fact::Addressed { .. } => {

@@ -13,6 +13,15 @@ use crate::world::nemesis::swarm::theme::Theme;
 /// that backs off meanwhile may need as long again to recover.
 pub const SCHEDULED_TIME_MAX: Duration = Duration::from_secs(600);
 
+/// The name by which steps refer to a node's background syncs.
+pub const SYNC_WORK: &str = "fsync";
+
+/// The name of a timer without its data, such as `Retry` of `Retry(7)`.
+#[must_use]
+pub fn first_word(name: &str) -> &str {
+    name.split(['(', ' ']).next().filter(|word| !word.is_empty()).unwrap_or(name)
+}
+
 /// The source of the steps of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Steps {
@@ -75,6 +84,22 @@ pub enum Step {
         /// It stops inside the previous step, when it has waited for its disk this often.
         after_disk_waits: Option<u32>,
     },
+    /// A node's work of this kind no longer ends by itself, until it is resumed or the node stops.
+    Stall {
+        /// The node.
+        node: NodeId,
+        /// [`SYNC_WORK`], or the first word of the `Debug` text of deferred work.
+        work: Arc<str>,
+    },
+    /// Stalled work goes on.
+    Resume {
+        /// The node.
+        node: NodeId,
+        /// The kind, as in [`Stall`](Self::Stall).
+        work: Arc<str>,
+        /// Whether only its oldest piece ends, and the rest stays stalled.
+        is_once: bool,
+    },
     /// The connection between two nodes loses its messages, and is opened again.
     Reconnect([NodeId; 2]),
     /// Time passes.
@@ -134,9 +159,11 @@ impl Step {
             Self::Deliver(MessageName { from, to, .. }) | Self::Reconnect([from, to]) => {
                 vec![from, to]
             }
-            Self::Timer { node, .. } | Self::Action { node, .. } | Self::Restart { node, .. } => {
-                vec![node]
-            }
+            Self::Timer { node, .. }
+            | Self::Action { node, .. }
+            | Self::Restart { node, .. }
+            | Self::Stall { node, .. }
+            | Self::Resume { node, .. } => vec![node],
             Self::Request { to, .. } | Self::Retry { to, .. } => vec![to],
             Self::Reconfigure { to, members } => members.iter_mut().chain([to]).collect(),
             Self::Wait(_) => Vec::new(),

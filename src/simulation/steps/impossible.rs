@@ -29,7 +29,8 @@ impl Stepper<'_> {
             Step::Deliver(message) => self.missing_message(message),
             Step::Timer { node, ref name, .. } => {
                 let timers: Vec<_> = self.timers_of(node).collect();
-                let names = timers.into_iter().map(|timer| format!("`{}`", self.name_of(timer)));
+                let names =
+                    timers.into_iter().map(|timer| format!("`{}`", self.name_of(node, timer.key)));
                 let set = list_or_none(names.collect());
                 format!("{} has no timer `{name}`. Its timers: {set}", self.name(node))
             }
@@ -48,7 +49,16 @@ impl Stepper<'_> {
                     self.name(node)
                 )
             }
-            Step::Action { node, .. } | Step::Restart { node, .. } => {
+            Step::Stall { node, ref work } if self.is_stalled(node, work) => {
+                format!("`{work}` is stalled on {} already", self.name(node))
+            }
+            Step::Resume { node, ref work, .. } if self.is_stalled(node, work) => {
+                format!("{} has no `{work}` that waits", self.name(node))
+            }
+            Step::Resume { node, ref work, .. } => {
+                format!("`{work}` is not stalled on {}; add a step `stall` before", self.name(node))
+            }
+            Step::Action { node, .. } | Step::Restart { node, .. } | Step::Stall { node, .. } => {
                 format!("{} is down", self.name(node))
             }
             Step::Reconnect([one, other]) => {

@@ -16,9 +16,10 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 
 use crate::client::Client;
-use crate::client::step::{PlayedStep, Step};
+use crate::client::step::{PlayedStep, SYNC_WORK, Step};
 use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
+use crate::steps::work::PendingWork;
 use crate::world::fault::{Fault, PowerFailure, Target};
 use crate::{QueuedEvent, Simulation};
 
@@ -35,10 +36,11 @@ pub(crate) type EventHook<'a> = &'a mut dyn FnMut(&mut Simulation) -> ControlFlo
 pub(super) struct Stepper<'a> {
     pub simulation: &'a mut Simulation,
     pub messages: HeldMessages,
+    pub work: PendingWork,
     /// The names of timers, by their digests.
     pub timer_names: SortedMap<u64, Arc<str>>,
     /// The wake-ups of clients and the timeouts of connections. They wait for the recovery phase.
-    deferred: Vec<(Instant, QueuedEvent)>,
+    postponed: Vec<(Instant, QueuedEvent)>,
     /// A buffer for the events that are taken out of the queue.
     taken: Vec<(Instant, QueuedEvent)>,
     before_event: EventHook<'a>,
@@ -55,7 +57,8 @@ impl<'a> Stepper<'a> {
             timer_names: SortedMap::new(),
             simulation,
             messages: HeldMessages::default(),
-            deferred: Vec::new(),
+            work: PendingWork::default(),
+            postponed: Vec::new(),
             taken: Vec::new(),
             before_event,
             is_stopped: false,
@@ -139,6 +142,8 @@ impl<'a> Stepper<'a> {
             }
             Step::Action { node, action } => self.act(step, node, action),
             Step::Restart { node, loses_power, .. } => self.restart(step, node, loses_power),
+            Step::Stall { node, work } => self.stall(node, work),
+            Step::Resume { node, work, is_once } => self.resume(node, work, is_once),
             Step::Wait(length) => {
                 self.advance_to(self.simulation.now + length);
                 self.record(step)
@@ -148,11 +153,12 @@ impl<'a> Stepper<'a> {
         has_happened
     }
 
-    /// Runs the events that follow from the current step by themselves, such as disk operations and
-    /// replies to clients. Messages between nodes and timers wait for steps of their own.
+    /// Runs the events that follow from the current step by themselves, such as disk operations,
+    /// replies to clients, and work that is not stalled. Messages between nodes and timers wait for
+    /// steps of their own.
     pub fn settle(&mut self) {
         for _ in 0..EVENTS_PER_STEP_MAX {
-            if self.run_event().is_none() && !self.release_hello() {
+            if self.run_event().is_none() && !self.release_hello() && !self.run_deferred_work() {
                 return;
             }
         }
@@ -174,8 +180,9 @@ impl<'a> Stepper<'a> {
 
         // Timers are first, so that no handler can set a new one that overtakes an overdue one.
         self.release_timers();
+        self.release_work();
         self.release_messages();
-        for (at, event) in self.deferred {
+        for (at, event) in self.postponed {
             self.simulation.queue.push(at.max(now), event);
         }
         if self.is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -183,13 +190,21 @@ impl<'a> Stepper<'a> {
 
     /// Takes the events out of the queue that only a step may cause.
     pub fn hold_choices(&mut self) {
-        let Simulation { queue, packets, .. } = &mut *self.simulation;
+        let Simulation { queue, packets, machines, .. } = &mut *self.simulation;
+        if queue.is_empty() {
+            return;
+        }
+
         let mut taken = std::mem::take(&mut self.taken);
         queue.take_if(&mut taken, |_, event| match event {
             QueuedEvent::Arrive(key) => {
                 let packet = &packets[key];
                 packet.from != packet.to
                     && matches!(packet.content, PacketContent::Message(_) | PacketContent::Hello)
+            }
+            QueuedEvent::Disk { node, incarnation, .. } => {
+                let machine = &machines[node.index()];
+                machine.disk.stalls_syncs() && machine.is_running(incarnation)
             }
             QueuedEvent::Timer { .. }
             | QueuedEvent::Client { .. }
@@ -208,7 +223,8 @@ impl<'a> Stepper<'a> {
                 QueuedEvent::Timer { node, incarnation, timer } => {
                     self.hold_timer(node, incarnation, timer);
                 }
-                _ => self.deferred.push((at, event)),
+                QueuedEvent::Disk { node, ticket, .. } => self.hold_sync(node, ticket, at),
+                _ => self.postponed.push((at, event)),
             }
         }
         self.taken = taken;
@@ -254,11 +270,14 @@ impl<'a> Stepper<'a> {
 
     /// Runs the next event that needs no choice, if there is one.
     fn run_event(&mut self) -> Option<QueuedEvent> {
-        if self.simulation.queue.next_time().is_none() || !self.count_event() {
+        if self.simulation.queue.is_empty() || !self.count_event() {
             return None;
         }
 
         let (at, event) = self.simulation.queue.pop()?;
+        if let QueuedEvent::Disk { node, .. } = event {
+            self.work.note_kind(node, SYNC_WORK);
+        }
         self.simulation.dispatch(at, event);
         self.hold_choices();
         Some(event)

@@ -11,7 +11,7 @@ use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
-use crate::client::step::{Firings, Step};
+use crate::client::step::{Firings, Step, first_word};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
 use crate::{QueuedEvent, Simulation};
@@ -27,17 +27,17 @@ pub(super) struct HeldTimer {
     pub deadline: Instant,
 }
 
-/// The name of a timer without its data, such as `Retry` of `Retry(7)`.
-fn first_word(name: &str) -> &str {
-    name.split(['(', ' ']).next().unwrap_or(name)
-}
-
 impl Stepper<'_> {
     /// Notes that a timer has been set, and that its event is no longer in the queue.
     pub fn hold_timer(&mut self, node: NodeId, incarnation: u32, key: TimerKey) {
         let machine = &mut self.simulation.machines[node.index()];
-        if machine.is_running(incarnation) {
-            machine.timers.forget_event(key);
+        if !machine.is_running(incarnation) {
+            return;
+        }
+
+        machine.timers.forget_event(key);
+        if machine.timers.is_deferred(key) {
+            self.hold_deferred_work(node, key);
         }
     }
 
@@ -47,7 +47,7 @@ impl Stepper<'_> {
     }
 
     /// The `Debug` text of a timer, by which a step names it.
-    pub fn name_of(&mut self, HeldTimer { node, key, .. }: HeldTimer) -> Arc<str> {
+    pub fn name_of(&mut self, node: NodeId, key: TimerKey) -> Arc<str> {
         let (digest, _) = self.simulation.machines[node.index()].timers.digest_and_cause(key);
         let describe = || {
             let mut name = String::new();
@@ -85,8 +85,7 @@ impl Stepper<'_> {
     /// Advances the clock to the deadline of the named timer, and fires it after the node's earlier
     /// timers. Returns false if the node has no such timer, or if the run must stop.
     fn fire_once(&mut self, node: NodeId, name: &str) -> bool {
-        let Some(timer) = self.find_timer(node, name) else { return false };
-        let name = self.name_of(timer);
+        let Some((timer, name)) = self.find_timer(node, name) else { return false };
         self.advance_to(timer.deadline);
         if !self.record(Step::Timer { node, name, times: Firings::ONCE }) {
             return false;
@@ -108,16 +107,18 @@ impl Stepper<'_> {
         true
     }
 
-    /// The node's timer with this name, or else its last one with the same first word.
-    fn find_timer(&mut self, node: NodeId, name: &str) -> Option<HeldTimer> {
+    /// The node's timer with this name, or else its last one with the same first word; with its own
+    /// name.
+    fn find_timer(&mut self, node: NodeId, name: &str) -> Option<(HeldTimer, Arc<str>)> {
         let mut similar = None;
-        for timer in self.timers_of(node).collect::<Vec<_>>() {
-            let own = self.name_of(timer);
+        for position in 0.. {
+            let Some(timer) = self.timers_of(node).nth(position) else { break };
+            let own = self.name_of(node, timer.key);
             if *own == *name {
-                return Some(timer);
+                return Some((timer, own));
             }
             if first_word(&own) == first_word(name) {
-                similar = Some(timer);
+                similar = Some((timer, own));
             }
         }
         similar
@@ -129,9 +130,9 @@ impl Stepper<'_> {
         let played = self.played();
         if let [.., previous, last] = &mut played[..]
             && !previous.has_sent
-            && let Step::Timer { node, ref name, times: Firings::Count(ref mut count) } =
-                previous.step
-            && last.step == (Step::Timer { node, name: Arc::clone(name), times: Firings::ONCE })
+            && let Step::Timer { node, name, times: Firings::Count(count) } = &mut previous.step
+            && let Step::Timer { node: last_node, name: last_name, .. } = &last.step
+            && (&*node, &*name) == (last_node, last_name)
         {
             *count += 1;
             played.pop();
@@ -161,7 +162,7 @@ impl Simulation {
         }
     }
 
-    fn fire_held_timer(&mut self, node: NodeId, key: TimerKey) {
+    pub(super) fn fire_held_timer(&mut self, node: NodeId, key: TimerKey) {
         self.machines[node.index()].timers.expire(key, self.now);
         self.fire_timer(node, key);
     }

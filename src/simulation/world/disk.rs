@@ -203,6 +203,8 @@ pub struct SimulatedDisk {
 
     /// The running background syncs, in the order in which they will end.
     background_syncs: VecDeque<BackgroundSync>,
+    /// Whether new ones are held, because a step has stalled them.
+    stalls_syncs: bool,
     /// Results of background syncs that the node has not received yet.
     sync_results: Vec<(DiskTicket, Result<(), DiskError>)>,
     /// The ticket numbers and errors of all background syncs that failed since the process started.
@@ -253,6 +255,7 @@ impl SimulatedDisk {
             undo_log: UndoLog::default(),
             buffers: BufferPool::default(),
             background_syncs: VecDeque::new(),
+            stalls_syncs: false,
             sync_results: Vec::new(),
             failed_tickets: Vec::new(),
             next_ticket: 0,
@@ -343,6 +346,7 @@ impl SimulatedDisk {
     /// [`start_sync`]: elara_base::node::disk::DiskDriver::start_sync
     pub fn take_sync_result(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
         if let Some(background) = self.running_sync(ticket) {
+            assert!(!background.is_held, "a sync is released before its result is reported");
             self.complete_syncs_until(background.ended);
         }
 
@@ -360,6 +364,7 @@ impl SimulatedDisk {
 
     /// Forgets the open files and the sync results of a process that has ended.
     fn forget_process(&mut self) {
+        self.stalls_syncs = false;
         self.open.clear();
         self.sync_results.clear();
         self.failed_tickets.clear();

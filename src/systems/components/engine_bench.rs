@@ -6,7 +6,7 @@ use std::time::Duration;
 use elara_base::claim::Claim;
 use elara_base::node::context::{Machine, MachineParts, PartContext};
 use elara_base::node::disk::{DiskAction, DiskResult, DiskTicket};
-use elara_base::node::effects::{Effect, Effects, Outbox};
+use elara_base::node::effects::{Effect, Effects, Outbox, TimerUpdate};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::LinearClock;
@@ -153,11 +153,9 @@ impl<E: Engine> Bench<E> {
             });
         }
         drop(messages);
-        effects.extend(machine.outbox.timers.drain(..).map(|(timer, at)| {
-            Observed::Timer(
-                timer,
-                if at.is_some() { TimerChange::Set } else { TimerChange::Cancelled },
-            )
+        effects.extend(machine.outbox.timers.drain(..).map(|(timer, update)| match update {
+            TimerUpdate::Cancel => Observed::Timer(timer, TimerChange::Cancelled),
+            TimerUpdate::Set(_) | TimerUpdate::Defer(_) => Observed::Timer(timer, TimerChange::Set),
         }));
         while let Some(output) = self.engine.next_output() {
             effects.push(Observed::Host(output));

@@ -1,6 +1,7 @@
 //! Whole systems, elara's and your own, and the verdicts on their runs.
 
 mod background_sync;
+mod background_work;
 mod clusters;
 mod convergence;
 mod descriptions;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::fmt;
 
 use crate::node::context::{Context, Machine};
-use crate::node::effects::Outbox;
+use crate::node::effects::{Outbox, TimerUpdate};
 use crate::node::host::Input;
 use crate::node::host::actions::Actions;
 use crate::node::host::messages::MessageStore;
@@ -210,12 +210,16 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         drain_each(&mut outbox.messages, |message| {
             machine.effects.messages.push(messages.send(message));
         });
-        drain_each(&mut outbox.timers, |(timer, deadline)| match deadline {
-            Some(deadline) => {
+        drain_each(&mut outbox.timers, |(timer, update)| match update {
+            TimerUpdate::Set(deadline) => {
                 let key = process.timers.key(timer, timers);
                 timers.set(key, deadline);
             }
-            None => {
+            TimerUpdate::Defer(earliest) => {
+                let key = process.timers.key(timer, timers);
+                timers.defer(key, earliest);
+            }
+            TimerUpdate::Cancel => {
                 if let Some(key) = process.timers.find(timer) {
                     timers.cancel(key);
                 }

@@ -3,6 +3,8 @@
 //! Partitions and pauses need no steps: they only decide that order. The list is a guess, because
 //! it has no times, so its caller runs it.
 
+use std::sync::Arc;
+
 use elara_base::history::functions;
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -10,7 +12,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
 use elara_run::report::{Event, Fact, RunReport, Stop, TraceIndex};
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{Firings, MessageName, Step};
+use elara_simulation::client::step::{Firings, MessageName, Step, first_word};
 use elara_simulation::world::fault::{Fault, HELLO};
 
 /// The place of a step in the list: the event after which it belongs, and its own event.
@@ -28,6 +30,7 @@ pub(crate) fn from_trace(run: &RunReport, end: Instant, interrupts: bool) -> Vec
         latest: SortedMap::new(),
         arrived: SortedSet::new(),
         requested: SortedSet::new(),
+        starts: SortedMap::new(),
     };
     for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
         reader.read(event);
@@ -48,6 +51,9 @@ struct TraceReader<'a> {
     arrived: SortedSet<u64>,
     /// The requests that have reached a node. If one arrives again, that is a retry.
     requested: SortedSet<RequestId>,
+    /// The event in which each node's process has started, and the kinds of work that are stalled
+    /// since.
+    starts: SortedMap<NodeId, (u64, Vec<Arc<str>>)>,
 }
 
 /// The latest step of a node, and how far its disk has got since.
@@ -118,8 +124,15 @@ impl TraceReader<'_> {
                 self.request(from.0 - self.nodes() as u32, node, id)
             }
             Fact::TimerFired { .. } => {
-                let name = self.run.recording.texts.get(&event.number)?.as_str().into();
-                Some(Step::Timer { node, name, times: Firings::ONCE })
+                let name = self.run.recording.texts.get(&event.number)?.as_str();
+                if event.fact.is_deferred_work() {
+                    return Some(self.piece_of_work(node, first_word(name).into(), event));
+                }
+                Some(Step::Timer { node, name: name.into(), times: Firings::ONCE })
+            }
+            Fact::Started { .. } => {
+                self.starts.insert(node, (event.number, Vec::new()));
+                None
             }
             Fact::Stopped(ref stop) => {
                 // A timed run that needs lost data stays timed.
@@ -133,6 +146,18 @@ impl TraceReader<'_> {
             }
             _ => None,
         }
+    }
+
+    /// The step that runs one piece of deferred work. Work of that kind is stalled from the node's
+    /// start on, so that each piece waits for its step.
+    fn piece_of_work(&mut self, node: NodeId, work: Arc<str>, event: &Event) -> Step {
+        let (start, stalled) = self.starts.entry(node).or_default();
+        if !stalled.contains(&work) {
+            stalled.push(Arc::clone(&work));
+            self.steps
+                .insert((*start, event.number), Step::Stall { node, work: Arc::clone(&work) });
+        }
+        Step::Resume { node, work, is_once: true }
     }
 
     /// The step that delivers the message of this send event.

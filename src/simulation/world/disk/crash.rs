@@ -49,6 +49,7 @@ impl SimulatedDisk {
     pub fn crash(&mut self, interruption: impl Into<Interruption>) {
         let interruption = interruption.into();
         self.rewind(interruption);
+        self.resume_syncs(interruption.at);
         self.forget_process();
         self.device_free_at =
             self.background_syncs.back().map_or(interruption.at, |background| background.ended);

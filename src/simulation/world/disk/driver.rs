@@ -147,6 +147,7 @@ impl DiskDriver for SimulatedDisk {
 
     /// The result of a background sync, and how much longer the caller must wait for it.
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
+        self.release_syncs(now, ticket.number);
         if let Some(running) = self.running_sync(ticket) {
             return TimedResult {
                 result: running.outcome.result(),

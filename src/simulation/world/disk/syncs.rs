@@ -45,6 +45,8 @@ pub struct BackgroundSync {
     /// When the device started it.
     pub began: Instant,
     pub ended: Instant,
+    /// Whether it must not end yet, whatever `ended` says: see [`SimulatedDisk::stall_syncs`].
+    pub is_held: bool,
     /// Its outcome, decided at the start.
     pub outcome: SyncOutcome,
     pub capture: Capture,
@@ -176,6 +178,7 @@ impl SimulatedDisk {
     /// Starts a sync when the device is free: all earlier syncs have ended by then. `file` is
     /// `None` for the sync of a directory.
     fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
+        self.release_syncs(now, u64::MAX);
         self.complete_syncs_until(now.max(self.device_free_at));
         if let Some(file) = file {
             self.write_back_if_old(now, file);
@@ -221,6 +224,7 @@ impl SimulatedDisk {
             commits: commits_up_to,
             began: call.began,
             ended: call.ended,
+            is_held: self.stalls_syncs,
             outcome: self.faults.sync_outcome(call.fault_draws()),
             capture: snapshot,
         });
@@ -231,10 +235,38 @@ impl SimulatedDisk {
         (ticket, call.ended)
     }
 
+    /// Holds the background syncs that begin from now on, until they are released or the process
+    /// ends. A blocking call that has to wait for one releases it.
+    pub(crate) const fn stall_syncs(&mut self) {
+        self.stalls_syncs = true;
+    }
+
+    pub(crate) const fn stalls_syncs(&self) -> bool {
+        self.stalls_syncs
+    }
+
+    /// Ends the stall, and releases all syncs.
+    pub(crate) fn resume_syncs(&mut self, now: Instant) {
+        self.stalls_syncs = false;
+        self.release_syncs(now, u64::MAX);
+    }
+
+    /// Lets the held syncs end up to the ticket with this number, but not before `now`.
+    pub(crate) fn release_syncs(&mut self, now: Instant, last_ticket: u64) {
+        for background in &mut self.background_syncs {
+            if background.is_held && background.ticket.number <= last_ticket {
+                background.is_held = false;
+                background.ended = background.ended.max(now);
+            }
+        }
+    }
+
     /// Completes the background syncs that end by `now`, in order.
     #[inline]
     pub(super) fn complete_syncs_until(&mut self, now: Instant) {
-        while self.background_syncs.front().is_some_and(|background| background.ended <= now) {
+        let has_ended =
+            |background: &BackgroundSync| background.ended <= now && !background.is_held;
+        while self.background_syncs.front().is_some_and(has_ended) {
             self.complete_next_sync();
         }
     }

@@ -1,0 +1,227 @@
+//! The pending work of the nodes in a stepped run: background syncs, and work that they defer.
+//!
+//! It ends by itself, within the step that began it. A step can *stall* one kind of it on one node.
+//! That work then waits, across messages and elections, until a step resumes it or a restart loses
+//! it. So a list names only the delays that matter, and the shrinker can remove each of them.
+
+use std::sync::Arc;
+
+use elara_base::node::disk::DiskTicket;
+use elara_base::node::timers::TimerKey;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+
+use crate::QueuedEvent;
+use crate::client::step::{SYNC_WORK, Step, first_word};
+use crate::steps::stepper::Stepper;
+
+/// One kind of work of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct WorkKind {
+    pub node: NodeId,
+    pub name: Arc<str>,
+}
+
+#[derive(Default)]
+pub(super) struct PendingWork {
+    /// The kinds that the nodes have had so far.
+    pub kinds: Vec<WorkKind>,
+    /// The kinds that are stalled, each with the incarnation of its node's process.
+    stalls: Vec<(WorkKind, u32)>,
+    /// The pieces whose events are out of the queue, oldest first.
+    pieces: Vec<Piece>,
+}
+
+struct Piece {
+    /// An index into [`PendingWork::kinds`].
+    kind: usize,
+    incarnation: u32,
+    input: PieceInput,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PieceInput {
+    /// The end of a sync, which the disk cannot reach before this time.
+    Sync(DiskTicket, Instant),
+    Deferred(TimerKey),
+}
+
+impl WorkKind {
+    fn is(&self, node: NodeId, name: &str) -> bool {
+        self.node == node && *self.name == *name
+    }
+}
+
+impl PendingWork {
+    /// Remembers that a node has this kind of work, and returns its index.
+    pub fn note_kind(&mut self, node: NodeId, name: &str) -> usize {
+        self.kinds.iter().position(|kind| kind.is(node, name)).unwrap_or_else(|| {
+            self.kinds.push(WorkKind { node, name: name.into() });
+            self.kinds.len() - 1
+        })
+    }
+}
+
+impl Stepper<'_> {
+    /// The kinds of work that are stalled now.
+    pub fn stalls(&self) -> impl Iterator<Item = &WorkKind> {
+        let is_current = |(kind, incarnation): &&(WorkKind, u32)| {
+            self.simulation.machines[kind.node.index()].is_running(*incarnation)
+        };
+        self.work.stalls.iter().filter(is_current).map(|(kind, _)| kind)
+    }
+
+    pub fn is_stalled(&self, node: NodeId, name: &str) -> bool {
+        self.stalls().any(|kind| kind.is(node, name))
+    }
+
+    /// Keeps the end of a sync whose event was taken out of the queue.
+    pub fn hold_sync(&mut self, node: NodeId, ticket: DiskTicket, due: Instant) {
+        self.hold_piece(node, SYNC_WORK, PieceInput::Sync(ticket, due));
+    }
+
+    /// Keeps deferred work whose event was taken out of the queue.
+    pub fn hold_deferred_work(&mut self, node: NodeId, key: TimerKey) {
+        // The node may have withdrawn earlier work with this key.
+        let PendingWork { kinds, pieces, .. } = &mut self.work;
+        pieces.retain(|old| (kinds[old.kind].node, old.input) != (node, PieceInput::Deferred(key)));
+
+        let name = self.name_of(node, key);
+        self.hold_piece(node, first_word(&name), PieceInput::Deferred(key));
+    }
+
+    fn hold_piece(&mut self, node: NodeId, name: &str, input: PieceInput) {
+        let kind = self.work.note_kind(node, name);
+        let incarnation = self.simulation.machines[node.index()].incarnation;
+        self.work.pieces.push(Piece { kind, incarnation, input });
+    }
+
+    /// Runs the oldest piece of deferred work that is not stalled. Returns whether there was one.
+    pub fn run_deferred_work(&mut self) -> bool {
+        if self.work.pieces.is_empty() {
+            return false;
+        }
+
+        self.forget_lost_pieces();
+        let is_free = |piece: &Piece| {
+            let kind = &self.work.kinds[piece.kind];
+            !self.is_stalled(kind.node, &kind.name)
+        };
+        let Some(position) = self.work.pieces.iter().position(is_free) else { return false };
+        if !self.count_event() {
+            return false;
+        }
+
+        self.run_piece(position);
+        self.hold_choices();
+        true
+    }
+
+    /// Stalls a kind of work. Returns false if the step cannot happen.
+    pub fn stall(&mut self, node: NodeId, name: Arc<str>) -> bool {
+        let is_up = self.simulation.machines[node.index()].is_up;
+        if !is_up || self.is_stalled(node, &name) {
+            return false;
+        }
+        if !self.record(Step::Stall { node, work: Arc::clone(&name) }) {
+            return false;
+        }
+
+        let machine = &mut self.simulation.machines[node.index()];
+        if *name == *SYNC_WORK {
+            machine.disk.stall_syncs();
+        }
+        self.work.stalls.retain(|(kind, _)| !kind.is(node, &name));
+        self.work.stalls.push((WorkKind { node, name }, machine.incarnation));
+        true
+    }
+
+    /// Ends a stall, or only the oldest piece that it holds. Returns false if the step cannot
+    /// happen.
+    pub fn resume(&mut self, node: NodeId, name: Arc<str>, is_once: bool) -> bool {
+        self.forget_lost_pieces();
+        let is_own = |piece: &Piece| self.work.kinds[piece.kind].is(node, &name);
+        let oldest = self.work.pieces.iter().position(is_own);
+        if !self.is_stalled(node, &name) || (is_once && oldest.is_none()) {
+            return false;
+        }
+        if !self.record(Step::Resume { node, work: Arc::clone(&name), is_once }) {
+            return false;
+        }
+
+        match oldest {
+            Some(position) if is_once => self.run_piece(position),
+            _ => {
+                self.work.stalls.retain(|(kind, _)| !kind.is(node, &name));
+                if *name == *SYNC_WORK {
+                    self.queue_held_syncs(node);
+                }
+            }
+        }
+        true
+    }
+
+    /// After the last step: all work goes on.
+    pub fn release_work(&mut self) {
+        self.forget_lost_pieces();
+        for node in self.simulation.options.cluster.nodes() {
+            self.queue_held_syncs(node);
+        }
+
+        let now = self.simulation.now;
+        for Piece { kind, incarnation, input } in self.work.pieces.drain(..) {
+            let node = self.work.kinds[kind].node;
+            let PieceInput::Deferred(timer) = input else { unreachable!("the syncs are queued") };
+            let timers = &mut self.simulation.machines[node.index()].timers;
+            timers.schedule_work(timer, now);
+            self.simulation.queue.push(now, QueuedEvent::Timer { node, incarnation, timer });
+        }
+    }
+
+    /// Ends the stall of a node's disk, and gives its syncs their events again.
+    fn queue_held_syncs(&mut self, node: NodeId) {
+        let simulation = &mut *self.simulation;
+        simulation.machines[node.index()].disk.resume_syncs(simulation.now);
+
+        let PendingWork { kinds, pieces, .. } = &mut self.work;
+        pieces.retain(|piece| match piece.input {
+            PieceInput::Sync(ticket, due) if kinds[piece.kind].node == node => {
+                let event = QueuedEvent::Disk { node, incarnation: piece.incarnation, ticket };
+                simulation.queue.push(due.max(simulation.now), event);
+                false
+            }
+            _ => true,
+        });
+    }
+
+    fn run_piece(&mut self, position: usize) {
+        let Piece { kind, incarnation, input } = self.work.pieces.remove(position);
+        let node = self.work.kinds[kind].node;
+        match input {
+            PieceInput::Sync(ticket, due) => {
+                self.advance_to(due);
+                let simulation = &mut *self.simulation;
+                simulation.machines[node.index()].disk.release_syncs(simulation.now, ticket.number);
+                simulation.on_background_sync_end(node, incarnation, ticket);
+            }
+            PieceInput::Deferred(key) => {
+                let simulation = &mut *self.simulation;
+                simulation.machines[node.index()].timers.schedule_work(key, simulation.now);
+                simulation.fire_held_timer(node, key);
+            }
+        }
+    }
+
+    /// Drops the work of processes that have stopped, and the work that a node has withdrawn.
+    fn forget_lost_pieces(&mut self) {
+        let PendingWork { kinds, pieces, .. } = &mut self.work;
+        pieces.retain(|piece| {
+            let machine = &self.simulation.machines[kinds[piece.kind].node.index()];
+            machine.is_running(piece.incarnation)
+                && match piece.input {
+                    PieceInput::Sync(..) => true,
+                    PieceInput::Deferred(key) => machine.timers.is_deferred(key),
+                }
+        });
+    }
+}
