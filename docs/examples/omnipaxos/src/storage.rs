@@ -5,10 +5,10 @@
 
 use elara::node::{Journal, Machine};
 use omnipaxos::ballot_leader_election::Ballot;
-use omnipaxos::storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
+use omnipaxos::storage::{StopSign, Storage, StorageOp, StorageResult};
 use serde::{Deserialize, Serialize};
 
-use crate::Command;
+use crate::log::{Command, Summary};
 
 /// A record of the journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,6 +18,9 @@ enum Change {
     Promise(Ballot),
     Accepted(Ballot),
     Decided(usize),
+    Trim(usize),
+    Compacted(usize),
+    Snapshot(Option<Summary>),
 }
 
 /// The storage of one node.
@@ -25,7 +28,11 @@ pub struct DurableStorage {
     journal: Journal,
     /// Whether a change is durable before omnipaxos continues.
     syncs: bool,
+    /// The entries after the first `trimmed` ones.
     log: Vec<Command>,
+    trimmed: usize,
+    compacted: usize,
+    snapshot: Option<Summary>,
     promise: Option<Ballot>,
     accepted: Option<Ballot>,
     decided: usize,
@@ -36,8 +43,18 @@ impl DurableStorage {
     pub fn open(syncs: bool) -> StorageResult<Self> {
         let opened = Machine::current(|machine| Journal::open(&mut machine.disk(), "journal"));
         let (journal, records) = opened?;
-        let (log, promise, accepted, decided) = (Vec::new(), None, None, 0);
-        let mut storage = Self { journal, syncs, log, promise, accepted, decided };
+        let mut storage = Self {
+            journal,
+            syncs,
+            log: Vec::new(),
+            trimmed: 0,
+            compacted: 0,
+            snapshot: None,
+            promise: None,
+            accepted: None,
+            decided: 0,
+        };
+
         for record in records {
             storage.apply(serde_json::from_slice(&record)?);
         }
@@ -60,12 +77,18 @@ impl DurableStorage {
             match change {
                 Change::Append(commands) => self.log.extend(commands),
                 Change::Replace(from, commands) => {
-                    self.log.truncate(from);
+                    self.log.truncate(from - self.trimmed);
                     self.log.extend(commands);
                 }
                 Change::Promise(ballot) => self.promise = Some(ballot),
                 Change::Accepted(ballot) => self.accepted = Some(ballot),
                 Change::Decided(index) => self.decided = index,
+                Change::Trim(index) => {
+                    self.log.drain(..self.log.len().min(index - self.trimmed));
+                    self.trimmed = index;
+                }
+                Change::Compacted(index) => self.compacted = index,
+                Change::Snapshot(snapshot) => self.snapshot = snapshot,
             }
         }
     }
@@ -80,7 +103,10 @@ impl Storage<Command> for DurableStorage {
             StorageOp::SetPromise(ballot) => Change::Promise(ballot),
             StorageOp::SetAcceptedRound(ballot) => Change::Accepted(ballot),
             StorageOp::SetDecidedIndex(index) => Change::Decided(index),
-            other => unreachable!("this node neither trims its log nor changes members: {other:?}"),
+            StorageOp::Trim(index) => Change::Trim(index),
+            StorageOp::SetCompactedIdx(index) => Change::Compacted(index),
+            StorageOp::SetSnapshot(snapshot) => Change::Snapshot(snapshot),
+            StorageOp::SetStopsign(_) => unreachable!("the members never change"),
         };
         self.save(operations.into_iter().map(change).collect())
     }
@@ -122,11 +148,11 @@ impl Storage<Command> for DurableStorage {
     }
 
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        Ok(self.log.get(from..to).unwrap_or_default().to_vec())
+        Ok(self.log.get(from - self.trimmed..to - self.trimmed).unwrap_or_default().to_vec())
     }
 
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Command>> {
-        Ok(self.log.get(from..).unwrap_or_default().to_vec())
+        Ok(self.log.get(from - self.trimmed..).unwrap_or_default().to_vec())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {
@@ -137,29 +163,27 @@ impl Storage<Command> for DurableStorage {
         Ok(None)
     }
 
-    fn get_compacted_idx(&self) -> StorageResult<usize> {
-        Ok(0)
-    }
-
-    fn get_snapshot(&self) -> StorageResult<Option<NoSnapshot>> {
-        Ok(None)
-    }
-
-    // Members never change, and the log is never trimmed.
-
     fn set_stopsign(&mut self, _: Option<StopSign>) -> StorageResult<()> {
-        unreachable!()
+        unreachable!("the members never change")
     }
 
-    fn trim(&mut self, _: usize) -> StorageResult<()> {
-        unreachable!()
+    fn trim(&mut self, index: usize) -> StorageResult<()> {
+        self.save(vec![Change::Trim(index)])
     }
 
-    fn set_compacted_idx(&mut self, _: usize) -> StorageResult<()> {
-        unreachable!()
+    fn get_compacted_idx(&self) -> StorageResult<usize> {
+        Ok(self.compacted)
     }
 
-    fn set_snapshot(&mut self, _: Option<NoSnapshot>) -> StorageResult<()> {
-        unreachable!()
+    fn set_compacted_idx(&mut self, index: usize) -> StorageResult<()> {
+        self.save(vec![Change::Compacted(index)])
+    }
+
+    fn get_snapshot(&self) -> StorageResult<Option<Summary>> {
+        Ok(self.snapshot.clone())
+    }
+
+    fn set_snapshot(&mut self, snapshot: Option<Summary>) -> StorageResult<()> {
+        self.save(vec![Change::Snapshot(snapshot)])
     }
 }

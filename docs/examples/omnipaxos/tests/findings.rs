@@ -1,0 +1,91 @@
+//! A bug of omnipaxos 0.2.4, shown with nothing but the crate and its makers' `MemoryStorage`. The
+//! test asserts the wrong behaviour. `docs/findings/omnipaxos.md` has the report.
+
+use omnipaxos::storage::{Entry, Snapshot};
+use omnipaxos::util::LogEntry;
+use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
+use omnipaxos_storage::memory_storage::MemoryStorage;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Number(u64);
+
+impl Entry for Number {
+    type Snapshot = Numbers;
+}
+
+/// A snapshot that keeps all entries.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Numbers(Vec<u64>);
+
+impl Snapshot<Number> for Numbers {
+    fn create(entries: &[Number]) -> Self {
+        Self(entries.iter().map(|number| number.0).collect())
+    }
+
+    fn merge(&mut self, delta: Self) {
+        self.0.extend(delta.0);
+    }
+
+    fn use_snapshots() -> bool {
+        true
+    }
+}
+
+type Server = OmniPaxos<Number, MemoryStorage<Number>>;
+
+fn start(pid: u64) -> Server {
+    let cluster_config =
+        ClusterConfig { configuration_id: 1, nodes: vec![1, 2, 3], flexible_quorum: None };
+    let server_config = ServerConfig { pid, ..ServerConfig::default() };
+    OmniPaxosConfig { cluster_config, server_config }.build(MemoryStorage::default()).unwrap()
+}
+
+/// Delivers the messages among these servers until there are no more, and loses all others.
+fn exchange(servers: &mut [Server], among: &[u64]) {
+    loop {
+        let mut messages = Vec::new();
+        for server in &mut *servers {
+            server.take_outgoing_messages(&mut messages);
+        }
+        if messages.is_empty() {
+            return;
+        }
+
+        for message in messages {
+            let receiver = message.get_receiver();
+            if among.contains(&message.get_sender()) && among.contains(&receiver) {
+                servers[receiver as usize - 1].handle_incoming(message);
+            }
+        }
+    }
+}
+
+fn decided(server: &Server) -> Vec<u64> {
+    let numbers = |entry| match entry {
+        LogEntry::Decided(Number(number)) => vec![number],
+        LogEntry::Snapshotted(entry) => entry.snapshot.0,
+        other => panic!("{other:?} is not decided"),
+    };
+    server.read_decided_suffix(0).unwrap().into_iter().flat_map(numbers).collect()
+}
+
+#[test]
+fn a_follower_that_catches_up_by_a_delta_snapshot_loses_its_decided_entries() {
+    let mut servers = [1, 2, 3].map(start);
+    servers[0].try_become_leader();
+    exchange(&mut servers, &[1, 2, 3]);
+    servers[0].append(Number(10)).unwrap();
+    exchange(&mut servers, &[1, 2, 3]);
+    assert_eq!(decided(&servers[2]), [10]);
+
+    // Server 3 misses one entry, and reconnects.
+    servers[0].append(Number(20)).unwrap();
+    exchange(&mut servers, &[1, 2]);
+    servers[2].reconnected(1);
+    exchange(&mut servers, &[1, 2, 3]);
+
+    assert_eq!(decided(&servers[0]), [10, 20]);
+    assert_eq!(servers[2].get_decided_idx(), 2);
+    assert_eq!(decided(&servers[2]), [20]);
+}
