@@ -5,8 +5,8 @@
 //! without a search.
 //!
 //! `consensus-bugs score [NAME ...]` measures the tables of `docs/explanation/search.md`, for the
-//! bugs, the systems or the group (`guiding`, `set-aside`, `shapes`) with these names. With any
-//! other arguments, the program is elara's command line for these systems.
+//! bugs, the systems or the group (`guiding`, `set-aside`, `variants`, `shapes`) with these names.
+//! With any other arguments, the program is elara's command line for these systems.
 
 mod common;
 mod paxos;
@@ -34,8 +34,14 @@ fn guiding() -> Vec<Subject> {
     ]
 }
 
+/// Guiding bugs that a feature of production code makes rarer.
+fn variants() -> Vec<Subject> {
+    vec![raft::with_votes_behind_pre_vote()]
+}
+
 fn all() -> Vec<Subject> {
-    [guiding(), set_aside::subjects(), shapes::subjects()].into_iter().flatten().collect()
+    let groups = [guiding(), set_aside::subjects(), variants(), shapes::subjects()];
+    groups.into_iter().flatten().collect()
 }
 
 fn main() -> ExitCode {
@@ -44,6 +50,7 @@ fn main() -> ExitCode {
         Some((command, names)) if command == "score" => {
             score::print("guiding", &guiding(), names);
             score::print("set-aside", &set_aside::subjects(), names);
+            score::print("variants", &variants(), names);
             score::print("shapes", &shapes::subjects(), names);
             ExitCode::SUCCESS
         }

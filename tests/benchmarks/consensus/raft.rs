@@ -106,6 +106,12 @@ pub fn with_pre_vote() -> Subject {
     Subject::new(cluster.survives([Fault::LastingCut]), PRE_VOTE_BUGS)
 }
 
+/// The two bugs about votes again, behind pre-vote. It keeps most second candidates from standing.
+pub fn with_votes_behind_pre_vote() -> Subject {
+    let bugs = &BUGS[1..3];
+    Subject::new(cluster("raft-two-rounds", Variant::PreVote, bugs), bugs)
+}
+
 /// Raft whose members change one server at a time.
 pub fn with_membership_changes() -> Subject {
     let cluster = cluster("raft-members", Variant::Members, MEMBERSHIP_BUGS);
