@@ -9,11 +9,15 @@ use elara_base::system::{OptionKind, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_scenario::Scenario;
+use elara_simulation::client::step::Step;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
 use elara_simulation::world::fault::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::report::Overview;
+
+/// The name under which the steps `stall` are counted among the faults.
+const STALL: &str = "stall";
 
 /// A kind of search that a swarm makes. A run may belong to several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,6 +25,8 @@ use crate::report::Overview;
 pub enum Search {
     /// A scheduler chooses the order of all messages and timers.
     Stepped,
+    /// That scheduler takes a random walk.
+    Walk,
     /// Faults begin and end at random times.
     Timed,
     /// All links lose, duplicate or delay messages.
@@ -91,6 +97,13 @@ impl Exposure {
             }
         }
 
+        let steps = overview.played.steps.as_deref().unwrap_or_default();
+        let stalls =
+            steps.iter().filter(|played| matches!(played.step, Step::Stall { .. })).count();
+        if stalls > 0 {
+            faults.insert(STALL.to_owned(), stalls as u64);
+        }
+
         let mut leaders = SortedMap::new();
         let mut leader_changes = 0;
         for span in &overview.leaders {
@@ -128,7 +141,7 @@ impl Exposure {
             operations_in_faults: outcome.operations_in_faults,
             command_successes: outcome.command_successes.clone(),
             lossy_power_failures: outcome.lossy_power_failures,
-            steps: overview.played.steps.as_ref().map_or(0, Vec::len) as u64,
+            steps: steps.len() as u64,
             has_no_clients: overview.clients.is_empty(),
             ..Self::default()
         };
@@ -235,16 +248,19 @@ impl Exposure {
     fn searches_in_words(&self) -> String {
         let runs = |search| self.searches.get(&search).map(|runs| count_of(*runs, "run"));
 
+        let part = |search, words: &str| match self.searches.get(&search) {
+            Some(runs) => format!(" ({} of them {words})", with_thousands_separators(*runs)),
+            None => String::new(),
+        };
+
         let mut parts = Vec::new();
         if let Some(stepped) = runs(Search::Stepped) {
-            parts.push(format!("{stepped} in a chosen order of steps"));
+            let walks = part(Search::Walk, "by a random walk");
+            parts.push(format!("{stepped} in a chosen order of steps{walks}"));
         }
         if let Some(timed) = runs(Search::Timed) {
-            let bad =
-                self.searches.get(&Search::BadNetwork).copied().map(with_thousands_separators);
-            let some =
-                bad.map_or_else(String::new, |bad| format!(" ({bad} of them on a bad network)"));
-            parts.push(format!("{timed} with timed faults{some}"));
+            let bad = part(Search::BadNetwork, "on a bad network");
+            parts.push(format!("{timed} with timed faults{bad}"));
         }
 
         let all = join_list(parts);
@@ -335,6 +351,10 @@ fn add_counts<K: Clone + Ord>(sum: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u
 
 /// One fault of a kind, and several.
 fn nouns(kind: &str) -> [String; 2] {
+    if kind == STALL {
+        return ["stall", "stalls"].map(|noun| format!("{noun} of background work"));
+    }
+
     let known = [
         (FaultKind::Crash, ["crash", "crashes"]),
         (FaultKind::Partition, ["partition", "partitions"]),

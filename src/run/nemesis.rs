@@ -58,6 +58,7 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         allows_overtime: environment::may_randomize(scenario, "duration")
             && !has_patient_clients(scenario),
         keeps_settings: true,
+        has_ordered_links: scenario.network.ordered,
         stated: Vec::new(),
     }
 }
@@ -170,6 +171,7 @@ impl Experiment {
             self.lines = vec![theme.to_string()];
             self.steps = Some(Steps::Scheduled(theme));
             self.searches.push(Search::Stepped);
+            self.searches.extend(theme.is_walk().then_some(Search::Walk));
         } else {
             scenario.faults.extend(swarm.fixed_faults());
             self.lines = swarm.describe();

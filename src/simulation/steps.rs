@@ -6,13 +6,15 @@
 //! the order itself:
 //!
 //! ```text
-//!   the scheduler (reigns.rs), or the list in a scenario
+//!   the scheduler (scheduler.rs), or the list in a scenario
 //!        | one step at a time
 //!        v
 //!   the stepper (stepper.rs) <--- takes messages, timers and clients out of --- the event queue
 //!        |                                                                           ^
 //!        +--- carries out the step; disks, requests and replies follow as always ----+
 //! ```
+//!
+//! Background syncs and deferred work follow by themselves too, unless a step has stalled them.
 //!
 //! An event may come later than the queue had it, but never earlier. After the last step the
 //! ordinary event loop takes over with the recovery phase, so a stepped run also tests liveness.
@@ -22,9 +24,10 @@
 
 mod impossible;
 mod messages;
-mod reigns;
+mod scheduler;
 mod stepper;
 mod timers;
+mod work;
 
 use std::ops::ControlFlow;
 
@@ -45,7 +48,7 @@ impl Simulation {
         let mut stepper = Stepper::new(self, before_event);
         match steps {
             Steps::Listed(steps) => stepper.play_list(steps),
-            Steps::Scheduled(theme) => reigns::play(&mut stepper, theme),
+            Steps::Scheduled(theme) => scheduler::play(&mut stepper, theme),
         }
         stepper.finish()
     }

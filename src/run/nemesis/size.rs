@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
-use elara_base::primitives::random::Stream;
+use elara_base::primitives::random::{Probability, Stream};
 use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::workload::Routing;
@@ -49,6 +49,7 @@ pub(super) type Change = fn(&mut Scenario, &mut Stream) -> Option<String>;
 /// A way to reduce a run: the name of its random stream, the keys that it changes, and the change.
 type Reduction = (&'static str, &'static [&'static str], Change);
 
+const NODES: Reduction = ("nodes", &["cluster.nodes"], fewer_nodes);
 const CLIENTS: Reduction = ("clients", &["workload.clients"], fewer_clients);
 const KEYS: Reduction = ("keys", &["workload.keys"], fewer_keys);
 const MIX: Reduction = ("mix", &["workload.operations"], mix);
@@ -56,7 +57,7 @@ const MIX: Reduction = ("mix", &["workload.operations"], mix);
 const LIMITS: Reduction = ("limits", &[], lower_limits);
 
 const REDUCTIONS: [Reduction; 9] = [
-    ("nodes", &["cluster.nodes"], fewer_nodes),
+    NODES,
     ("think", &["workload.think"], slower_clients),
     CLIENTS,
     ("duration", &["duration"], shorter),
@@ -71,6 +72,10 @@ const REDUCTIONS: [Reduction; 9] = [
 const STEPPED_REDUCTIONS: [Reduction; 5] =
     [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
+/// Those of a random walk.
+const WALK_REDUCTIONS: [Reduction; 6] =
+    [NODES, CLIENTS, KEYS, MIX, LIMITS, ("losses", &["disk.survival"], total_losses)];
+
 /// Reduces the scenario at random, to fewer nodes, clients, keys and so on. Returns a phrase for
 /// each change, such as `3 of 5 nodes`. `theme` is set if a scheduler will pick each step of the
 /// run.
@@ -80,6 +85,7 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) ->
     }
 
     let reductions: &[_] = match theme {
+        Some(theme) if theme.is_walk() => &WALK_REDUCTIONS,
         // Changes of members make the cluster smaller by themselves.
         Some(theme) if theme.reconfigures() => &STEPPED_REDUCTIONS[1..],
         Some(_) => &STEPPED_REDUCTIONS,
@@ -284,4 +290,15 @@ fn least_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
         }
     }
     has_changed.then(|| "the shortest delays".to_owned())
+}
+
+/// In half of the seeds, a power failure loses all that is unsynced. A forgotten fsync then shows
+/// at the first opportunity.
+fn total_losses(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    if stream.one_in(2) {
+        return None;
+    }
+
+    scenario.disk.survival = Probability::default();
+    Some("no unsynced data survives".to_owned())
 }

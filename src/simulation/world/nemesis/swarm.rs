@@ -26,7 +26,7 @@
 //!                     scheduler.rs appends each step's faults to the schedule
 //! ```
 //!
-//! Some seeds also make the whole network bad (`weather.rs`). And for nodes in Rust, half of the
+//! Some seeds also make the whole network bad (`weather.rs`). And for nodes in Rust, most
 //! seeds have no rounds at all, but are stepped (`theme.rs`).
 //!
 //! **Invariant:** the scheduler affects a run only through the fault schedule and the lengths of
@@ -111,6 +111,10 @@ const PERMANENT_SLOWDOWN_MAX: u32 = 16;
 /// In a larger cluster, a few elections would use up all steps of a run.
 const STEPPED_NODES_MAX: usize = 9;
 
+/// Half of the seeds have reigns, a quarter walk, and a quarter are timed. If the nodes have
+/// actions, that holds for one seed in this many, and all others walk.
+const USUAL_SHARES_ONE_IN: u64 = 3;
+
 /// The first key of the swarm's random streams. It cannot collide with the index of a generator.
 const SWARM_STREAMS: u64 = 1 << 40;
 
@@ -139,6 +143,8 @@ pub struct SwarmScope {
     /// Whether the run must keep the scenario's settings, because its faults, goals or coverage
     /// points depend on them. The swarm then adds only ordinary rounds.
     pub keeps_settings: bool,
+    /// Whether the messages of each link arrive once and in order.
+    pub has_ordered_links: bool,
     /// The faults that the scenario states in full, such as commands.
     pub stated: Vec<Fault>,
 }
@@ -397,18 +403,29 @@ impl Swarm {
     /// faults.
     #[must_use]
     pub fn theme(&self) -> Option<Theme> {
-        let is_chosen = stream_of(self.seed, "steps or times").one_in(2);
-        if !is_chosen || self.scope.keeps_settings || !self.allows_steps() {
+        if self.scope.keeps_settings || !self.allows_steps() {
             return None;
         }
 
         let allowed = AllowedFaults {
+            reordering: !self.scope.has_ordered_links,
             duplicates: self.allows(SwarmKind::Link),
             crashes: self.allows(SwarmKind::Crash),
             power_failures: self.allows(SwarmKind::PowerFailureOfOne),
             reconfigurations: self.allows(SwarmKind::Reconfigure),
         };
-        Some(Theme::draw(self.seed, allowed))
+
+        // Actions are features that only a walk combines, so it then takes most of the seeds.
+        let prefers_walk = self.scope.system.has_actions()
+            && !stream_of(self.seed, "more walks").one_in(USUAL_SHARES_ONE_IN);
+        let stream = &mut stream_of(self.seed, "steps or times");
+        if !prefers_walk && stream.one_in(2) {
+            Some(Theme::of_reigns(self.seed, allowed))
+        } else if prefers_walk || stream.one_in(2) {
+            Some(Theme::of_walk(self.seed, allowed))
+        } else {
+            None
+        }
     }
 
     /// Whether this seed adds loss, duplication and delay to all links between nodes.

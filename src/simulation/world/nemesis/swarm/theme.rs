@@ -3,14 +3,24 @@
 //! A run with one theme finds more than a run with a little of everything: a restart wipes out the
 //! stale state that one bug needs, and an old message repairs the log that another needs. So each
 //! seed adds few twists to its reigns, and draws its own chances (Groce et al. 2012, *Swarm
-//! Testing*). The values were chosen with the benchmark in `tests/benchmarks/consensus`.
+//! Testing*). The values for reigns were chosen with the benchmark in `tests/benchmarks/consensus`,
+//! and those for walks with the one in `tests/benchmarks/production`.
 
 use std::fmt;
 
+use elara_base::primitives::random::Stream;
+
+use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::stream_of;
 
 /// Each twist (old messages, cuts at any moment, restarts) is in one of this many runs.
 const TWIST_ONE_IN: u64 = 3;
+
+/// The steps of a run of reigns: some dozens of them.
+const REIGN_STEPS: u64 = 1_200;
+
+/// The share of actions among the inputs of reigns.
+const ACTION: Percent = 30;
 
 /// A chance, from 0 to 100.
 pub(crate) type Percent = u64;
@@ -19,10 +29,98 @@ pub(crate) type Percent = u64;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct AllowedFaults {
+    /// Whether messages may overtake each other, which they do not on connections.
+    pub reordering: bool,
     pub duplicates: bool,
     pub crashes: bool,
     pub power_failures: bool,
     pub reconfigurations: bool,
+}
+
+/// One move of a random walk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Move {
+    /// A message arrives. If none is in flight, a timer fires.
+    Deliver,
+    /// Several timers of one node fire.
+    Burst,
+    /// The timers of one node fire until it reacts.
+    TimeOut,
+    /// A leader gets a request, an action or a change of the members.
+    AskLeader,
+    /// Any node gets one.
+    AskAny,
+    /// A message arrives that was [delayed](Disturbance::Delay).
+    DelayedMessage,
+    /// A message arrives again, or across the partition.
+    OldMessage,
+    Partition,
+    Heal,
+    Restart,
+    Stall,
+    Resume,
+}
+
+/// A fault that a walk aims at one message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Disturbance {
+    /// It arrives much later, or never.
+    #[default]
+    Delay,
+    /// Some background work of its receiver stalls just before it arrives.
+    Stall,
+    /// Its receiver restarts right after it.
+    Restart,
+    /// A new partition begins right after it.
+    Cut,
+}
+
+/// How often a walk makes each move, relative to the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MoveWeights([(Move, u64); 12]);
+
+impl MoveWeights {
+    /// The moves that keep a cluster going are in each walk. Any other is missing from a third.
+    fn of_seed(allowed: AllowedFaults, random: &mut Stream) -> Self {
+        let mut always = |weight: u64| weight * random.one_of(&[1, 2, 4]);
+        let burst = always(4);
+        let ask_leader = always(16);
+        let resume = always(4);
+        let heal = always(6);
+
+        let mut perhaps = |weight: u64, is_allowed: bool| {
+            let factor = random.one_of(&[0, 1, 4]);
+            if is_allowed { weight * factor } else { 0 }
+        };
+        Self([
+            (Move::Deliver, 800),
+            (Move::Burst, burst),
+            (Move::TimeOut, perhaps(2, true)),
+            (Move::AskLeader, ask_leader),
+            (Move::AskAny, perhaps(8, true)),
+            (Move::DelayedMessage, perhaps(8, allowed.reordering)),
+            (Move::OldMessage, perhaps(6, allowed.reordering)),
+            (Move::Partition, perhaps(3, true)),
+            (Move::Heal, heal),
+            (Move::Restart, perhaps(1, allowed.has_restarts())),
+            (Move::Stall, perhaps(4, true)),
+            (Move::Resume, resume),
+        ])
+    }
+
+    pub(crate) fn draw(&self, random: &mut Stream) -> Move {
+        choose(random, &self.0)
+    }
+
+    fn has(&self, wanted: Move) -> bool {
+        self.0.iter().any(|&(own, weight)| own == wanted && weight > 0)
+    }
+}
+
+impl AllowedFaults {
+    const fn has_restarts(self) -> bool {
+        self.crashes || self.power_failures
+    }
 }
 
 /// The chances with which the scheduler makes its choices. Each percentage is the chance of the
@@ -30,6 +128,17 @@ pub(crate) struct AllowedFaults {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Theme {
     pub(crate) allowed: AllowedFaults,
+    /// The budget of the run.
+    pub(crate) steps: u64,
+    /// The weights of the moves, if the run is a random walk. Otherwise it has reigns.
+    pub(crate) walk: Option<MoveWeights>,
+    /// When a walk has no message to deliver, a leader gets a request.
+    pub(crate) load: Percent,
+    /// Otherwise, the next timer is that of any node, and not the earliest.
+    pub(crate) uneven_time: Percent,
+    /// The messages of a thousand at which a walk aims a fault, and the faults that it draws from.
+    pub(crate) disturb: u64,
+    pub(crate) disturbances: [Disturbance; 3],
 
     /// The candidate is the last leader but one.
     pub(crate) comeback: Percent,
@@ -78,6 +187,11 @@ pub struct Theme {
     /// A restarted node stands for election at once.
     pub(crate) restart_ends_reign: Percent,
 
+    /// A step is followed by a stall of background work; or by the end of one.
+    pub(crate) stall: Percent,
+
+    /// A request is an action, if there are clients too.
+    pub(crate) action: Percent,
     /// A request is a change of the members.
     pub(crate) reconfigure: Percent,
     /// Whether one node of an odd number stays out.
@@ -88,10 +202,13 @@ impl Theme {
     /// Picks this seed's *theme*: the chances, in percent, with which a scheduler elects leaders,
     /// partitions the nodes and orders their messages. A value that is listed twice is twice as
     /// likely. Only some seeds get each *twist*: old messages, cuts at any moment, or restarts.
-    pub(crate) fn draw(seed: u64, allowed: AllowedFaults) -> Self {
+    pub(crate) fn of_reigns(seed: u64, allowed: AllowedFaults) -> Self {
         let random = &mut stream_of(seed, "the theme");
         let mut theme = Self {
             allowed,
+            steps: REIGN_STEPS,
+            action: ACTION,
+            stall: stream_of(seed, "the stalls").one_of(&[0, 1, 3]),
             comeback: random.one_of(&[30, 90, 90]),
             stale_voters: random.one_of(&[50, 100, 100]),
             skips_time: random.one_in(2),
@@ -135,7 +252,7 @@ impl Theme {
             theme.bypass_leader = random.one_of(&[5, 20, 50]);
             theme.rival = random.one_of(&[0, 40]);
         }
-        if (allowed.crashes || allowed.power_failures) && random.one_in(TWIST_ONE_IN) {
+        if allowed.has_restarts() && random.one_in(TWIST_ONE_IN) {
             theme.interrupt = random.one_of(&[0, 30, 60, 90]);
             theme.restart_at_new_role = random.one_of(&[0, 10, 30]);
             theme.restart = random.one_of(&[0, 1, 3]);
@@ -146,10 +263,50 @@ impl Theme {
         theme
     }
 
+    /// Picks the weights and the chances of this seed's random walk.
+    pub(crate) fn of_walk(seed: u64, allowed: AllowedFaults) -> Self {
+        let random = &mut stream_of(seed, "the walk");
+        let mut theme = Self {
+            allowed,
+            steps: random.one_of(&[400, 1_200, 3_000]),
+            walk: Some(MoveWeights::of_seed(allowed, random)),
+            load: random.one_of(&[10, 30, 60]),
+            uneven_time: random.one_of(&[0, 30, 100]),
+            reorder: random.one_of(&[0, 30, 100]),
+            resume: random.one_of(&[0, 50, 100]),
+            action: random.one_of(&[10, 30, 60]),
+            cut_at_victory: random.one_of(&[0, 0, 50]),
+            disturb: random.one_of(&[0, 10, 20, 40]),
+            minority: 50,
+            everybody: 30,
+            ..Self::default()
+        };
+
+        if allowed.reconfigurations {
+            theme.reconfigure = random.one_of(&[0, 15, 40]);
+        }
+
+        let mut disturbances = [Disturbance::Delay, Disturbance::Stall].repeat(2);
+        disturbances.push(Disturbance::Cut);
+        if allowed.has_restarts() {
+            disturbances.push(Disturbance::Restart);
+            theme.restart_at_new_role = random.one_of(&[0, 0, 10]);
+            theme.interrupt = random.one_of(&[0, 0, 30]);
+        }
+        theme.disturbances = std::array::from_fn(|_| random.one_of(&disturbances));
+        theme
+    }
+
+    /// Whether the run is a random walk.
+    #[must_use]
+    pub const fn is_walk(&self) -> bool {
+        self.walk.is_some()
+    }
+
     /// The scheduler's settings for a healthy cluster: all chances of a disturbance are 0, so each
     /// message arrives, once and in order.
     pub(crate) fn calm(&self) -> Self {
-        Self { allowed: self.allowed, ..Self::default() }
+        Self { allowed: self.allowed, action: ACTION, ..Self::default() }
     }
 
     /// Whether the members change.
@@ -169,16 +326,19 @@ impl fmt::Display for Theme {
     /// For example: `a stepped run: one short reign after another, with old messages, restarts`. A
     /// scheduler orders all events of such a run, and a reign is one leader's time in office.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let has_move = |wanted| self.walk.is_some_and(|weights| weights.has(wanted));
+        let has_restarts = self.interrupt + self.restart_at_new_role + self.restart > 0;
         let twists = [
-            ("changes of members", self.reconfigure),
-            ("old messages", self.old_message),
-            ("cuts at any moment", self.cut_at_any_step),
-            ("restarts", self.interrupt + self.restart_at_new_role + self.restart),
+            ("changes of members", self.reconfigures()),
+            ("old messages", self.old_message > 0 || has_move(Move::OldMessage)),
+            ("cuts at any moment", self.cut_at_any_step > 0 || has_move(Move::Partition)),
+            ("restarts", has_restarts || has_move(Move::Restart)),
         ];
-        let drawn = twists.iter().filter(|(_, chance)| *chance > 0);
+        let drawn = twists.iter().filter(|(_, is_drawn)| *is_drawn);
         let drawn: Vec<&str> = drawn.map(|(name, _)| *name).collect();
 
-        f.write_str("a stepped run: one short reign after another")?;
+        let search = if self.is_walk() { "a random walk" } else { "one short reign after another" };
+        write!(f, "a stepped run: {search}")?;
         if drawn.is_empty() { Ok(()) } else { write!(f, ", with {}", drawn.join(", ")) }
     }
 }

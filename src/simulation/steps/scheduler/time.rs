@@ -8,7 +8,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
 use crate::client::step::{Firings, SCHEDULED_TIME_MAX, Step};
-use crate::steps::reigns::{Reaction, Scheduler};
+use crate::steps::scheduler::{Reaction, Scheduler};
 use crate::steps::timers::{HeldTimer, SILENT_TICKS_MAX};
 
 /// The ticks that a node always gets to react. The `raft` crate counts up to 20.
@@ -96,8 +96,22 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// Like [`fire_earliest_timer`](Self::fire_earliest_timer), on both sides of a partition.
+    pub(super) fn fire_earliest_timer_of_all(&mut self) {
+        let timers = self.cast.iter().flat_map(|&node| self.timers_of(node));
+        if let Some(earliest) = timers.min_by_key(|timer| timer.deadline) {
+            self.fire(earliest);
+        }
+    }
+
+    pub(super) fn fire_next_timer(&mut self, node: NodeId) {
+        if let Some(next) = self.timers_of(node).min_by_key(|timer| timer.deadline) {
+            self.fire(next);
+        }
+    }
+
     fn fire(&mut self, timer: HeldTimer) -> Reaction {
-        let name = self.stepper.name_of(timer);
+        let name = self.stepper.name_of(timer.node, timer.key);
         self.play_step(timer.node, Step::Timer { node: timer.node, name, times: Firings::ONCE })
     }
 

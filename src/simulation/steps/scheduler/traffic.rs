@@ -6,7 +6,7 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
 use crate::steps::messages::{HeldMessage, MessageId};
-use crate::steps::reigns::Scheduler;
+use crate::steps::scheduler::Scheduler;
 use crate::world::nemesis::swarm::theme::Percent;
 
 /// The deliveries for each node after which the scheduler moves on, if a group keeps talking.
@@ -19,12 +19,22 @@ const MEMORY: usize = 64;
 /// on.
 const WINDOW_SIZES: u64 = 5;
 
+/// A delayed message is lost when this many later ones wait too.
+const DELAYED_MAX: usize = 8;
+
+/// The chance that a delayed message arrives right before the next one of its kind.
+const BEFORE_SUCCESSOR: Percent = 40;
+
+/// In a walk, a message can come back while it is among this many latest ones of its kind.
+const KIND_MEMORY: usize = 16;
+
 /// The chance that an old message must be one that has never arrived.
 const UNDELIVERED_ONLY: Percent = 50;
 
 /// On an unordered link, a message waits until each node has sent about this many more.
 const PATIENCE: usize = 12;
 
+#[derive(Default)]
 pub(super) struct Traffic {
     /// The number of messages that have been sorted into the lists below.
     collected: usize,
@@ -34,12 +44,15 @@ pub(super) struct Traffic {
     stalled: Vec<MessageId>,
     /// All messages to each node, oldest first.
     inboxes: Vec<Vec<MessageId>>,
+    /// All messages of each kind, oldest first.
+    by_kind: Vec<(&'static str, Vec<MessageId>)>,
+    /// The messages that a walk has delayed, oldest first.
+    delayed: Vec<MessageId>,
 }
 
 impl Traffic {
     pub fn new(nodes: usize) -> Self {
-        let inboxes = vec![Vec::new(); nodes];
-        Self { collected: 0, ready: VecDeque::new(), stalled: Vec::new(), inboxes }
+        Self { inboxes: vec![Vec::new(); nodes], ..Self::default() }
     }
 }
 
@@ -54,8 +67,12 @@ impl Scheduler<'_, '_> {
 
         let sent = self.stepper.messages.all.len();
         for id in std::mem::replace(&mut self.traffic.collected, sent)..sent {
-            let receiver = self.message(id).to;
-            self.traffic.inboxes[receiver.index()].push(id);
+            let &HeldMessage { to, kind, .. } = self.message(id);
+            self.traffic.inboxes[to.index()].push(id);
+            match self.traffic.by_kind.iter_mut().find(|(known, _)| *known == kind) {
+                Some((_, ids)) => ids.push(id),
+                None => self.traffic.by_kind.push((kind, vec![id])),
+            }
             self.route(id);
         }
     }
@@ -103,6 +120,51 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// How much rarer the kind of this message is than the average kind, in percent.
+    pub(super) fn rarity(&self, id: MessageId) -> Percent {
+        let by_kind = &self.traffic.by_kind;
+        let own = by_kind.iter().find(|(kind, _)| *kind == self.message(id).kind);
+        let (_, ids) = own.expect("it has been collected");
+        (100 * self.messages_sent() / (ids.len() * by_kind.len())) as Percent
+    }
+
+    /// Keeps a message from arriving now. On an ordered link, its connection breaks.
+    pub(super) fn delay(&mut self, id: MessageId) {
+        if !self.is_ordered() {
+            self.traffic.delayed.push(id);
+            if self.traffic.delayed.len() > DELAYED_MAX {
+                self.traffic.delayed.remove(0);
+            }
+        } else if self.message(id).can_arrive() {
+            let &HeldMessage { from, to, .. } = self.message(id);
+            self.stepper.begin(Step::Reconnect([from, to]));
+            self.collect_sent();
+        }
+    }
+
+    /// Takes one of the messages that are delayed.
+    pub(super) fn take_delayed(&mut self) -> Option<MessageId> {
+        let count = self.traffic.delayed.len() as u64;
+        (count > 0).then(|| self.traffic.delayed.remove(self.random.below(count) as usize))
+    }
+
+    /// Perhaps takes a delayed message of the same kind and for the same node as this one.
+    pub(super) fn take_delayed_like(&mut self, id: MessageId) -> Option<MessageId> {
+        let &HeldMessage { to, kind, .. } = self.message(id);
+        let is_alike =
+            |old: &MessageId| (self.message(*old).to, self.message(*old).kind) == (to, kind);
+        let position = self.traffic.delayed.iter().rposition(is_alike)?;
+        self.chance(BEFORE_SUCCESSOR).then(|| self.traffic.delayed.remove(position))
+    }
+
+    /// A recent message, whether it has arrived or not. Each kind is equally likely, so that rare
+    /// messages such as snapshots come back as often as heartbeats.
+    pub(super) fn pick_old_of_any_kind(&mut self) -> Option<MessageId> {
+        let (_, ids) = self.random.pick(&self.traffic.by_kind)?;
+        let reach = (KIND_MEMORY >> self.random.below(WINDOW_SIZES)).min(ids.len());
+        Some(self.random.one_of(&ids[ids.len() - reach..]))
+    }
+
     /// Perhaps delivers one of the latest messages to this node late or again, even across the
     /// partition. Ordered links allow neither.
     pub(super) fn maybe_deliver_old(&mut self, to: NodeId) {
@@ -141,7 +203,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// Takes the next message within the group: the oldest, or at times any that its link allows.
-    fn take_ready(&mut self) -> Option<MessageId> {
+    pub(super) fn take_ready(&mut self) -> Option<MessageId> {
         // A message that is taken must arrive, or it would block its connection.
         if self.traffic.ready.is_empty() || !self.has_budget() {
             return None;
@@ -161,7 +223,7 @@ impl Scheduler<'_, '_> {
 
     /// Delivers a message, unless it is lost or would be a forbidden duplicate. It notes which
     /// nodes hear from the leader, so that an election can prefer the others.
-    fn deliver(&mut self, id: MessageId) {
+    pub(super) fn deliver(&mut self, id: MessageId) {
         let message = self.message(id);
         if !message.can_arrive() || (message.has_arrived && !self.theme.allowed.duplicates) {
             return;
@@ -195,14 +257,18 @@ impl Scheduler<'_, '_> {
         self.traffic.inboxes[node.index()].iter().rev().take(MEMORY).copied()
     }
 
+    /// Whether a message can arrive now. In a walk, the nodes outside the group reach each other
+    /// too.
     fn is_within_group(&self, id: MessageId) -> bool {
-        let message = self.message(id);
+        let &HeldMessage { from, to, .. } = self.message(id);
         let spared = &self.stepper.simulation.options.cluster.spared;
-        let is_inside = |node| self.group.contains(node) || spared.contains(node);
-        is_inside(&message.from) && is_inside(&message.to)
+        let is_inside = |node| self.group.contains(&node) || spared.contains(&node);
+        let is_outside = |node| !self.group.contains(&node) || spared.contains(&node);
+        (is_inside(from) && is_inside(to))
+            || (self.theme.walk.is_some() && is_outside(from) && is_outside(to))
     }
 
-    fn message(&self, id: MessageId) -> &HeldMessage {
+    pub(super) fn message(&self, id: MessageId) -> &HeldMessage {
         &self.stepper.messages.all[id]
     }
 

@@ -7,7 +7,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::client::step::Step;
-use crate::steps::reigns::Scheduler;
+use crate::steps::scheduler::Scheduler;
 use crate::world::nemesis::swarm::theme::{AllowedFaults, Percent};
 
 /// How often each handler has run, by the kind of its message and its number of waits for the disk.
@@ -57,7 +57,7 @@ impl Scheduler<'_, '_> {
 
     /// Crashes a node or cuts its power, if the system and the budget allow it. Returns whether
     /// they do. With `after_disk_waits`, it stops inside its handler, after this many disk waits.
-    fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
+    pub(super) fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
         let simulation = &self.stepper.simulation;
         let is_spared = simulation.options.cluster.spared.contains(&node);
         if is_spared || !simulation.may_stop(&[node]) || !self.spend_step() {

@@ -4,15 +4,12 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
 use crate::panics::run_node_code;
-use crate::steps::reigns::Scheduler;
-use crate::steps::reigns::time::Advance;
+use crate::steps::scheduler::Scheduler;
+use crate::steps::scheduler::time::Advance;
 use crate::world::nemesis::swarm::theme::Percent;
 
 /// The chance that a reign ends with the return of all members.
 const RESTORE_MEMBERS: Percent = 25;
-
-/// The share of actions among the inputs, if there are clients too.
-const ACTION: Percent = 30;
 
 /// The chance that an action goes to any node that has some, and not to the chosen one.
 const OTHER_ACTOR: Percent = 25;
@@ -35,7 +32,7 @@ impl Scheduler<'_, '_> {
         }
 
         let count = self.stepper.simulation.clients.of_workload().len() as u32;
-        if !self.actors.is_empty() && (count == 0 || self.chance(ACTION)) {
+        if !self.actors.is_empty() && (count == 0 || self.chance(self.theme.action)) {
             return self.act(node);
         }
         if count == 0 {

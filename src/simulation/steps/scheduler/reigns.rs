@@ -1,0 +1,155 @@
+//! A search of stepped runs: one short reign after another.
+//!
+//! # The problem
+//!
+//! The deep bugs of consensus need three or four leaders in a row, each of which leaves its work
+//! half done. Figure 8 of the Raft paper is one of them. A healthy network repairs such logs within
+//! a heartbeat, and so does a loop that picks any message: sooner or later it picks the repair.
+//!
+//! # The idea
+//!
+//! At any moment, only the nodes of one *group* hear each other. The scheduler gives a candidate a
+//! majority, and **takes it away at the moment of victory**:
+//!
+//! ```text
+//!                election      reign      election      reign      election
+//!   n1            stands     leads, + x                             stands
+//!   n2            votes           + x                               votes
+//!   n3            votes                    votes                    votes
+//!   n4                                     votes
+//!   n5                                     stands     leads, + y
+//!   the group    n1 n2 n3      n1 n2      n3 n4 n5       n5        n1 n2 n3
+//! ```
+//!
+//! The candidate is usually the last leader but one, and its voters are those that know least of
+//! the last leader. So two rival logs grow, and each gets the chance to overwrite the other.
+//!
+//! Sources: Bano et al. 2021 (*Twins*), for a new partition in each round; Drăgoi et al. 2020
+//! (*Testing consensus implementations using communication closure*).
+
+use elara_base::primitives::ids::NodeId;
+
+use crate::steps::scheduler::Scheduler;
+use crate::steps::scheduler::time::Advance;
+use crate::world::nemesis::swarm::theme::Percent;
+
+/// The timeouts of the candidate in one election, and then those of any node of the group.
+const CANDIDATE_TIMEOUTS: u32 = 2;
+const OTHER_TIMEOUTS: u32 = 6;
+
+/// The share of requests among the inputs of a reign. The others are heartbeats.
+const REQUEST: Percent = 65;
+
+/// The chance that an input which bypasses the leader goes to the former leader.
+const TO_FORMER_LEADER: Percent = 50;
+
+/// The chance that the voters are drawn from the members that the candidate last asked for.
+const CHANGED_MEMBERS: Percent = 75;
+
+impl Scheduler<'_, '_> {
+    /// Lets a leader work briefly and then forces an election, over and over, until the budget is
+    /// spent.
+    pub(super) fn play_reigns(&mut self) {
+        // A turn counts as a step, because nodes may have nothing left to do.
+        while self.spend_step() {
+            self.reign();
+            self.maybe_restore_members();
+            self.election();
+        }
+    }
+
+    /// Plays one short leadership: a random number of requests and heartbeats, mostly at the
+    /// leader. Their messages are delivered among the nodes that can reach each other.
+    pub(super) fn reign(&mut self) {
+        while self.restarted.is_none() && self.random.below(self.theme.reign_length + 1) > 0 {
+            let node = self.choose_input_node();
+            if self.chance(REQUEST) {
+                self.request(node);
+            } else {
+                self.advance(node, Advance::ToNextTimer);
+            }
+
+            self.maybe_deliver_old(node);
+            if !self.chance(self.theme.pipeline) {
+                self.deliver_within_group();
+            }
+        }
+        self.deliver_within_group();
+    }
+
+    /// The node that gets the next request or heartbeat: usually the leader if it is reachable, and
+    /// at times the former leader or any node, which tests those that wrongly believe that they
+    /// lead.
+    fn choose_input_node(&mut self) -> NodeId {
+        if self.chance(self.theme.bypass_leader) {
+            if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_of_cast() }
+        } else if self.group.contains(&self.leader) {
+            self.leader
+        } else {
+            self.any_of_group()
+        }
+    }
+
+    /// Gives a candidate a majority, and lets nodes time out until one of them leads.
+    fn election(&mut self) {
+        let won_before = self.elections_won;
+        let candidate = self.choose_candidate();
+        let voters = self.choose_voters(candidate);
+        self.regroup(voters);
+
+        if !self.sees_roles {
+            self.crown(candidate);
+        }
+        if self.theme.skips_time {
+            self.skip_time();
+        }
+        self.deliver_within_group();
+
+        for attempt in 0..CANDIDATE_TIMEOUTS + OTHER_TIMEOUTS {
+            if self.elections_won > won_before || self.restarted.is_some() {
+                return;
+            }
+
+            // In many protocols, a node votes only if it has given up on the leader too.
+            let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
+            self.time_out(node);
+            if !self.chance(self.theme.rival) {
+                self.deliver_within_group();
+            }
+        }
+    }
+
+    /// The next node to time out: one whose restart has ended the last leadership, or else often
+    /// the former leader, whose log may conflict with the current one's, or else any.
+    fn choose_candidate(&mut self) -> NodeId {
+        if let Some(restarted) = self.restarted.take() {
+            restarted
+        } else if self.former_leader != self.leader && self.chance(self.theme.comeback) {
+            self.former_leader
+        } else {
+            self.any_of_cast()
+        }
+    }
+
+    /// The nodes that reach each other in an election: all, or a bare quorum with the candidate.
+    /// It often prefers those that have heard no leader for longest, whose logs are likely stale.
+    fn choose_voters(&mut self, candidate: NodeId) -> Vec<NodeId> {
+        if self.chance(self.theme.everybody) {
+            return self.cast.clone();
+        }
+
+        // Another leader may have undone the change of members that the candidate began.
+        let is_changed = self.chance(CHANGED_MEMBERS);
+        let members = if is_changed { &self.views[candidate.index()].members } else { &self.cast };
+        let mut voters = members.clone();
+        let quorum = self.quorum_sizes(&voters);
+
+        voters.retain(|&node| node != candidate);
+        self.random.shuffle(&mut voters);
+        if self.chance(self.theme.stale_voters) {
+            voters.sort_by_key(|node| self.views[node.index()].heard_leader);
+        }
+        voters.insert(0, candidate);
+        self.first_quorum(voters, quorum)
+    }
+}
