@@ -196,6 +196,8 @@ impl<M: StateMachine> Peer<M> {
 
     /// Handles a message of another replica.
     pub fn step(&mut self, message: Message) {
+        self.tell_term_to_stale_sender(&message);
+
         let is_wanted = match message.msg_type {
             MessageType::MsgTimeoutNow => !self.awaits_install(),
             MessageType::MsgRequestVote => !self.is_from_removed_node(&message),
@@ -208,6 +210,31 @@ impl<M: StateMachine> Peer<M> {
         // raft returns an error for the answers of nodes that are no members any more.
         if is_wanted {
             _ = self.node.step(message);
+        }
+    }
+
+    /// Without pre-vote, raft mostly ignores older terms: it expects this node's campaigns to inform
+    /// the sender. But they never reach it if this node's members are out of date.
+    fn tell_term_to_stale_sender(&mut self, message: &Message) {
+        let raft = &self.node.raft;
+        if raft.pre_vote || raft.leader_id != INVALID_ID || message.term >= raft.term {
+            return;
+        }
+
+        let is_ignored = match message.msg_type {
+            MessageType::MsgRequestVote => true,
+            MessageType::MsgHeartbeat => !raft.check_quorum,
+            _ => false,
+        };
+        if is_ignored {
+            // This is raft's own answer to an old heartbeat under check-quorum.
+            self.output.messages.push(Message {
+                msg_type: MessageType::MsgAppendResponse,
+                from: raft.id,
+                to: message.from,
+                term: raft.term,
+                ..Message::default()
+            });
         }
     }
 
