@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use elara_base::trace::FaultKind;
 use elara_checkers::{CheckerOptions, Checkers};
 use elara_scenario::{Scenario, ScenarioError, duration_text};
 use elara_simulation::Simulation;
@@ -51,7 +52,8 @@ pub fn default_scenario(
         }
         (idle, loaded) => idle.or(loaded).unwrap_or(USUAL_TIMES),
     };
-    let loss = if system.description().survives.contains(&"link") { LOSS } else { 0.0 };
+    let survives_loss = system.description().survives.contains(&FaultKind::Link.name());
+    let loss = if survives_loss { LOSS } else { 0.0 };
 
     let timeout = timeout_of(times);
     let delay = (rounded(times.shortest_timer) / 8).min(timeout / 80).max(Duration::from_micros(1));

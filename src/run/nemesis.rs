@@ -169,7 +169,7 @@ impl Experiment {
             prepare_for_steps(scenario, &theme);
             changes.push("no delays or losses but those of the steps".to_owned());
             self.lines = vec![theme.to_string()];
-            self.steps = Some(Steps::Scheduled(theme));
+            self.steps = Some(Steps::Scheduled(Box::new(theme)));
             self.searches.push(Search::Stepped);
             self.searches.extend(theme.is_walk().then_some(Search::Walk));
         } else {

@@ -72,7 +72,7 @@ fn run_raft(faults: &str, tail: &str) -> RunReport {
 fn first_stepped_run() -> RunReport {
     let swarm = super::load("docs/examples/raft.json");
     let mut runs = (1..=20).map(|seed| super::run(&swarm, seed, &[]));
-    runs.find(|run| run.exposure.steps > 0).expect("about half of the seeds are stepped")
+    runs.find(|run| run.exposure.steps > 0).expect("most seeds are stepped")
 }
 
 /// Asks a fault point every 100 ms. No shipped system has one.

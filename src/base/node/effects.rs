@@ -160,7 +160,7 @@ pub struct Outbox<M, T> {
     pub timers: Vec<(T, TimerUpdate)>,
 }
 
-/// What a handler has done with a timer.
+/// A change that a handler has made to a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerUpdate {
     /// It fires at this time.

@@ -28,7 +28,7 @@ pub enum Steps {
     /// These steps. Those that cannot happen are skipped.
     Listed(Vec<Step>),
     /// The scheduler chooses them during the run.
-    Scheduled(Theme),
+    Scheduled(Box<Theme>),
 }
 
 /// One step of a run.

@@ -45,7 +45,7 @@ const CALM_STEPS_MAX: u64 = 12_000;
 
 /// Chooses and plays all steps of a run. After the first third, the cluster may work undisturbed
 /// until an update succeeds.
-pub(super) fn play(stepper: &mut Stepper<'_>, theme: Theme) {
+pub(super) fn play(stepper: &mut Stepper<'_>, theme: &Theme) {
     let mut scheduler = Scheduler::new(stepper, theme);
     scheduler.collect_sent();
 
@@ -112,7 +112,7 @@ enum Reaction {
 }
 
 impl<'a, 'b> Scheduler<'a, 'b> {
-    fn new(stepper: &'a mut Stepper<'b>, theme: Theme) -> Self {
+    fn new(stepper: &'a mut Stepper<'b>, theme: &Theme) -> Self {
         let options = &stepper.simulation.options;
         let mut cast: Vec<NodeId> = options.cluster.nodes().collect();
         // Only with an even number of members can two changes of one node have disjoint majorities.
@@ -132,7 +132,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
         let leader = stepper.simulation.leader().unwrap_or(cast[0]);
         Self {
-            theme,
+            theme: *theme,
             random: stream_of(options.seed, "the reigns"),
             steps_left: 0,
             longest_silence: 0,

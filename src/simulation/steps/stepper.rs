@@ -143,7 +143,7 @@ impl<'a> Stepper<'a> {
             Step::Action { node, action } => self.act(step, node, action),
             Step::Restart { node, loses_power, .. } => self.restart(step, node, loses_power),
             Step::Stall { node, work } => self.stall(node, work),
-            Step::Resume { node, work, is_once } => self.resume(node, work, is_once),
+            Step::Resume { node, work, is_once } => self.resume(node, &work, is_once),
             Step::Wait(length) => {
                 self.advance_to(self.simulation.now + length);
                 self.record(step)

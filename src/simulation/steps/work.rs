@@ -138,22 +138,22 @@ impl Stepper<'_> {
 
     /// Ends a stall, or only the oldest piece that it holds. Returns false if the step cannot
     /// happen.
-    pub fn resume(&mut self, node: NodeId, name: Arc<str>, is_once: bool) -> bool {
+    pub fn resume(&mut self, node: NodeId, name: &Arc<str>, is_once: bool) -> bool {
         self.forget_lost_pieces();
-        let is_own = |piece: &Piece| self.work.kinds[piece.kind].is(node, &name);
+        let is_own = |piece: &Piece| self.work.kinds[piece.kind].is(node, name);
         let oldest = self.work.pieces.iter().position(is_own);
-        if !self.is_stalled(node, &name) || (is_once && oldest.is_none()) {
+        if !self.is_stalled(node, name) || (is_once && oldest.is_none()) {
             return false;
         }
-        if !self.record(Step::Resume { node, work: Arc::clone(&name), is_once }) {
+        if !self.record(Step::Resume { node, work: Arc::clone(name), is_once }) {
             return false;
         }
 
         match oldest {
             Some(position) if is_once => self.run_piece(position),
             _ => {
-                self.work.stalls.retain(|(kind, _)| !kind.is(node, &name));
-                if *name == *SYNC_WORK {
+                self.work.stalls.retain(|(kind, _)| !kind.is(node, name));
+                if **name == *SYNC_WORK {
                     self.queue_held_syncs(node);
                 }
             }

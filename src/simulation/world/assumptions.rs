@@ -119,7 +119,8 @@ impl Assumptions {
             });
         }
 
-        let mut voter_sets = [&[self.voters.clone()], &self.other_kinds[..]].concat();
+        let mut voter_sets = vec![self.voters.clone()];
+        voter_sets.extend_from_slice(&self.other_kinds);
         let mut damages: Vec<PastFault<'_>> = Vec::new();
         for (index, current) in faults.iter().enumerate() {
             if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {

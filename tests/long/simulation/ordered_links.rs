@@ -135,11 +135,18 @@ fn run(seed: u64, ordered: bool) -> RunReport {
 fn nothing_is_out_of_order_within_a_connection() {
     let mut coverage_points = BTreeMap::new();
     let runs = effort::sample_size(8, 25);
-    for seed in 1..=runs {
+    let mut timed_runs = 0;
+    for seed in 1.. {
         let report = run(seed, true);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
         for (point, count) in report.coverage {
             *coverage_points.entry(point).or_insert(0) += count;
+        }
+
+        // Only a timed run keeps a peer unreachable for long.
+        timed_runs += u64::from(report.exposure.steps == 0);
+        if seed >= runs && 2 * timed_runs >= runs {
+            break;
         }
     }
     assert!(

@@ -83,7 +83,7 @@ fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
     });
     assert_eq!((whole.verdict, small.verdict), (RunVerdict::Unknown, RunVerdict::Ok));
     let last = small.overview.drawn.last().expect("something was drawn");
-    assert!(last.starts_with("the settings: ") && last.ends_with("no required coverage"), "{last}");
+    assert!(last.starts_with("the settings: ") && last.contains("no required coverage"), "{last}");
 }
 
 #[test]

@@ -103,8 +103,8 @@ impl Scheduler<'_, '_> {
         self.reign();
     }
 
-    /// Sends the node `to` a membership change that keeps at least a majority of the nodes. Like an
-    /// operator, it mostly removes those that cannot be reached.
+    /// Sends the node `to` a membership change. Like an operator, it mostly removes the nodes that
+    /// cannot be reached, and mostly keeps a majority.
     fn reconfigure(&mut self, to: NodeId) {
         let to = self.server_for(to);
         let mut members = self.servers();
@@ -113,10 +113,11 @@ impl Scheduler<'_, '_> {
             members.sort_by_key(|node| !self.group.contains(node));
         }
 
-        let majority = self.quorum_sizes(&members)[0];
-        if members.len() > majority && self.chance(REMOVE_MEMBERS) {
-            let spare = (members.len() - majority) as u64;
-            members.truncate(majority + self.random.below(spare) as usize);
+        let may_be_few = self.chance(self.theme.few_members);
+        let fewest = if may_be_few { 1 } else { self.quorum_sizes(&members)[0] };
+        if members.len() > fewest && self.chance(REMOVE_MEMBERS) {
+            let spare = (members.len() - fewest) as u64;
+            members.truncate(fewest + self.random.below(spare) as usize);
         }
         members.sort_unstable();
 

@@ -25,8 +25,8 @@ const DELAYED_MAX: usize = 8;
 /// The chance that a delayed message arrives right before the next one of its kind.
 const BEFORE_SUCCESSOR: Percent = 40;
 
-/// In a walk, a message can come back while it is among this many latest ones of its kind.
-const KIND_MEMORY: usize = 16;
+/// In a walk, an old message is one of this many latest ones of its kind.
+const KIND_WINDOWS: [usize; 6] = [1, 2, 4, 16, 64, 256];
 
 /// The chance that an old message must be one that has never arrived.
 const UNDELIVERED_ONLY: Percent = 50;
@@ -157,11 +157,11 @@ impl Scheduler<'_, '_> {
         self.chance(BEFORE_SUCCESSOR).then(|| self.traffic.delayed.remove(position))
     }
 
-    /// A recent message, whether it has arrived or not. Each kind is equally likely, so that rare
+    /// An earlier message, whether it has arrived or not. Each kind is equally likely, so that rare
     /// messages such as snapshots come back as often as heartbeats.
     pub(super) fn pick_old_of_any_kind(&mut self) -> Option<MessageId> {
         let (_, ids) = self.random.pick(&self.traffic.by_kind)?;
-        let reach = (KIND_MEMORY >> self.random.below(WINDOW_SIZES)).min(ids.len());
+        let reach = self.random.one_of(&KIND_WINDOWS).min(ids.len());
         Some(self.random.one_of(&ids[ids.len() - reach..]))
     }
 

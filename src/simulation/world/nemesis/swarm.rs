@@ -420,12 +420,11 @@ impl Swarm {
             && !stream_of(self.seed, "more walks").one_in(USUAL_SHARES_ONE_IN);
         let stream = &mut stream_of(self.seed, "steps or times");
         if !prefers_walk && stream.one_in(2) {
-            Some(Theme::of_reigns(self.seed, allowed))
-        } else if prefers_walk || stream.one_in(2) {
-            Some(Theme::of_walk(self.seed, allowed))
-        } else {
-            None
+            return Some(Theme::of_reigns(self.seed, allowed));
         }
+
+        let is_timed = !prefers_walk && stream.one_in(2);
+        (!is_timed).then(|| Theme::of_walk(self.seed, allowed))
     }
 
     /// Whether this seed adds loss, duplication and delay to all links between nodes.

@@ -194,6 +194,8 @@ pub struct Theme {
     pub(crate) action: Percent,
     /// A request is a change of the members.
     pub(crate) reconfigure: Percent,
+    /// It may leave any number of members, down to one.
+    pub(crate) few_members: Percent,
     /// Whether one node of an odd number stays out.
     pub(crate) has_even_members: bool,
 }
@@ -284,6 +286,7 @@ impl Theme {
 
         if allowed.reconfigurations {
             theme.reconfigure = random.one_of(&[0, 15, 40]);
+            theme.few_members = random.one_of(&[0, 0, 60]);
         }
 
         let mut disturbances = [Disturbance::Delay, Disturbance::Stall].repeat(2);
