@@ -119,7 +119,8 @@ pub fn run(seed: u64) -> Result<(), Failure> {
             return Ok(());
         }
 
-        let probes = !has_served && simulator.in_flight.is_empty() && simulator.random.below(50) == 0;
+        let probes =
+            !has_served && simulator.in_flight.is_empty() && simulator.random.below(50) == 0;
         simulator.make_move(if probes { Move::Write } else { Move::Deliver }, number)?;
     }
     Err("no recovery")
@@ -159,6 +160,7 @@ impl Simulator {
             inflight_appends: random.pick(&[1, 4, 64]),
             append_entries: random.pick(&[1, 32]),
             has_unique_reads: true,
+            has_synced_sole_voter: true,
         };
 
         let mut machines = Vec::new();
@@ -207,7 +209,9 @@ impl Simulator {
                     peer.change_voters(number, &voters);
                 }
             }
-            Move::Transfer if peer.leads() => peer.node.transfer_leader(random.below(size) as u64 + 1),
+            Move::Transfer if peer.leads() => {
+                peer.node.transfer_leader(random.below(size) as u64 + 1)
+            }
             Move::Compact => peer.compact(),
             Move::Partition => self.sides = random.below(1 << size),
             Move::PowerFailure => {
@@ -248,7 +252,7 @@ impl Simulator {
         let Machine { peer, records, synced, stall } = &mut self.machines[node];
         loop {
             peer.poll();
-            self.log.check(peer).or(Err("committed-log"))?;
+            self.log.check(peer, |_| false).or(Err("committed-log"))?;
             self.elections.check(peer).or(Err("elected-by-quorum"))?;
             self.promises.check(peer).or(Err("promises-are-kept"))?;
 

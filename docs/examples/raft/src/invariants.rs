@@ -2,7 +2,8 @@
 //! could see it.
 //!
 //! Each remembers what it has seen, because a node forgets in a restart and in a compaction. Its
-//! `check` must see a node after each of that node's steps.
+//! `check` must see a node after each of that node's steps. It may miss the last one before a crash,
+//! though messages of that step have left.
 //!
 //! Sources: figure 3 and appendix B of Ongaro, *Consensus: Bridging Theory and Practice* (2014).
 
@@ -40,11 +41,15 @@ pub struct CommittedLog {
 }
 
 impl CommittedLog {
-    /// Checks one node.
+    /// Checks one node. `is_down` says whether the node with an id has crashed.
     ///
     /// # Errors
     /// The rule that it breaks.
-    pub fn check<M: StateMachine>(&mut self, peer: &Peer<M>) -> Result<(), String> {
+    pub fn check<M: StateMachine>(
+        &mut self,
+        peer: &Peer<M>,
+        is_down: impl Fn(u64) -> bool,
+    ) -> Result<(), String> {
         let raft = &peer.node.raft;
         let id = raft.id as usize;
         self.durable[id] = self.durable[id].max(peer.durable);
@@ -58,7 +63,7 @@ impl CommittedLog {
 
         self.check_agreement(raft, before.0)?;
         if raft.raft_log.committed > self.last.index {
-            self.check_new_commit(raft)?;
+            self.check_new_commit(raft, is_down)?;
         }
 
         let Position { term, index } = self.last;
@@ -79,7 +84,7 @@ impl CommittedLog {
         }
 
         for &IndexedRead { id: read, index } in &peer.last_indexed {
-            let needed = self.committed_before[&read];
+            let needed = self.committed_before.get(&read).copied().unwrap_or(0);
             if index < needed {
                 return Err(format!(
                     "n{id} gets the read index {index} for read {read}, which began after entry \
@@ -108,13 +113,21 @@ impl CommittedLog {
     }
 
     /// A leader commits an entry when a quorum has it, or a later one, of the leader's own term.
-    fn check_new_commit<S: Storage>(&mut self, raft: &Raft<S>) -> Result<(), String> {
+    fn check_new_commit<S: Storage>(
+        &mut self,
+        raft: &Raft<S>,
+        is_down: impl Fn(u64) -> bool,
+    ) -> Result<(), String> {
         let index = raft.raft_log.committed;
         self.last = Position { term: self.terms[&index], index };
         self.committed_in = raft.term;
 
         let needed = Position { term: raft.term, index };
-        let holders = ids_where(|id| self.durable[id as usize] >= needed);
+        let holders = ids_where(|id| {
+            // A node may have ended its fsync in the step that the crash has hidden.
+            let (_, written) = self.checked[id as usize];
+            self.durable[id as usize] >= needed || (written >= needed && is_down(id))
+        });
         if !raft.prs().has_quorum(&holders.iter().copied().collect()) {
             return Err(format!(
                 "n{} commits {:?} in term {}, but it is durable only on {}",

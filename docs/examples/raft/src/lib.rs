@@ -20,12 +20,14 @@ mod wire;
 use elara::prelude::*;
 
 use crate::invariants::{CommittedLog, Elections, Promises, has_caught_up};
-use crate::replica::{Admin, Replica};
+use crate::replica::{Admin, Replica, node_id};
 
 /// The safeguards that avoid known bugs of raft 0.7.0: see `docs/findings/raft.md`.
 pub const NO_SNAPSHOT_REQUESTS: &str = "no-snapshot-requests";
 /// See [`NO_SNAPSHOT_REQUESTS`].
 pub const UNIQUE_READS: &str = "unique-reads";
+/// See [`NO_SNAPSHOT_REQUESTS`].
+pub const SYNCED_SOLE_VOTER: &str = "synced-sole-voter";
 /// The safeguard that shows that the tests can fail.
 pub const SYNCED_JOURNAL: &str = "synced-journal";
 
@@ -53,9 +55,11 @@ pub fn cluster() -> Cluster<Replica> {
         .limit("append-entries", 64)
         .safeguard(NO_SNAPSHOT_REQUESTS, "Followers call `request_snapshot`.")
         .safeguard(UNIQUE_READS, "A leader handles each copy of a forwarded read.")
+        .safeguard(SYNCED_SOLE_VOTER, "The only voter campaigns and leads without an fsync.")
         .safeguard(SYNCED_JOURNAL, "Nothing is synced, so a power failure takes back promises.")
         .always("committed-log", move |nodes| {
-            nodes.changed().filter_map(Replica::peer).try_for_each(|peer| log.check(peer))
+            let is_down = |id| nodes.get(node_id(id)).is_none();
+            nodes.changed().filter_map(Replica::peer).try_for_each(|peer| log.check(peer, is_down))
         })
         .always("elected-by-quorum", move |nodes| {
             nodes.changed().filter_map(Replica::peer).try_for_each(|peer| elections.check(peer))

@@ -25,6 +25,7 @@ const ENTRY_BYTES: u64 = 32;
 
 /// The configuration of a replica.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Settings {
     /// Its id, from 1.
     pub id: u64,
@@ -40,6 +41,8 @@ pub struct Settings {
     pub append_entries: u64,
     /// Whether a leader drops the copies of a forwarded read.
     pub has_unique_reads: bool,
+    /// Whether the only voter waits for its disk before it campaigns, and before it leads.
+    pub has_synced_sole_voter: bool,
 }
 
 /// A record for the disk. Records must be written in order.
@@ -86,6 +89,7 @@ pub struct IndexedRead {
 /// What waits until a `Ready` is durable.
 struct Unpersisted {
     ready: u64,
+    term: u64,
     last: Position,
     messages: Vec<Message>,
     snapshot: Option<Box<Snapshot>>,
@@ -99,6 +103,8 @@ pub struct Peer<M: StateMachine> {
     pub output: Output,
     /// The last entry that is known to be durable.
     pub durable: Position,
+    /// The last term that is known to be durable.
+    pub durable_term: u64,
     /// For the invariants: its promises.
     pub promised: Promised,
     /// For the invariants: the last read that it has begun.
@@ -138,6 +144,7 @@ impl<M: StateMachine> Peer<M> {
 
         Self {
             durable: store.last(),
+            durable_term: store.hard_state.term,
             node: RawNode::new(&config, store, &logger).expect("the configuration is valid"),
             output: Output::default(),
             promised: Promised::default(),
@@ -172,9 +179,18 @@ impl<M: StateMachine> Peer<M> {
         self.node.snap().is_some() || self.unpersisted.iter().any(|ready| ready.snapshot.is_some())
     }
 
+    /// The only voter wins its election at once, and raft then asserts that its log is durable.
+    fn may_campaign(&self) -> bool {
+        let raft = &self.node.raft;
+        let awaits_sync = self.settings.has_synced_sole_voter
+            && raft.prs().is_singleton()
+            && raft.raft_log.persisted < raft.raft_log.last_index();
+        !awaits_sync && !self.awaits_install()
+    }
+
     /// Lets one tick pass.
     pub fn tick(&mut self) {
-        if self.awaits_install() {
+        if !self.leads() && !self.may_campaign() {
             return;
         }
 
@@ -199,7 +215,7 @@ impl<M: StateMachine> Peer<M> {
         self.tell_term_to_stale_sender(&message);
 
         let is_wanted = match message.msg_type {
-            MessageType::MsgTimeoutNow => !self.awaits_install(),
+            MessageType::MsgTimeoutNow => self.may_campaign(),
             MessageType::MsgRequestVote => !self.is_from_removed_node(&message),
             MessageType::MsgReadIndex if self.settings.has_unique_reads => {
                 read_of(&message).is_some_and(|id| self.forwarded_reads.insert(id))
@@ -317,15 +333,25 @@ impl<M: StateMachine> Peer<M> {
         }
         let mut ready = self.node.ready();
         self.last_ready = ready.number();
-        self.send(ready.take_messages());
+
+        // The only voter leads before its term is durable. A power failure would let it lead that
+        // term twice, with other entries.
+        let term = self.node.raft.term;
+        let mut held = ready.take_persisted_messages();
+        if self.settings.has_synced_sole_voter && term > self.durable_term {
+            held.extend(ready.take_messages());
+        } else {
+            self.send(ready.take_messages());
+        }
 
         let record = self.store(&ready);
         let must_sync = ready.must_sync();
         self.output.writes.push_back(Write { ready: ready.number(), record, must_sync });
         self.unpersisted.push_back(Unpersisted {
             ready: ready.number(),
+            term,
             last: self.node.store().last(),
-            messages: ready.take_persisted_messages(),
+            messages: held,
             snapshot: (!ready.snapshot().is_empty()).then(|| Box::new(ready.snapshot().clone())),
         });
 
@@ -364,6 +390,7 @@ impl<M: StateMachine> Peer<M> {
         while self.unpersisted.front().is_some_and(|next| next.ready <= ready) {
             let done = self.unpersisted.pop_front().expect("there is one");
             self.durable = done.last;
+            self.durable_term = done.term;
             self.send(done.messages);
 
             if let Some(snapshot) = done.snapshot {

@@ -13,7 +13,7 @@ use raft::StateRole;
 use crate::peer::{Peer, Settings};
 use crate::storage::{StateMachine, Store};
 use crate::wire::Wire;
-use crate::{NO_SNAPSHOT_REQUESTS, SYNCED_JOURNAL, UNIQUE_READS};
+use crate::{NO_SNAPSHOT_REQUESTS, SYNCED_JOURNAL, SYNCED_SOLE_VOTER, UNIQUE_READS};
 
 /// The interval of raft's ticks.
 const TICK: Duration = Duration::from_millis(20);
@@ -92,6 +92,7 @@ impl Replica {
             inflight_appends: config.limit("inflight-appends"),
             append_entries: config.limit("append-entries"),
             has_unique_reads: config.is_on(UNIQUE_READS),
+            has_synced_sole_voter: config.is_on(SYNCED_SOLE_VOTER),
         };
         Self { settings, syncs: config.is_on(SYNCED_JOURNAL), running: None }
     }
@@ -107,8 +108,9 @@ impl Replica {
     pub fn role(&self) -> (u64, Role) {
         let Some(peer) = self.peer() else { return (0, Role::Follower) };
         let role = match peer.node.raft.state {
-            StateRole::Leader => Role::Leader,
-            StateRole::Candidate => Role::Candidate,
+            // The only voter wins before its term is durable, and a power failure may undo that.
+            StateRole::Leader if peer.durable_term == peer.node.raft.term => Role::Leader,
+            StateRole::Leader | StateRole::Candidate => Role::Candidate,
             StateRole::Follower | StateRole::PreCandidate => Role::Follower,
         };
         (peer.node.raft.term, role)
@@ -293,6 +295,6 @@ fn raft_id(node: NodeId) -> u64 {
     u64::from(node.0) + 1
 }
 
-fn node_id(raft_id: u64) -> NodeId {
+pub(crate) fn node_id(raft_id: u64) -> NodeId {
     NodeId(raft_id as u32 - 1)
 }
