@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use elara::prelude::*;
 use omnipaxos::messages::Message as Wire;
+use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::storage::{Snapshot, SnapshotType};
 use omnipaxos::util::LogEntry;
@@ -19,8 +20,10 @@ use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use crate::log::{Command, Summary};
 use crate::storage::DurableStorage;
 
-/// The safeguard that avoids a known bug of omnipaxos 0.2.4: see `docs/findings/omnipaxos.md`.
+/// The safeguards that avoid known bugs of omnipaxos 0.2.4: see `docs/findings/omnipaxos.md`.
 pub const COMPLETE_SNAPSHOTS: &str = "complete-snapshots";
+/// See [`COMPLETE_SNAPSHOTS`].
+pub const TAKE_OVER_IF_AHEAD: &str = "take-over-if-ahead";
 /// The safeguard that shows that the tests can fail.
 pub const SYNCED_JOURNAL: &str = "synced-journal";
 
@@ -29,6 +32,9 @@ const TICK: Duration = Duration::from_millis(20);
 const ELECTION_TICKS: u64 = 4;
 const RESEND_TICKS: u64 = 10;
 const FLUSH_TICKS: u64 = 2;
+
+/// After this many heartbeats of a leader below its promise, a node tries to take over.
+const LOW_HEARTBEATS_MAX: u32 = 5;
 
 /// More than the highest id of a node.
 const IDS: u64 = 10;
@@ -52,6 +58,8 @@ pub struct Replica {
     applied: usize,
     summary: Summary,
     map: ReplicatedMap,
+    /// The heartbeats of leaders below its promise, since it last heard the one that it follows.
+    low_heartbeats: u32,
 }
 
 /// What counterexamples show of a node.
@@ -72,6 +80,7 @@ impl Replica {
             applied: 0,
             summary: Summary::default(),
             map: ReplicatedMap::default(),
+            low_heartbeats: 0,
         }
     }
 
@@ -130,6 +139,20 @@ impl Replica {
             complete.merge(delta.clone());
             *snapshot = SnapshotType::Complete(complete);
         }
+    }
+
+    /// Notes a message, and returns whether a leader keeps working with a ballot that this node
+    /// cannot accept. omnipaxos would leave the node out for as long as that leader lasts.
+    fn is_left_out(&mut self, message: &Wire<Command>) -> bool {
+        let (Wire::BLE(message), Some(paxos)) = (message, &self.paxos) else { return false };
+        let HeartbeatMsg::Reply(reply) = &message.msg else { return false };
+
+        if reply.ballot >= paxos.get_promise() {
+            self.low_heartbeats = 0;
+        } else if reply.happy && reply.ballot == reply.leader {
+            self.low_heartbeats += 1;
+        }
+        self.low_heartbeats >= LOW_HEARTBEATS_MAX
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "it is a handler")]
@@ -203,6 +226,10 @@ impl Node for Replica {
         if self.config.is_on(COMPLETE_SNAPSHOTS) {
             self.complete_snapshot(&mut message);
         }
+        if self.config.is_on(TAKE_OVER_IF_AHEAD) && self.is_left_out(&message) {
+            self.low_heartbeats = 0;
+            return self.step(ctx, OmniPaxos::try_become_leader);
+        }
         self.step(ctx, |paxos| paxos.handle_incoming(message));
     }
 
@@ -255,6 +282,7 @@ pub fn cluster() -> Cluster<Replica> {
         .switch("reports-reconnects")
         .limit("batch", 4)
         .safeguard(COMPLETE_SNAPSHOTS, "Delta snapshots reach omnipaxos as they were sent.")
+        .safeguard(TAKE_OVER_IF_AHEAD, "A node with a promise above the leader's ballot waits.")
         .safeguard(SYNCED_JOURNAL, "Nothing is synced, so a power failure takes back promises.")
         .always("decided-logs-agree", move |nodes| {
             nodes.changed().all(|node| {

@@ -1,7 +1,7 @@
-//! A bug of omnipaxos 0.2.4, shown with nothing but the crate and its makers' `MemoryStorage`. The
-//! test asserts the wrong behaviour. `docs/findings/omnipaxos.md` has the report.
+//! Two bugs of omnipaxos 0.2.4, shown with nothing but the crate and its makers' `MemoryStorage`.
+//! Each test asserts the wrong behaviour. `docs/findings/omnipaxos.md` has the reports.
 
-use omnipaxos::storage::{Entry, Snapshot};
+use omnipaxos::storage::{Entry, Snapshot, Storage};
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
@@ -35,10 +35,14 @@ impl Snapshot<Number> for Numbers {
 type Server = OmniPaxos<Number, MemoryStorage<Number>>;
 
 fn start(pid: u64) -> Server {
+    recover(pid, MemoryStorage::default())
+}
+
+fn recover(pid: u64, storage: MemoryStorage<Number>) -> Server {
     let cluster_config =
         ClusterConfig { configuration_id: 1, nodes: vec![1, 2, 3], flexible_quorum: None };
     let server_config = ServerConfig { pid, ..ServerConfig::default() };
-    OmniPaxosConfig { cluster_config, server_config }.build(MemoryStorage::default()).unwrap()
+    OmniPaxosConfig { cluster_config, server_config }.build(storage).unwrap()
 }
 
 /// Delivers the messages among these servers until there are no more, and loses all others.
@@ -88,4 +92,25 @@ fn a_follower_that_catches_up_by_a_delta_snapshot_loses_its_decided_entries() {
     assert_eq!(decided(&servers[0]), [10, 20]);
     assert_eq!(servers[2].get_decided_idx(), 2);
     assert_eq!(decided(&servers[2]), [20]);
+}
+
+#[test]
+fn a_restarted_server_whose_promise_is_above_the_ballot_of_the_leader_never_catches_up() {
+    // Server 3 promises its own ballot, and restarts before anybody hears of that.
+    let mut servers = [1, 2, 3].map(start);
+    servers[2].try_become_leader();
+    let mut storage = MemoryStorage::default();
+    storage.set_promise(servers[2].get_promise()).unwrap();
+    servers[2] = recover(3, storage);
+
+    servers[1].try_become_leader();
+    exchange(&mut servers, &[1, 2, 3]);
+    servers[1].append(Number(10)).unwrap();
+    for _ in 0..10_000 {
+        servers.iter_mut().for_each(Server::tick);
+        exchange(&mut servers, &[1, 2, 3]);
+    }
+
+    assert_eq!(decided(&servers[0]), [10]);
+    assert_eq!(servers[2].get_decided_idx(), 0);
 }
