@@ -2,6 +2,7 @@
 
 mod async_raft_findings;
 mod gossip;
+mod noraft_findings;
 mod openraft_findings;
 mod raft;
 #[path = "../../../../docs/examples/services/repeated.rs"]
