@@ -1,7 +1,7 @@
 //! A benchmark of the search: published bugs of consensus protocols, planted in small nodes.
 //!
 //! Each bug is a safeguard that is off, so the system with it is its fixed twin. The search gets
-//! only the default scenario. `proofs/` has schedules that show the bugs of the first two groups
+//! only the default scenario. `proofs/` has schedules that show the bugs of the first three groups
 //! without a search.
 //!
 //! `consensus-bugs score [NAME ...]` measures the tables of `docs/explanation/search.md`, for the
@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn each_bug_is_reachable_and_its_twin_survives_the_same_schedule() {
-        for Subject { system, swarm, bugs } in guiding().into_iter().chain(set_aside::subjects()) {
+        let proven = [guiding(), set_aside::subjects(), variants()];
+        for Subject { system, swarm, bugs } in proven.into_iter().flatten() {
             let name = swarm.name;
             for bug in bugs {
                 let mut proof = load(&*system, &format!("proofs/{name}/{}", bug.name));
