@@ -117,6 +117,7 @@ pub enum Fact {
         /// The digest of the timer's value.
         timer: u64,
         /// Whether it is work that the node has deferred.
+        #[doc(hidden)]
         is_work: Traced<bool>,
     },
     /// A client's request reached a node.
