@@ -62,7 +62,7 @@ pub struct Replica {
     low_heartbeats: u32,
 }
 
-/// What counterexamples show of a node.
+/// The state of a node in counterexamples.
 #[derive(Debug, Default)]
 #[expect(dead_code, reason = "only `Debug` reads the fields")]
 struct Shown {

@@ -55,7 +55,7 @@ pub struct Write {
     pub must_sync: bool,
 }
 
-/// What the host has to do.
+/// The pending work of the host.
 #[derive(Default)]
 pub struct Output {
     /// The messages to send.
@@ -68,7 +68,7 @@ pub struct Output {
     pub changes: Vec<u64>,
 }
 
-/// The most that the messages of a process have told others.
+/// The latest vote and the highest acknowledgement that a process has sent.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Promised {
     /// Its latest vote: the term, and the candidate.
@@ -86,7 +86,7 @@ pub struct IndexedRead {
     pub index: u64,
 }
 
-/// What waits until a `Ready` is durable.
+/// The messages and the snapshot that wait until a `Ready` is durable.
 struct Unpersisted {
     ready: u64,
     term: u64,

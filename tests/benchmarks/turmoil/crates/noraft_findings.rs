@@ -139,7 +139,7 @@ fn merged_appends_lose_a_committed_command() {
     cluster.deliver(3, 2);
     let command = cluster.call(2, Node::propose_command);
 
-    // Node 1 acknowledges both, so they are committed. But it was not told to replace 3@1.
+    // Node 1 acknowledges both, so they are committed. But no action has replaced 3@1.
     cluster.settle(&[1, 2]);
     assert_eq!(command, at(4, 2));
     assert!(cluster.has_committed(2, command));
