@@ -17,13 +17,15 @@ use omnipaxos::storage::{Snapshot, SnapshotType};
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
-use crate::log::{Command, Summary};
+use crate::log::{Checksum, Command, Summary};
 use crate::storage::DurableStorage;
 
 /// The safeguards that avoid known bugs of omnipaxos 0.2.4: see `docs/findings/omnipaxos.md`.
 pub const COMPLETE_SNAPSHOTS: &str = "complete-snapshots";
 /// See [`COMPLETE_SNAPSHOTS`].
 pub const TAKE_OVER_IF_AHEAD: &str = "take-over-if-ahead";
+/// See [`COMPLETE_SNAPSHOTS`].
+pub const KEEP_PROMISES: &str = "keep-promises";
 /// The safeguard that shows that the tests can fail.
 pub const SYNCED_JOURNAL: &str = "synced-journal";
 
@@ -57,6 +59,8 @@ pub struct Replica {
     /// The number of entries that the map reflects, and their summary.
     applied: usize,
     summary: Summary,
+    /// The checksums of the earlier summaries, by their lengths.
+    checksums: BTreeMap<usize, Checksum>,
     map: ReplicatedMap,
     /// The heartbeats of leaders below its promise, since it last heard the one that it follows.
     low_heartbeats: u32,
@@ -79,6 +83,7 @@ impl Replica {
             paxos: None,
             applied: 0,
             summary: Summary::default(),
+            checksums: BTreeMap::new(),
             map: ReplicatedMap::default(),
             low_heartbeats: 0,
         }
@@ -105,6 +110,7 @@ impl Replica {
     }
 
     fn apply(&mut self, entry: LogEntry<Command>, ctx: &mut Context<'_, Self>) {
+        self.checksums.insert(self.applied, self.summary.checksum);
         match entry {
             LogEntry::Decided(command) => {
                 self.applied += 1;
@@ -132,13 +138,25 @@ impl Replica {
             _ => None,
         };
 
-        if let Some(snapshot) = sync.and_then(|sync| sync.decided_snapshot.as_mut())
-            && let SnapshotType::Delta(delta) = snapshot
-        {
-            let mut complete = self.summary.clone();
-            complete.merge(delta.clone());
-            *snapshot = SnapshotType::Complete(complete);
+        let Some(sync) = sync else { return };
+        let Some(SnapshotType::Delta(delta)) = &sync.decided_snapshot else { return };
+
+        // The node may have decided more since it sent the index at which the delta begins.
+        let mut complete = self.summary.clone();
+        let start = sync.sync_idx.saturating_sub(delta.checksum.length as usize);
+        if let Some(checksum) = self.checksums.get(&start) {
+            complete.checksum = *checksum;
         }
+
+        complete.merge(delta.clone());
+        sync.decided_snapshot = Some(SnapshotType::Complete(complete));
+    }
+
+    /// Whether this message would take back a promise while the node still collects them. omnipaxos
+    /// would keep the log of that promise, but forget its decided index. The sender will ask again.
+    fn takes_back_promise(&self, message: &Wire<Command>) -> bool {
+        let Wire::SequencePaxos(message) = message else { return false };
+        matches!(message.msg, PaxosMsg::PrepareReq(_)) && self.role().1 == Role::Candidate
     }
 
     /// Notes a message, and returns whether a leader keeps working with a ballot that this node
@@ -226,6 +244,9 @@ impl Node for Replica {
         if self.config.is_on(COMPLETE_SNAPSHOTS) {
             self.complete_snapshot(&mut message);
         }
+        if self.config.is_on(KEEP_PROMISES) && self.takes_back_promise(&message) {
+            return;
+        }
         if self.config.is_on(TAKE_OVER_IF_AHEAD) && self.is_left_out(&message) {
             self.low_heartbeats = 0;
             return self.step(ctx, OmniPaxos::try_become_leader);
@@ -283,6 +304,7 @@ pub fn cluster() -> Cluster<Replica> {
         .limit("batch", 4)
         .safeguard(COMPLETE_SNAPSHOTS, "Delta snapshots reach omnipaxos as they were sent.")
         .safeguard(TAKE_OVER_IF_AHEAD, "A node with a promise above the leader's ballot waits.")
+        .safeguard(KEEP_PROMISES, "A restarted node takes its promise back from a candidate.")
         .safeguard(SYNCED_JOURNAL, "Nothing is synced, so a power failure takes back promises.")
         .always("decided-logs-agree", move |nodes| {
             nodes.changed().all(|node| {
