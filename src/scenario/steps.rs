@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{Firings, MessageName, Step};
+use elara_simulation::client::step::{Firings, MessageGroup, MessageName, Step};
 use serde_json::json;
 
 use crate::codec::{Codec, DURATION, FLAG, INTERNED_TEXT, number32};
@@ -21,9 +21,11 @@ use crate::{Scenario, schema};
 const STEPS: Codec<Vec<Step>> = Codec::new(
     || {
         let mut kinds = blank_steps().map(|(_, step)| step).to_vec();
-        // A request has a second form, which states its operation.
+        // A request has a second form, which states its operation, and a loss one that names its
+        // messages.
         let operation = Some(ScriptedOperation::blank().operation);
         kinds.push(Step::Request { client: 0, to: NodeId(0), operation });
+        kinds.push(Step::Lose(Some(BLANK_GROUP)));
 
         let describe = |mut step| schema::of_keys(|keys| step_keys(&mut step, keys));
         schema::list(&schema::any_of(kinds.into_iter().map(describe)))
@@ -65,8 +67,20 @@ const FIRINGS: Codec<Firings> = Codec::new(
     },
 );
 
+const BLANK_GROUP: MessageGroup = MessageGroup { from: NodeId(0), to: NodeId(0), kind: "" };
+
+/// The value of `lose` in a step that loses all messages.
+const ALL_MESSAGES: Codec<()> = Codec::new(
+    || json!({ "const": "all" }),
+    |json, _| match text(json)? {
+        "all" => Ok(()),
+        _ => Err(Problem::expected(json, "\"all\"").hint("to lose one kind, add `from` and `to`")),
+    },
+    |(), _| json!("all"),
+);
+
 /// Each kind of step before its keys are read, with the key that identifies it.
-fn blank_steps() -> [(&'static str, Step); 12] {
+fn blank_steps() -> [(&'static str, Step); 13] {
     let node = NodeId(0);
     let delivery =
         MessageName { from: node, to: node, kind: "", sent_in: None, skip: 0, is_copy: false };
@@ -81,6 +95,7 @@ fn blank_steps() -> [(&'static str, Step); 12] {
         ("power-failure", Step::Restart { node, loses_power: true, after_disk_waits: None }),
         ("stall", Step::Stall { node, work: "".into() }),
         ("resume", Step::Resume { node, work: "".into(), is_once: false }),
+        ("lose", Step::Lose(None)),
         ("reconnect", Step::Reconnect([node; 2])),
         ("wait", Step::Wait(Duration::ZERO)),
     ]
@@ -114,6 +129,11 @@ fn read_step(json: &Json, context: &Context<'_>) -> Decoded<Step> {
         && json.get("do").is_some()
     {
         *operation = Some(ScriptedOperation::blank().operation);
+    }
+    if let Step::Lose(group) = &mut step
+        && (json.get("from").is_some() || json.get("to").is_some())
+    {
+        *group = Some(BLANK_GROUP);
     }
     Keys::read(json, context, |keys| step_keys(&mut step, keys))?;
     Ok(step)
@@ -178,6 +198,16 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
             keys.key("on", "its node").required(node, NODE);
             keys.key("once", "whether only its oldest piece ends").omit_default(is_once, FLAG);
         }
+        Step::Lose(None) => {
+            keys.key("lose", "`all`: every message in flight is lost")
+                .required(&mut (), ALL_MESSAGES);
+        }
+        Step::Lose(Some(MessageGroup { from, to, kind })) => {
+            keys.key("lose", "the kind of the messages in flight that are lost")
+                .required(kind, INTERNED_TEXT);
+            keys.key("from", "their sender").required(from, NODE);
+            keys.key("to", "their receiver").required(to, NODE);
+        }
         Step::Reconnect([one, other]) => {
             keys.key("reconnect", "a node whose connection breaks").required(one, NODE);
             keys.key("to", "the other end").required(other, NODE);
@@ -233,6 +263,10 @@ impl Scenario {
         if !self.network.ordered && steps.iter().any(|step| matches!(step, Step::Reconnect(_))) {
             let problem = "`reconnect` needs connections";
             return Err(Problem::at(json, problem).hint("set `network.ordered`"));
+        }
+        if self.network.ordered && steps.iter().any(|step| matches!(step, Step::Lose(_))) {
+            let problem = "a connection loses messages only when it breaks";
+            return Err(Problem::at(json, problem).hint("use `reconnect` in place of `lose`"));
         }
         Ok(())
     }

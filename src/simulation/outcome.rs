@@ -305,17 +305,6 @@ pub struct PlayedSchedule {
     pub duration: Option<Duration>,
 }
 
-impl PlayedSchedule {
-    /// A longer list of steps explains nothing, so its run is explained like a timed one.
-    const LISTED_MAX: usize = 100;
-
-    /// The steps of a stepped run, if they are few enough to list in the explanation of a failure.
-    #[must_use]
-    pub fn short_list(&self) -> Option<&[PlayedStep]> {
-        self.steps.as_deref().filter(|steps| steps.len() <= Self::LISTED_MAX)
-    }
-}
-
 /// The operations of a group of clients in one step of the timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TimelineStep {

@@ -32,7 +32,7 @@ pub enum Steps {
 }
 
 /// One step of a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// A message arrives.
     Deliver(MessageName),
@@ -100,6 +100,8 @@ pub enum Step {
         /// Whether only its oldest piece ends, and the rest stays stalled.
         is_once: bool,
     },
+    /// These messages are lost, if they are in flight. `None` stands for all messages.
+    Lose(Option<MessageGroup>),
     /// The connection between two nodes loses its messages, and is opened again.
     Reconnect([NodeId; 2]),
     /// Time passes.
@@ -107,7 +109,7 @@ pub enum Step {
 }
 
 /// How often a timer fires in one step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Firings {
     /// This often.
     Count(u32),
@@ -122,7 +124,7 @@ impl Firings {
 }
 
 /// Names a message in a way that survives the removal of other steps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MessageName {
     /// The sender.
     pub from: NodeId,
@@ -139,6 +141,17 @@ pub struct MessageName {
     pub is_copy: bool,
 }
 
+/// The messages of one kind from one node to another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MessageGroup {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
+    /// Their kind.
+    pub kind: &'static str,
+}
+
 /// A step that has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlayedStep {
@@ -153,12 +166,29 @@ pub struct PlayedStep {
 }
 
 impl Step {
+    /// The node whose handler it calls, or whose work it stalls.
+    #[must_use]
+    pub const fn node(&self) -> Option<NodeId> {
+        match *self {
+            Self::Deliver(MessageName { to, .. })
+            | Self::Request { to, .. }
+            | Self::Retry { to, .. }
+            | Self::Reconfigure { to, .. } => Some(to),
+            Self::Timer { node, .. }
+            | Self::Action { node, .. }
+            | Self::Restart { node, .. }
+            | Self::Stall { node, .. }
+            | Self::Resume { node, .. } => Some(node),
+            Self::Lose(_) | Self::Reconnect(_) | Self::Wait(_) => None,
+        }
+    }
+
     /// The nodes that it names.
     pub fn nodes_mut(&mut self) -> Vec<&mut NodeId> {
         match self {
-            Self::Deliver(MessageName { from, to, .. }) | Self::Reconnect([from, to]) => {
-                vec![from, to]
-            }
+            Self::Deliver(MessageName { from, to, .. })
+            | Self::Lose(Some(MessageGroup { from, to, .. }))
+            | Self::Reconnect([from, to]) => vec![from, to],
             Self::Timer { node, .. }
             | Self::Action { node, .. }
             | Self::Restart { node, .. }
@@ -166,7 +196,7 @@ impl Step {
             | Self::Resume { node, .. } => vec![node],
             Self::Request { to, .. } | Self::Retry { to, .. } => vec![to],
             Self::Reconfigure { to, members } => members.iter_mut().chain([to]).collect(),
-            Self::Wait(_) => Vec::new(),
+            Self::Lose(None) | Self::Wait(_) => Vec::new(),
         }
     }
 

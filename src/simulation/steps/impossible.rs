@@ -4,7 +4,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::join_list;
 
-use crate::client::step::{MessageName, Step};
+use crate::client::step::{MessageGroup, MessageName, Step};
 use crate::panics::run_node_code;
 use crate::steps::messages::HeldMessage;
 use crate::steps::stepper::Stepper;
@@ -26,7 +26,10 @@ impl Stepper<'_> {
     /// Why a step that the scenario lists cannot happen now, such as `n2 is down`.
     fn obstacle(&mut self, step: &Step) -> String {
         match *step {
-            Step::Deliver(message) => self.missing_message(message),
+            Step::Deliver(MessageName { from, to, kind, .. }) => {
+                self.missing_message(MessageGroup { from, to, kind })
+            }
+            Step::Lose(Some(group)) => self.missing_message(group),
             Step::Timer { node, ref name, .. } => {
                 let timers: Vec<_> = self.timers_of(node).collect();
                 let names =
@@ -64,12 +67,14 @@ impl Stepper<'_> {
             Step::Reconnect([one, other]) => {
                 format!("{} or {} is down", self.name(one), self.name(other))
             }
-            Step::Reconfigure { .. } | Step::Wait(_) => unreachable!("these can always happen"),
+            Step::Reconfigure { .. } | Step::Lose(None) | Step::Wait(_) => {
+                unreachable!("these can always happen")
+            }
         }
     }
 
     /// Says that a message is not in flight, and lists those that are, the most similar first.
-    fn missing_message(&self, MessageName { from, to, kind, .. }: MessageName) -> String {
+    fn missing_message(&self, MessageGroup { from, to, kind }: MessageGroup) -> String {
         let mut in_flight: Vec<&HeldMessage> = self.messages.all.iter().rev().collect();
         in_flight.retain(|message| message.can_arrive() && !message.has_arrived);
         in_flight.sort_by_key(|message| (message.to != to, message.from != from));

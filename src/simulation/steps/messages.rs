@@ -8,7 +8,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::LossReason;
 
 use crate::QueuedEvent;
-use crate::client::step::{MessageName, Step};
+use crate::client::step::{MessageGroup, MessageName, Step};
 use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
@@ -40,6 +40,13 @@ pub(super) struct HeldMessages {
 impl HeldMessage {
     pub const fn can_arrive(&self) -> bool {
         self.packet.is_some()
+    }
+
+    /// Whether it is in flight, and among the messages of a `lose` step.
+    fn is_lost_with(&self, group: Option<MessageGroup>) -> bool {
+        let Self { from, to, kind, has_arrived, .. } = *self;
+        let is_named = group.is_none_or(|group| group == MessageGroup { from, to, kind });
+        is_named && self.can_arrive() && !has_arrived
     }
 
     /// Whether a step that asks for `delivery` may deliver this message. One that has arrived
@@ -149,6 +156,21 @@ impl Stepper<'_> {
         true
     }
 
+    /// Loses messages in flight. Returns false if the step cannot happen.
+    pub fn lose(&mut self, group: Option<MessageGroup>) -> bool {
+        let has_any = self.messages.all.iter().any(|message| message.is_lost_with(group));
+        if (group.is_some() && !has_any) || !self.record(Step::Lose(group)) {
+            return false;
+        }
+
+        for message in self.messages.all.iter_mut().filter(|message| message.is_lost_with(group)) {
+            let packet = message.packet.take().expect("it is in flight");
+            let key = self.simulation.packets.insert(packet);
+            self.simulation.drop_at_receiver(key, LossReason::Loss);
+        }
+        true
+    }
+
     /// Breaks a connection, and opens a new one. Returns false if the step cannot happen.
     pub fn reconnect(&mut self, ends: [NodeId; 2]) -> bool {
         let [one, other] = ends;
@@ -174,9 +196,8 @@ impl Stepper<'_> {
         }
     }
 
-    /// After the last step: connections deliver what they hold, and other links lose it.
+    /// After the last step: the messages that are still in flight arrive.
     pub fn release_messages(&mut self) {
-        let loses = !self.simulation.options.network.ordered && !self.is_over();
         let simulation = &mut *self.simulation;
 
         for HeldMessage { packet, has_arrived, due, .. } in self.messages.all.drain(..) {
@@ -187,11 +208,7 @@ impl Stepper<'_> {
             }
 
             let key = simulation.packets.insert(packet);
-            if loses {
-                simulation.drop_at_receiver(key, LossReason::Loss);
-            } else {
-                simulation.queue.push(due.max(simulation.now), QueuedEvent::Arrive(key));
-            }
+            simulation.queue.push(due.max(simulation.now), QueuedEvent::Arrive(key));
         }
         for hello in self.messages.hellos.drain(..) {
             let key = simulation.packets.insert(hello);

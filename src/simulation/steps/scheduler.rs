@@ -57,6 +57,11 @@ pub(super) fn play(stepper: &mut Stepper<'_>, theme: &Theme) {
     scheduler.search(theme.steps / 3);
     scheduler.await_first_update();
     scheduler.search(theme.steps * 2 / 3);
+
+    // The nodes must recover without the messages that have been held back.
+    if !stepper.simulation.options.network.ordered {
+        stepper.begin(Step::Lose(None));
+    }
 }
 
 struct Scheduler<'a, 'b> {

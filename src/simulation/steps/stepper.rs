@@ -136,6 +136,7 @@ impl<'a> Stepper<'a> {
         let has_happened = match step {
             Step::Deliver(delivery) => self.deliver(delivery),
             Step::Timer { node, name, times } => self.fire(node, &name, times),
+            Step::Lose(group) => self.lose(group),
             Step::Reconnect(ends) => self.reconnect(ends),
             Step::Request { .. } | Step::Retry { .. } | Step::Reconfigure { .. } => {
                 self.request(step)

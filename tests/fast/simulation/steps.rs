@@ -1,15 +1,16 @@
 //! Stepped runs: what is not listed does not happen, and the scheduler makes only legal runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_base::trace::Stage;
 use elara_explanation::Explanation;
-use elara_report::scene::{Rank, Scene};
+use elara_report::scene::Scene;
 use elara_run::expand;
 use elara_simulation::client::step::Step;
+use serde_json::json;
 
 const PERIOD: Duration = Duration::from_millis(100);
 
@@ -255,7 +256,7 @@ fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
         .eventually("answered", |nodes| nodes.iter().all(|node| node.is_answered));
 
     // The next retry is 205 s away, and the default of `recovery` is 120 s.
-    let steps = r#""steps": [{ "timer": "Tick", "on": "n1", "times": 11 }]"#;
+    let steps = r#""steps": [{ "timer": "Tick", "on": "n1", "times": 11 }, { "lose": "all" }]"#;
     let run = traced(&system, &parse(&system, steps).unwrap());
     assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
     assert!(Duration::from_nanos(run.virtual_ns).as_secs() > 400);
@@ -351,10 +352,32 @@ fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
     let run = traced(&system, &scenario);
 
     let scene = Scene::of(&run, Explanation::of_first(&scenario, &run).as_ref());
-    let sent = scene.events.iter().filter(|shown| matches!(shown.event.fact, Fact::Sent { .. }));
-    let before_violation = sent.filter(|shown| shown.event.at.as_nanos() < scene.focus_ns);
-    assert_eq!(before_violation.map(|shown| shown.rank).collect::<Vec<_>>(), [Rank::Key]);
-    assert_eq!(scene.explanation.len(), 3);
+    let table = serde_json::to_value(scene.steps).unwrap();
+    let arrows = table["rows"].as_array().unwrap().iter().map(|row| row["arrows"].clone());
+    let arrow = json!({
+        "from": 0, "to": 1, "name": "announcement", "is-lost": false, "sent-row": 0.0
+    });
+    assert_eq!(arrows.collect::<Vec<_>>(), [json!([]), json!([arrow]), json!([])]);
+}
+
+#[test]
+fn messages_in_flight_arrive_after_the_last_step_unless_a_step_loses_them() {
+    let arrivals = |loss: &str| {
+        let system = system(PLAIN);
+        let steps =
+            format!(r#""steps": [{{ "timer": "Tick", "on": "n1", "times": "until-send" }}{loss}]"#);
+        let run = traced(&system, &parse(&system, &steps).unwrap());
+        let is_first = |event: &&Event| match event.fact {
+            Fact::Delivered { from, number, .. } => from.0 == 0 && number == 0,
+            _ => false,
+        };
+        let receivers = run.recording.trace.iter().filter(is_first).filter_map(|event| event.node);
+        receivers.map(|node| node.0).collect::<BTreeSet<_>>()
+    };
+
+    assert_eq!(arrivals(""), [1, 2].into());
+    assert_eq!(arrivals(r#", { "lose": "announcement", "from": "n1", "to": "n2" }"#), [2].into());
+    assert_eq!(arrivals(r#", { "lose": "all" }"#), [].into());
 }
 
 #[test]
@@ -364,6 +387,8 @@ fn steps_that_make_no_sense_are_rejected() {
         (r#""steps": [], "nemesis": "swarm""#, "there is also `nemesis`"),
         (r#""steps": [], "availability": 1"#, "there is also `availability`"),
         (r#""steps": [{ "reconnect": "n1", "to": "n2" }]"#, "needs connections"),
+        (r#""steps": [{ "lose": "announcement" }]"#, "add `from` and `to`"),
+        (r#""steps": [{ "lose": "all" }], "network": { "ordered": true }"#, "use `reconnect`"),
         (r#""steps": [{ "request": "n1", "client": 0 }]"#, "there is no client 0"),
         (
             r#""steps": [{ "deliver": "x", "from": "n1", "to": "n2", "sent-in": 1 }]"#,
