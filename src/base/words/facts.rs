@@ -350,6 +350,7 @@ pub fn rust_name(text: &str) -> String {
     while let Some((outer, inner)) = name.split_once('(')
         && outer.chars().all(|letter| is_name(&letter))
         && inner.starts_with(char::is_alphabetic)
+        && !inner.starts_with("NodeId(")
     {
         name = inner;
     }
@@ -377,6 +378,7 @@ mod tests {
         assert_eq!(rust_name("PingTimeout"), "ping timeout");
         assert_eq!(rust_name("Part(Retry { after: Some(Three) })"), "retry");
         assert_eq!(rust_name("Flush(3)"), "flush");
+        assert_eq!(rust_name("Session(NodeId(2))"), "session");
         assert_eq!(rust_name("BLE"), "ble");
         assert_eq!(rust_name("()"), "");
     }

@@ -129,10 +129,12 @@ impl Progress {
             Some(_) => "though enough nodes are up and connected".to_owned(),
             None => format!("though all faults{but} are over"),
         };
+        // An earlier attempt may have ended in another way.
+        let last = if attempts.count > 1 { " in its last attempt" } else { "" };
         let fate = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
             None => format!("never gets a result, {though}"),
-            Some((Phase::Fail, reason)) => format!("fails, {though}: {reason}"),
-            Some((_, reason)) => format!("has an unknown outcome, {though}: {reason}"),
+            Some((Phase::Fail, reason)) => format!("fails, {though}: {reason}{last}"),
+            Some((_, reason)) => format!("has an unknown outcome, {though}: {reason}{last}"),
         };
 
         let HistoryEvent { client, operation, .. } = &attempts.first;

@@ -92,9 +92,11 @@ impl Durability {
     }
 
     /// A split brain begins when two simultaneous leaders apply different entries at one index. It
-    /// takes in the following indices for as long as two nodes lead.
+    /// takes in the following indices for as long as two nodes lead. A leader that is paused
+    /// serves nobody, so it does not count.
     fn note_split_brain(&mut self, entry: &AppliedEntry, rival: Option<NodeId>, run: &RunState) {
-        let leads = |node| run.log().node(node).led_generation().is_some();
+        let is_running = |node| run.recovery.health().downtime_at(node, Instant::MAX).is_none();
+        let leads = |node| run.log().node(node).led_generation().is_some() && is_running(node);
         let leads_too = |other| other != entry.node && leads(other) && leads(entry.node);
         let known = self.split_brain.get(&entry.group);
         let from = match known.filter(|indices| indices.end().next() == entry.index) {

@@ -197,7 +197,8 @@ impl NoLostUpdate {
              version {dot} of object {object} nor one whose writer knew it"
         );
         Err(Violation::new(event.at, message)
-            .with_summary(format!("request {writer} was acknowledged, and is lost"))
+            // Another write may have added the same item, so only the version is surely lost.
+            .with_summary(format!("the version of request {writer} was acknowledged, and is lost"))
             .because(client_evidence(
                 *at,
                 format!("request {writer} is acknowledged; it wrote {dot}"),

@@ -49,6 +49,7 @@ fn a_loss_is_a_split_brain_only_if_two_simultaneous_leaders_have_applied_differe
         |script: Script| script.start(2).leader(2, 2).append(2, (1, 2), 22).apply(2, 1, 22);
     assert!(is_split_brain(replaced(acknowledged())));
     assert!(!is_split_brain(replaced(acknowledged().stop(0))));
+    assert!(!is_split_brain(replaced(acknowledged().pause(0))));
     assert!(!is_split_brain(acknowledged().start(2).leader(2, 2)));
 }
 
