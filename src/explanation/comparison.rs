@@ -74,7 +74,7 @@ fn with_twins(
     let twins = shown_events(other_run, other).into_iter().filter_map(|event| twin(event, run));
     selection.pick(twins.filter(is_new), Relevance::Nearby);
 
-    let renderer = Renderer { run, words, end: other.at, transactions: &[], files: &[] };
+    let renderer = Renderer::new(run, words, other.at);
     let mut explanation = explanation.clone();
     explanation.steps.extend(step::of_selection(&selection, &renderer));
     step::sort(&mut explanation.steps);
@@ -132,7 +132,7 @@ fn without_violation(
         selection.events.retain(|_, (event, _)| twin(event, other).is_none());
     }
 
-    let renderer = Renderer { run, words, end, transactions: &[], files: &[] };
+    let renderer = Renderer::new(run, words, end);
     let mut steps = step::of_selection(&selection, &renderer);
     steps.retain(|step| !step.is_wrong());
     let at = steps.last().map_or(end, |last| last.at.max(end));

@@ -10,7 +10,8 @@
 //!
 //! `selection` guesses which events and findings matter. It returns references and has no words,
 //! and nothing can edit the sentence of an [`ExplanationStep`]. So a bad guess makes an explanation
-//! irrelevant, but not false. A short stepped run needs no guess: `listing` shows all its steps.
+//! irrelevant, but not false. For a stepped run and for a user's own nodes, `listing` shows the
+//! messages and the timers, each with the fields that it has changed.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -24,7 +25,7 @@ mod step;
 
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
-use elara_base::words::{count_of, format_duration};
+use elara_base::words::{count_of, format_duration, join_list};
 use elara_run::broken_rules;
 use elara_run::report::{Evidence, Fact, Observation, RunReport, Severity, Stop, ViolationReport};
 use elara_scenario::Scenario;
@@ -63,8 +64,10 @@ pub struct Explanation {
     pub dependencies: Option<String>,
     /// The number of earlier faults that have no step.
     pub other_faults: usize,
-    /// The number of steps of a stepped run, if they are too many to show.
-    pub other_steps: usize,
+    /// Whether the steps list the inputs of nodes, such as their messages and timers.
+    pub lists_inputs: bool,
+    /// The number of such inputs that no step shows or counts.
+    pub other_inputs: usize,
     /// The results of further runs, such as the faults that can go, or the fsync that is missing.
     pub experiments: Vec<String>,
 }
@@ -77,8 +80,7 @@ impl Explanation {
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let record = scenario.failure.as_ref();
-        let is_reduced = record
-            .is_some_and(|record| (record.shrunk || record.reduced) && record.digest == run.digest);
+        let is_reduced = record.is_some_and(|record| record.shrunk && record.digest == run.digest);
         Self::explain(scenario, run, found, is_reduced)
     }
 
@@ -113,7 +115,13 @@ impl Explanation {
         }
 
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
-        let renderer = Renderer { run, words, end: at, transactions, files: &selection.files };
+        let renderer = Renderer {
+            transactions,
+            files: &selection.files,
+            // Without a level, this checker compares versions, and answers may look right.
+            shows_versions: violation.checker == "session-guarantees" && proof.headline.is_none(),
+            ..Renderer::new(run, words, at)
+        };
         let summary = found.summary.as_deref().unwrap_or(&found.message);
 
         // If the wrong answer has missed an acknowledged update, these two contradict each other.
@@ -132,19 +140,19 @@ impl Explanation {
             contradicting: update_and_answer.or(found.contradiction),
             dependencies: proof.dependencies.clone(),
             other_faults: selection.other_faults,
-            other_steps: 0,
+            lists_inputs: run.overview.played.steps.is_some() || scenario.has_own_nodes(),
+            other_inputs: 0,
             experiments: Vec::new(),
         };
 
-        // A stepped run follows a list of steps, such as deliveries and timers. A short list is
-        // shown in full, so no fault is left out. The steps of a long one are only counted.
-        let schedule = &run.overview.played;
-        if let Some(steps) = schedule.short_list() {
-            explanation.steps = listing::of(steps, explanation.steps, &selection, &renderer);
+        if explanation.lists_inputs {
+            let listed = listing::of(explanation.steps, violation, &selection, &renderer);
+            explanation.steps = listed.steps;
+            explanation.other_inputs = listed.other_inputs;
+        }
+        // A list has all faults among its steps.
+        if run.overview.played.steps.is_some() {
             explanation.other_faults = 0;
-        } else if let Some(steps) = &schedule.steps {
-            explanation.other_steps =
-                steps.partition_point(|step| step.first_event <= selection.last);
         }
 
         explanation
@@ -156,10 +164,13 @@ impl Explanation {
         self.steps.iter().find(|step| step.is_wrong())
     }
 
-    /// The explanation of the first conclusive violation, if there is one.
+    /// The explanation of the recorded violation, or else of the first conclusive one, if there is
+    /// one.
     #[must_use]
     pub fn of_first(scenario: &Scenario, run: &RunReport) -> Option<Self> {
-        run.conclusive_violations().next().map(|found| Self::of(scenario, run, found))
+        let recorded = scenario.failure.as_ref().and_then(|failure| run.violation_of(&failure.id));
+        let found = recorded.or_else(|| run.conclusive_violations().next())?;
+        Some(Self::of(scenario, run, found))
     }
 
     /// The explanation of the worst violation that a broken assumption explains, if there is one.
@@ -188,18 +199,20 @@ impl Explanation {
     #[must_use]
     pub fn step_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (step, number) in self.steps.iter().zip(1..) {
+        for (number, step) in self.numbered_steps() {
             let at = format_duration(step.at.since(Instant::ZERO));
             let label = step.label().map(|label| format!(", {label}")).unwrap_or_default();
-            let head = format!("{number}. {at}{label}:");
+            let head = match step.folded.len() {
+                0 => format!("{number}. {at}{label}:"),
+                count => format!("{number}-{}. from {at}:", number + count - 1),
+            };
 
             let whole = format!("{head} {}.", step.sentence());
-            match step.effects() {
-                Some(effects) if whole.len() > LINE_WIDTH => {
-                    lines.push(format!("{head} {}", step.action()));
-                    lines.push(format!("   {effects}."));
-                }
-                _ => lines.push(whole),
+            if whole.len() > LINE_WIDTH && !step.effects().is_empty() {
+                lines.push(format!("{head} {}", step.action()));
+                lines.push(format!("   => {}.", step.effects().join("; ")));
+            } else {
+                lines.push(whole);
             }
         }
 
@@ -207,25 +220,26 @@ impl Explanation {
         lines
     }
 
-    /// The steps that contradict each other, and the faults that are left out, without a full stop.
+    /// Each step with its number, from 1. A fold has the number of the first step in it.
+    pub fn numbered_steps(&self) -> impl Iterator<Item = (usize, &ExplanationStep)> {
+        self.steps.iter().scan(1, |next, step| {
+            let number = *next;
+            *next += step.folded.len().max(1);
+            Some((number, step))
+        })
+    }
+
+    /// The steps that contradict each other, and all that is left out, without a full stop.
     #[must_use]
     pub fn remarks(&self) -> Option<String> {
-        let unisolated = if self.other_steps > 0 {
-            Some(format!(
-                "The messages and timers came in the order of {} steps. The cause is not \
-                isolated; `shrink` finds the steps that matter",
-                self.other_steps
-            ))
-        } else if self.other_faults > 0 {
-            Some(format!(
-                "Not shown: {}. The cause is not isolated; `shrink` finds the faults that matter",
-                count_of(self.other_faults as u64, "other fault")
-            ))
-        } else {
-            None
-        };
+        let counts = [(self.other_faults, "other fault"), (self.other_inputs, "earlier input")];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        let left_out: Vec<String> =
+            counts.map(|(count, noun)| count_of(count as u64, noun)).collect();
+        let left_out =
+            (!left_out.is_empty()).then(|| format!("Not shown: {}", join_list(left_out)));
 
-        let remarks = self.contradiction().into_iter().chain(unisolated);
+        let remarks = self.contradiction().into_iter().chain(left_out);
         remarks.reduce(|one, other| format!("{one}. {other}"))
     }
 
@@ -236,8 +250,10 @@ impl Explanation {
             return self.dependencies.clone();
         }
 
-        let step_number =
-            |event| Some(self.steps.iter().position(|step| step.events.contains(&event))? + 1);
+        let step_number = |event| {
+            let mut steps = self.numbered_steps();
+            steps.find_map(|(number, step)| step.events.contains(&event).then_some(number))
+        };
         let (one, other) = self.contradicting?;
         let one = step_number(one)?;
         let other = step_number(other)?;
@@ -257,8 +273,13 @@ fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a Vi
         return found;
     }
 
-    let seen =
-        run.conclusive_violations().filter(|other| other.severity() <= Severity::WrongAnswer);
+    // If a list of steps breaks a rule, the harm in the recovery phase adds nothing to that.
+    let recovery = run.overview.health.recovery_since().map_or(u64::MAX, Instant::as_nanos);
+    let is_listed = run.overview.played.steps.is_some() && found.at_ns <= recovery;
+
+    let seen = run.conclusive_violations().filter(|other| {
+        other.severity() <= Severity::WrongAnswer && (!is_listed || other.at_ns <= recovery)
+    });
     seen.min_by_key(|other| other.severity()).unwrap_or(found)
 }
 

@@ -5,54 +5,98 @@
 //!      => role: Candidate -> Leader; votes: [n1] -> [n1, n3]; n1 becomes leader of term 2.
 //! ```
 //!
-//! No step is left out, and the numbers are those of the scenario's `steps`.
+//! The numbers are those of the scenario's `steps`. In a long list, `folding` joins the routine
+//! ones. The messages and timers that have come at their own times are in `timed`.
+
+mod folding;
+mod timed;
 
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::words::{format_duration, join_list};
+use elara_base::words::{count_of, format_duration, join_list};
 use elara_run::report::{
     Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, SYNC_WORK, Stage, Step,
-    Stop,
+    Stop, ViolationReport,
 };
-use elara_run::state::changes;
+use elara_run::state::readable;
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};
-use crate::step::{ExplanationStep, StepSource};
+use crate::step::{self, ExplanationStep, StepSource};
 
 /// The number of claims, notes and results that are shown of one step.
 const EFFECTS_MAX: usize = 8;
+/// If a step loses more messages than these, only their kinds are shown.
+const LOSSES_MAX: usize = 2;
 
-/// Explains a run that follows an explicit list of `steps`, by showing each one until the
-/// violation. Of the heuristically `selected` steps, it appends those that come after the end of
-/// the list.
+/// The inputs of nodes until a violation.
+pub(crate) struct ListedSteps {
+    pub steps: Vec<ExplanationStep>,
+    /// The number of timed inputs that are neither shown nor counted by a step.
+    pub other_inputs: usize,
+}
+
+/// Lists the steps of a run until a violation. After the last one, or if the run has
+/// none, it lists the timed inputs, together with the heuristically `selected` steps.
 pub(crate) fn of(
-    steps: &[PlayedStep],
     selected: Vec<ExplanationStep>,
+    violation: &ViolationReport,
     selection: &Selection<'_>,
     renderer: &Renderer<'_>,
-) -> Vec<ExplanationStep> {
-    let trace = renderer.words.index().events();
-    let recovery = trace.iter().find(|event| event.fact == Fact::PhaseBegan(Stage::Recovery));
-    let end = recovery.map_or(u64::MAX, |event| event.number);
-    let listing = Listing { steps, end, selection, renderer };
+) -> ListedSteps {
+    let mut steps = Vec::new();
+    let mut end = 0;
+    let mut has_timed_part = true;
 
-    let count = steps.partition_point(|step| step.first_event <= selection.last);
-    let mut all: Vec<ExplanationStep> = (0..count).map(|position| listing.step(position)).collect();
+    if let Some(played) = &renderer.run.overview.played.steps {
+        let trace = renderer.words.index().events();
+        let recovery = trace.iter().find(|event| event.fact == Fact::PhaseBegan(Stage::Recovery));
+        end = recovery.map_or(u64::MAX, |event| event.number);
+        steps = folding::folded(&Listing { steps: played, end, selection, renderer }, &selected);
+        if let Some(last) = steps.last_mut() {
+            add_panic(last, violation, renderer);
+        }
 
-    if let Some(recovery) = recovery.filter(|event| event.at < renderer.end) {
-        let action = "the list ends, and from now on messages and timers come in time".to_owned();
-        all.push(ExplanationStep::listed(recovery.at, StepSource::Event, action, Vec::new()));
+        let recovery = recovery.filter(|event| {
+            event.at < renderer.end || decisive_event(&violation.found) > Some(end)
+        });
+        has_timed_part = recovery.is_some();
+        steps.extend(recovery.map(|event| {
+            let action = "the list ends, and from now on messages and timers come in time".into();
+            let step = ExplanationStep::listed(event.at, StepSource::Event, action, Vec::new());
+            ExplanationStep { events: vec![event.number], ..step }
+        }));
     }
 
-    let last = all.last().map_or(Instant::ZERO, |step| step.at);
+    let mut later = ListedSteps { steps: Vec::new(), other_inputs: 0 };
+    if has_timed_part {
+        later = timed::inputs(end, violation, &selected, selection, renderer);
+    }
+
+    let last = steps.last().map_or(Instant::ZERO, |step| step.at);
     let is_later = |step: &ExplanationStep| match step.events.first() {
         Some(&event) => event > end,
         None => step.at >= last,
     };
-    all.extend(selected.into_iter().filter(is_later));
-    all
+    later.steps.extend(selected.into_iter().filter(is_later));
+    step::sort(&mut later.steps);
+
+    steps.extend(later.steps);
+    ListedSteps { steps, ..later }
+}
+
+/// Says that a handler has panicked in this step, if one has. It may be that of deferred work.
+fn add_panic(step: &mut ExplanationStep, violation: &ViolationReport, renderer: &Renderer<'_>) {
+    let input = violation.found.dump.as_ref().and_then(|dump| dump.input);
+    let input = input.filter(|input| *input <= step.last_event);
+    let Some(input) = input.and_then(|input| renderer.words.index().event(input)) else { return };
+
+    step.effects.push(if input.fact.is_deferred_work() {
+        format!("{}, and panics", renderer.sentence(input))
+    } else {
+        "the handler panics".to_owned()
+    });
 }
 
 /// Describes the steps of a stepped run. A step's position counts from 0, and its number from 1.
@@ -72,30 +116,29 @@ impl<'a> Listing<'a> {
         let events = self.events_of(position);
         let mut candidates = self.own_events(position).filter(|event| is_main_event(step, event));
         let main = match step {
-            // Of several ticks, the last one has the effect.
-            Step::Timer { .. } => candidates.next_back(),
+            // Of several ticks, the last one has the effect. Of several losses, it is the newest.
+            Step::Timer { .. } | Step::Lose(_) => candidates.next_back(),
             _ => candidates.next(),
         };
 
-        let state = node_of(step).and_then(|node| self.state_changes(node, position));
-        let shows_state = state.is_some();
-        let mut effects = state.unwrap_or_default();
-
-        let mut notable: Vec<&Event> =
-            events.iter().filter(|event| is_notable(event, shows_state)).collect();
-        let more = notable.split_off(notable.len().min(EFFECTS_MAX)).len();
-        effects.extend(notable.iter().map(|event| self.effect(event)));
-        if more > 0 {
-            effects.push(format!("and {more} more"));
-        }
+        let end = self.first_event(position + 1);
+        let period = self.steps[position].first_event..end;
+        let changes = step.node().and_then(|node| self.renderer.state_changes(node, period));
+        let is_effect =
+            |event: &&Event| Some(*event) != main && !matches!(step, Step::Lose(Some(_)));
+        let mut effects = effects(changes, events.iter().filter(is_effect), self.renderer);
         let source = self.add_findings(position, &mut effects);
 
         let at = main
             .or_else(|| self.trace_before(position).last())
             .map_or(Instant::ZERO, |event| event.at);
         let mut listed = ExplanationStep::listed(at, source, self.action(position, main), effects);
-        listed.node = node_of(step);
-        let is_shown = |event: &&Event| Some(*event) == main || is_invocation(event);
+        listed.node = step.node();
+        listed.last_event = self.trace_before(position + 1).last().map_or(0, |event| event.number);
+
+        let is_shown = |event: &&Event| {
+            Some(*event) == main || is_invocation(event) || self.renderer.is_lost_message(event)
+        };
         listed.events = events.iter().filter(is_shown).map(|event| event.number).collect();
         listed
     }
@@ -105,7 +148,7 @@ impl<'a> Listing<'a> {
         let mut names = Vec::new();
         for event in self.own_events(position) {
             if matches!(event.fact, Fact::TimerFired { .. }) {
-                names.push(self.renderer.words.sentence(event).subject);
+                names.push(self.renderer.sentence(event).subject);
             }
         }
         let Some(last) = names.last().cloned() else { return String::new() };
@@ -136,12 +179,14 @@ impl<'a> Listing<'a> {
             Step::Timer { .. } => sentence + &self.earlier_firings(position),
             Step::Request { to, .. } | Step::Reconfigure { to, .. } => {
                 match self.events_of(position).iter().find(|event| is_invocation(event)) {
-                    Some(begin) => format!("{} at {}", words.sentence(begin), words.node(to)),
+                    Some(begin) => {
+                        format!("{} at {}", self.renderer.invocation(begin), words.node(to))
+                    }
                     None => sentence,
                 }
             }
             Step::Action { node, action } => {
-                format!("{} takes the action {action}", words.node(node))
+                format!("{} takes the action {}", words.node(node), readable(action, words))
             }
             Step::Retry { client, to } => {
                 format!("c{client} repeats its request at {}", words.node(to))
@@ -164,6 +209,18 @@ impl<'a> Listing<'a> {
                 (SYNC_WORK, false) => format!("the fsyncs of {} go on", words.node(node)),
                 (_, true) => format!("{} runs its deferred {work} once", words.node(node)),
                 (_, false) => format!("the deferred {work} of {} goes on", words.node(node)),
+            },
+            Step::Lose(group) => match (group, main, self.events_of(position).len()) {
+                (_, None, _) => "no message is in flight".to_owned(),
+                (None, ..) => format!("all messages in flight are lost: {sentence}"),
+                (_, Some(loss), count) => {
+                    let origin = step_name(self.number_of(loss.cause));
+                    let earlier = count_of(count as u64 - 1, "earlier one");
+                    match count {
+                        1 => format!("{sentence} (sent {origin})"),
+                        _ => format!("{sentence} (sent {origin}), with {earlier} of its kind"),
+                    }
+                }
             },
             Step::Reconnect([one, other]) => format!(
                 "the connection between {} and {} loses what is in flight, and is reopened",
@@ -198,12 +255,12 @@ impl<'a> Listing<'a> {
         let sent_in = self.number_of(sent.number);
         let arrives_in = self.number_of(arrival.number);
         let is_delayed = sent_in + 1 < arrives_in;
-        let origin = match sent_in {
-            0 => "sent at the start".to_owned(),
-            _ => format!("sent in step {sent_in}"),
-        };
+        let origin = format!("sent {}", step_name(sent_in));
 
-        if let Some(old) = self.generation_after(sent.node?, sent_in)
+        // Nodes of different kinds may count different things as their generations.
+        let cluster = &self.renderer.run.overview.cluster;
+        if cluster.kind_of(sent.node?) == cluster.kind_of(arrival.node?)
+            && let Some(old) = self.generation_after(sent.node?, sent_in)
             && self.generation_after(arrival.node?, arrives_in - 1) > Some(old)
             && is_delayed
         {
@@ -225,7 +282,7 @@ impl<'a> Listing<'a> {
     /// If a restart interrupts the node's previous step, says how far its disk had got by then.
     fn interruption(&self, node: NodeId, position: usize) -> Option<String> {
         let previous = position.checked_sub(1)?;
-        if node_of(&self.steps[previous].step) != Some(node) {
+        if self.steps[previous].step.node() != Some(node) {
             return None;
         }
 
@@ -236,32 +293,6 @@ impl<'a> Listing<'a> {
             [] => format!(" inside step {position}, before any disk operation completes,"),
             last => format!(" inside step {position}, right after it {},", last.join(" and ")),
         })
-    }
-
-    /// The fields that a step has changed; `None` if the run does not show them.
-    fn state_changes(&self, node: NodeId, position: usize) -> Option<Vec<String>> {
-        let recording = &self.renderer.run.recording;
-        let state_before = |event: u64| {
-            let mut own = recording.snapshots.iter().filter(|snapshot| snapshot.node == node);
-            own.rfind(|snapshot| snapshot.after < event)?.state.as_deref()
-        };
-        let before = state_before(self.steps[position].first_event)?;
-        let after = state_before(self.first_event(position + 1))?;
-        recording.snapshot_gaps.is_empty().then(|| changes(before, after, self.renderer.words))
-    }
-
-    /// Describes an event briefly, for the list of its step's effects.
-    fn effect(&self, event: &Event) -> String {
-        let mut sentence = match event.fact {
-            Fact::DiskLost { .. } | Fact::Note(_) | Fact::Delivered { .. } => {
-                self.renderer.sentence(event)
-            }
-            _ => self.renderer.words.sentence(event),
-        };
-        if matches!(event.fact, Fact::Claimed(_)) {
-            sentence.detail.clear();
-        }
-        sentence.to_string()
     }
 
     /// Adds what checkers say about a step, and returns the first that objects to it.
@@ -322,19 +353,42 @@ impl<'a> Listing<'a> {
     }
 }
 
-/// The node whose handler a step calls.
-const fn node_of(step: &Step) -> Option<NodeId> {
-    match *step {
-        Step::Deliver(message) => Some(message.to),
-        Step::Timer { node, .. }
-        | Step::Action { node, .. }
-        | Step::Restart { node, .. }
-        | Step::Resume { node, .. } => Some(node),
-        Step::Request { to, .. } | Step::Retry { to, .. } | Step::Reconfigure { to, .. } => {
-            Some(to)
-        }
-        Step::Stall { .. } | Step::Reconnect(_) | Step::Wait(_) => None,
+/// The step with this number, as the end of a phrase. Number 0 is the start of the nodes.
+fn step_name(number: usize) -> String {
+    if number == 0 { "at the start".to_owned() } else { format!("in step {number}") }
+}
+
+/// Describes the effects of an input: the fields that it has changed, if the run shows them, and
+/// the notable ones of its events.
+fn effects<'a>(
+    changes: Option<Vec<String>>,
+    events: impl Iterator<Item = &'a Event>,
+    renderer: &Renderer<'_>,
+) -> Vec<String> {
+    let shows_state = changes.is_some();
+    let mut notable: Vec<&Event> = events
+        .filter(|event| is_notable(event, shows_state) || renderer.is_lost_message(event))
+        .collect();
+    let mut effects = changes.unwrap_or_default();
+
+    let lost_kind = |event: &&Event| match event.fact {
+        Fact::Lost { kind, .. } => Some(kind),
+        _ => None,
+    };
+    let lost: Vec<&str> = notable.iter().filter_map(lost_kind).collect();
+    if lost.len() > LOSSES_MAX {
+        notable.retain(|event| lost_kind(event).is_none());
+        let kinds: SortedSet<String> = lost.iter().map(ToString::to_string).collect();
+        let kinds = kinds.into_iter().collect();
+        effects.push(format!("{} messages are lost ({})", lost.len(), join_list(kinds)));
     }
+
+    let more = notable.split_off(notable.len().min(EFFECTS_MAX)).len();
+    effects.extend(notable.iter().map(|event| renderer.effect(event)));
+    if more > 0 {
+        effects.push(format!("and {more} more"));
+    }
+    effects
 }
 
 /// Whether an event is of the kind that a step asks for, such as the firing of its timer.

@@ -4,6 +4,8 @@
 //! end of an operation, the results of a fault, the votes for a leader, the input of a handler. The
 //! renderer knows neither the violation nor the other steps, so it cannot give a reason or a blame.
 
+use std::ops::Range;
+
 use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::printable::printable_line;
@@ -15,8 +17,9 @@ use elara_run::report::{
     Claim, DiskAction, Event, Fact, HistoryEvent, Interest, Membership, NoteKind, Role, RunReport,
     Stop, TracedOperation,
 };
-use elara_run::state::readable;
+use elara_run::state::{changes, readable};
 use elara_scenario::systems::is_built_in;
+use elara_simulation::world::fault::HELLO;
 use elara_workloads::proof::transaction_number;
 
 use crate::{faults, servers};
@@ -38,9 +41,16 @@ pub(crate) struct Renderer<'a> {
     pub transactions: &'a [&'a TracedOperation<'a>],
     /// The paths of the files whose losses are named first.
     pub files: &'a [String],
+    /// Whether an answer is shown with the version of the state that it has seen.
+    pub shows_versions: bool,
 }
 
-impl Renderer<'_> {
+impl<'a> Renderer<'a> {
+    /// A renderer without names of transactions, preferred files and versions.
+    pub const fn new(run: &'a RunReport, words: &'a Words<'a>, end: Instant) -> Self {
+        Self { run, words, end, transactions: &[], files: &[], shows_versions: false }
+    }
+
     /// The numbers of the events that an event's step covers. The step of a lost message includes
     /// its sending, and the step of an invocation includes the end of the operation.
     pub fn events(&self, event: &Event) -> Vec<u64> {
@@ -82,10 +92,21 @@ impl Renderer<'_> {
                     None => clause,
                 }
             }
-            Fact::Delivered { .. } => match self.delivery(event) {
-                Some(clause) => return Sentence { subject, clause, ..Sentence::default() },
+            Fact::Delivered { from, .. } => match self.content(event.cause) {
+                Some(message) => format!("receives {message} from {}", words.endpoint(*from)),
                 None => clause,
             },
+            Fact::Lost { to, .. } => {
+                if let Some((message, from)) = self.content(event.cause).zip(event.node) {
+                    let (from, to) = (words.node(from), words.endpoint(*to));
+                    subject = format!("{message} from {from} to {to}");
+                }
+                clause
+            }
+            Fact::TimerFired { .. } => {
+                subject = self.timer(event).unwrap_or(subject);
+                clause
+            }
             Fact::DiskLost { .. } => self.losses(event),
             Fact::Disk { file, .. } => {
                 match file.get().map(|file| (shown_path(&file.path), &file.new_path)) {
@@ -133,9 +154,76 @@ impl Renderer<'_> {
         Sentence { subject, clause, detail }
     }
 
-    /// The arrival of a message with its content, if the run has kept that.
-    fn delivery(&self, arrival: &Event) -> Option<String> {
-        let Fact::Delivered { from, .. } = arrival.fact else { return None };
+    /// Describes an event briefly, for the list of its step's effects.
+    pub fn effect(&self, event: &Event) -> String {
+        match &event.fact {
+            Fact::DiskLost { .. } | Fact::Note(_) | Fact::Delivered { .. } | Fact::Lost { .. } => {
+                self.sentence(event).to_string()
+            }
+            Fact::Claimed(_) => {
+                Sentence { detail: String::new(), ..self.words.sentence(event) }.to_string()
+            }
+            Fact::History(ended) => self.words.sentence(event).to_string() + &self.version(ended),
+            _ => self.words.sentence(event).to_string(),
+        }
+    }
+
+    /// Describes an invocation, without the end of its operation.
+    pub fn invocation(&self, begin: &Event) -> Sentence {
+        let mut sentence = self.words.sentence(begin);
+        if let Fact::History(line) = &begin.fact
+            && line.operation.function == functions::RECONFIGURE
+        {
+            let ids = line.operation.value.elements().iter().filter_map(Value::as_int);
+            let members: Vec<String> = ids.map(|id| self.words.node(NodeId(id as u32))).collect();
+            sentence.clause = format!("requests a membership change to {{{}}}", members.join(", "));
+        }
+        sentence
+    }
+
+    /// The fields of a node that have changed during these events; `None` if the run does not show
+    /// them.
+    pub fn state_changes(&self, node: NodeId, events: Range<u64>) -> Option<Vec<String>> {
+        let [before, after] = self.states_around(node, events)?;
+        Some(changes(before, after, self.words))
+    }
+
+    /// The `Debug` texts of a node before and after these events, if the run has both.
+    pub fn states_around(&self, node: NodeId, events: Range<u64>) -> Option<[&'a str; 2]> {
+        let recording = &self.run.recording;
+        let snapshot_before = |event: u64| {
+            let count = recording.snapshots.partition_point(|snapshot| snapshot.after < event);
+            recording.snapshots[..count].iter().rfind(|snapshot| snapshot.node == node)
+        };
+        let before = snapshot_before(events.start)?;
+        let after = snapshot_before(events.end)?;
+
+        let end = recording.events_before(events.end).last()?.at;
+        if recording.snapshot_gaps.iter().any(|gap| gap.start <= end && before.at < gap.end) {
+            return None;
+        }
+        Some([before.state.as_deref()?, after.state.as_deref()?])
+    }
+
+    /// Whether an event delivers or loses a message of a protocol from one node to another.
+    pub fn is_between_nodes(&self, event: &Event) -> bool {
+        let (Fact::Delivered { from: peer, kind, .. } | Fact::Lost { to: peer, kind, .. }) =
+            event.fact
+        else {
+            return false;
+        };
+        let is_node = (peer.0 as usize) < self.run.overview.cluster.size();
+        is_node && kind != HELLO && event.node.is_some_and(|node| node.0 != peer.0)
+    }
+
+    /// Whether an event loses such a message.
+    pub fn is_lost_message(&self, event: &Event) -> bool {
+        matches!(event.fact, Fact::Lost { .. }) && self.is_between_nodes(event)
+    }
+
+    /// The `Debug` text of the message that the event with this number sends, or of its timer, if
+    /// the run has kept that.
+    fn content(&self, number: u64) -> Option<String> {
         let overview = &self.run.overview;
         // The messages of elara's own systems are long, and have names that say enough.
         let is_named = overview.system.is_some_and(is_built_in) && overview.played.steps.is_none();
@@ -143,9 +231,26 @@ impl Renderer<'_> {
             return None;
         }
 
-        let text = self.run.recording.texts.get(&arrival.cause).filter(|text| !text.is_empty())?;
-        let text = printable_line(&readable(text, self.words), MESSAGE_MAX);
-        Some(format!("receives {text} from {}", self.words.endpoint(from)))
+        let text = self.run.recording.texts.get(&number).filter(|text| !text.is_empty())?;
+        Some(printable_line(&readable(text, self.words), MESSAGE_MAX))
+    }
+
+    /// A timer or deferred work as the node's code names it: `n1's timer Session(n2)`.
+    fn timer(&self, fired: &Event) -> Option<String> {
+        if self.run.overview.system.is_some_and(is_built_in) {
+            return None;
+        }
+        let name = self.content(fired.number).filter(|name| name != "()")?;
+        let noun = if fired.fact.is_deferred_work() { "deferred" } else { "timer" };
+        Some(format!("{}'s {noun} {name}", self.words.node(fired.node?)))
+    }
+
+    /// The phrase ", at version 3" for the end of an operation, if versions are shown.
+    fn version(&self, ended: &HistoryEvent) -> String {
+        if self.shows_versions && ended.phase == Phase::Ok {
+            return format!(", at version {}", ended.version);
+        }
+        String::new()
     }
 
     /// The phrase " while handling ... from n2", if a message from another node has led to `claim`:
@@ -282,7 +387,7 @@ impl Renderer<'_> {
 
     /// An operation and its outcome, even if that came after the violation.
     fn operation(&self, operation: &TracedOperation<'_>) -> Sentence {
-        let Sentence { mut subject, mut clause, .. } = self.words.sentence(operation.begin);
+        let Sentence { mut subject, mut clause, .. } = self.invocation(operation.begin);
         if self.transactions.iter().any(|named| named.begin.number == operation.begin.number) {
             subject = format!("{subject} (T{})", transaction_number(self.transactions, operation));
         }
@@ -300,7 +405,9 @@ impl Renderer<'_> {
         }
 
         clause += &match self.shown_end(operation) {
-            Some((end, ended)) => self.outcome(operation.invoked, end, ended),
+            Some((end, ended)) => {
+                self.outcome(operation.invoked, end, ended) + &self.version(ended)
+            }
             None if operation.end.is_some() => String::new(),
             // It may have got errors or redirects, after which it has asked again.
             None => ", and gets no result".into(),

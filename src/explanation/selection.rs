@@ -28,6 +28,7 @@ use elara_run::report::{
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
+pub(crate) use crate::selection::replicas::is_election;
 
 /// The number of pieces of a checker's evidence that are shown.
 const EVIDENCE_MAX: usize = 6;

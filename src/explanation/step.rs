@@ -46,21 +46,27 @@ pub struct ExplanationStep {
     pub events: Vec<u64>,
     /// How much it seems to matter.
     pub relevance: Relevance,
-    source: StepSource,
-    sentence: Sentence,
+    /// The last event of a step of a list, with all that follows from it; otherwise 0.
+    pub last_event: u64,
+    /// The routine steps of a list for which it stands. Each of them has a number.
+    pub folded: Vec<Self>,
+    pub(crate) source: StepSource,
+    pub(crate) sentence: Sentence,
     /// The other nodes of which the same sentence is true in the same millisecond.
-    also: Vec<String>,
+    pub(crate) also: Vec<String>,
     /// In a stepped run: all that follows from it before the next step.
-    effects: Vec<String>,
+    pub(crate) effects: Vec<String>,
 }
 
 impl ExplanationStep {
-    fn new(at: Instant, source: StepSource, sentence: Sentence) -> Self {
+    pub(crate) fn new(at: Instant, source: StepSource, sentence: Sentence) -> Self {
         Self {
             at,
             node: None,
             events: Vec::new(),
             relevance: Relevance::Essential,
+            last_event: 0,
+            folded: Vec::new(),
             source,
             sentence,
             also: Vec::new(),
@@ -161,19 +167,21 @@ impl ExplanationStep {
     /// Its sentence, without time and full stop.
     #[must_use]
     pub fn sentence(&self) -> String {
-        match self.effects() {
-            Some(effects) => format!("{} {effects}", self.action()),
-            None => self.action(),
+        match &self.effects[..] {
+            [] => self.action(),
+            effects => format!("{} => {}", self.action(), effects.join("; ")),
         }
     }
 
-    /// The end of its sentence, if it has effects.
-    pub(crate) fn effects(&self) -> Option<String> {
-        (!self.effects.is_empty()).then(|| format!("=> {}", self.effects.join("; ")))
+    /// The effects of an input of a node, such as the fields that it has changed.
+    #[must_use]
+    pub fn effects(&self) -> &[String] {
+        &self.effects
     }
 
     /// Its sentence without the effects.
-    pub(crate) fn action(&self) -> String {
+    #[must_use]
+    pub fn action(&self) -> String {
         let sentence = &self.sentence;
         match &self.also[..] {
             [] => sentence.to_string(),
@@ -183,14 +191,17 @@ impl ExplanationStep {
     }
 
     /// Merges the next step into this one if they differ only in the node. Returns whether it did.
-    fn absorb(&mut self, next: &Self, words: &Words<'_>) -> bool {
+    pub(crate) fn absorb(&mut self, next: &Self, words: &Words<'_>) -> bool {
         let line = |step: &Self| {
             let Sentence { subject, clause, detail } = step.sentence.clone();
             let millis = step.at.since(Instant::ZERO).as_millis();
             (words.node(step.node?) == subject).then_some((millis, step.source, clause, detail))
         };
 
-        let is_alike = self.node != next.node && line(self).is_some() && line(self) == line(next);
+        let is_alike = self.node != next.node
+            && line(self).is_some()
+            && line(self) == line(next)
+            && self.effects == next.effects;
         if is_alike {
             self.also.push(next.sentence.subject.clone());
             self.events.extend(&next.events);

@@ -226,12 +226,7 @@ fn many_faults_are_all_shown_only_after_a_reduction() {
     }
     made.wrong_read();
     assert_eq!(made.sentences(), ["n1 crashes", "n2 crashes", "n3 crashes", READ]);
-    assert!(
-        made.explanation()
-            .remarks()
-            .unwrap()
-            .starts_with("Not shown: 4 other faults. The cause is not isolated")
-    );
+    assert!(made.explanation().remarks().unwrap().starts_with("Not shown: 4 other faults"));
     let reduced = Explanation::explain(&made.scenario, &made.run, &made.run.violations[0], true);
     assert_eq!((reduced.steps.len(), reduced.remarks()), (8, None));
 }
@@ -373,7 +368,7 @@ fn a_failed_sync_explains_only_the_next_loss_of_its_node() {
 
     let run = &made.run;
     let words = &run.words();
-    let renderer = Renderer { run, words, end: second.at, transactions: &[], files: &[] };
+    let renderer = Renderer::new(run, words, second.at);
     assert_eq!(renderer.sentence(&first).clause, "loses data that had not reached its disk");
     assert_eq!(renderer.sentence(&second).clause, "loses 1 sector that it had not synced");
 }

@@ -35,7 +35,8 @@ const fn entry(event: &Event) -> Option<(LogIndex, u64)> {
     }
 }
 
-const fn is_election(event: &Event) -> bool {
+/// Whether a node claims in this event that it has become a leader.
+pub const fn is_election(event: &Event) -> bool {
     matches!(event.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. }))
 }
 

@@ -1,0 +1,194 @@
+//! Lists the messages and timers that have come at their own times: those of a timed run, and those
+//! after the last step of a list.
+//!
+//! ```text
+//!   9. 1.05 s: n2 receives Heartbeat { round: 4 } from n1 (and 99 more of its kind until 11 s)
+//! ```
+//!
+//! Such a run repeats itself. So the first input of each kind stands for the later ones, until
+//! something happens that may change their meaning, such as a fault.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::words::{format_duration, with_thousands_separators};
+use elara_run::report::{Event, Fact, Stage, ViolationReport};
+
+use crate::listing::{ListedSteps, effects};
+use crate::render::Renderer;
+use crate::selection::{Selection, decisive_event, is_election};
+use crate::step::{ExplanationStep, StepSource};
+
+/// The number of inputs that are shown.
+const INPUTS_MAX: usize = 24;
+/// The number of inputs before the violation that are shown one by one.
+const LAST_INPUTS: usize = 6;
+/// The number of events after an input among which its effects are looked for.
+const EFFECT_EVENTS_MAX: usize = 500;
+
+/// The properties that alike inputs share.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct InputKind<'a> {
+    node: NodeId,
+    /// The other end of a message.
+    peer: Option<u32>,
+    name: &'a str,
+    is_lost: bool,
+}
+
+/// Whether the input at this position is shown even if an earlier one is like it.
+type StaysAlone<'a> = &'a dyn Fn(usize) -> bool;
+
+/// An input, and the later ones for which it stands.
+struct Repeated<'a> {
+    first: &'a Event,
+    repetitions: u64,
+    until: Instant,
+}
+
+/// The steps of the inputs after the event `start` and until a violation, except those that are
+/// `selected` already.
+pub(super) fn inputs(
+    start: u64,
+    violation: &ViolationReport,
+    selected: &[ExplanationStep],
+    selection: &Selection<'_>,
+    renderer: &Renderer<'_>,
+) -> ListedSteps {
+    // Nodes that are stuck only repeat themselves in the end.
+    let (end, last_inputs) = match decisive_event(&violation.found) {
+        _ if violation.property.is_liveness() => (selection.last, 0),
+        decisive => (decisive.unwrap_or(selection.last), LAST_INPUTS),
+    };
+    let events = renderer.words.index().after(start);
+    let events = &events[..events.partition_point(|event| event.number <= end)];
+
+    let is_sent = |event: &&Event| matches!(event.fact, Fact::Sent { .. });
+    let senders: SortedSet<u64> = events.iter().filter(is_sent).map(|sent| sent.cause).collect();
+    let shown: SortedSet<u64> = selected.iter().flat_map(|step| step.events.clone()).collect();
+    let inputs: Vec<(&Event, InputKind<'_>)> = (events.iter())
+        .filter(|event| !shown.contains(&event.number))
+        .filter_map(|event| Some((event, kind_of(event, &senders, renderer)?)))
+        .collect();
+
+    let numbers = |is_wanted: fn(&Event) -> bool| -> Vec<u64> {
+        events.iter().filter(|event| is_wanted(event)).map(|event| event.number).collect()
+    };
+    let turning_points = numbers(is_turning_point);
+    let first_of_last = inputs.len().saturating_sub(last_inputs);
+    let is_among_last = |position| position >= first_of_last;
+    let changes_state = |position: usize| {
+        let (input, kind) = inputs[position];
+        let states = renderer.states_around(kind.node, input.number..input.number + 1);
+        !kind.is_lost && states.is_some_and(|[before, after]| before != after)
+    };
+
+    // Each attempt folds more than the one before it.
+    let attempts: [(&[u64], StaysAlone<'_>); 4] = [
+        (&[], &|_| true),
+        (&turning_points, &|position| is_among_last(position) || changes_state(position)),
+        (&turning_points, &is_among_last),
+        (&numbers(is_recovery), &is_among_last),
+    ];
+    let mut groups = Vec::new();
+    for (starts, stays_alone) in attempts {
+        groups = grouped(&inputs, starts, stays_alone);
+        if groups.len() <= INPUTS_MAX {
+            break;
+        }
+    }
+
+    let left_out = groups.drain(..groups.len().saturating_sub(INPUTS_MAX));
+    let other_inputs = left_out.map(|group| 1 + group.repetitions as usize).sum();
+
+    let mut steps: Vec<_> = groups.iter().map(|group| step(group, &shown, renderer)).collect();
+    // The receivers of a broadcast often do the same.
+    steps.dedup_by(|next, step| step.absorb(next, renderer.words));
+    ListedSteps { steps, other_inputs }
+}
+
+/// The kind of an event, if it is a message between nodes, or another input that has led to one.
+/// `senders` has the inputs that have.
+fn kind_of<'a>(
+    event: &Event,
+    senders: &SortedSet<u64>,
+    renderer: &Renderer<'a>,
+) -> Option<InputKind<'a>> {
+    let node = event.node?;
+    let plain = InputKind { node, peer: None, name: "", is_lost: false };
+    match event.fact {
+        Fact::Delivered { from, kind, .. } if renderer.is_between_nodes(event) => {
+            Some(InputKind { peer: Some(from.0), name: kind, ..plain })
+        }
+        Fact::Lost { to, kind, .. } if renderer.is_between_nodes(event) => {
+            Some(InputKind { peer: Some(to.0), name: kind, is_lost: true, node })
+        }
+        Fact::TimerFired { .. } if senders.contains(&event.number) => {
+            let text = renderer.run.recording.texts.get(&event.number)?;
+            Some(InputKind { name: text.split(['(', ' ']).next()?, ..plain })
+        }
+        _ => None,
+    }
+}
+
+fn is_recovery(event: &Event) -> bool {
+    event.fact == Fact::PhaseBegan(Stage::Recovery)
+}
+
+/// Whether the same inputs may mean something else after this event.
+fn is_turning_point(event: &Event) -> bool {
+    is_recovery(event)
+        || is_election(event)
+        || matches!(event.fact, Fact::FaultBegan { .. } | Fact::FaultEnded { .. })
+}
+
+/// Groups the inputs of each kind, within the periods that begin at the events `starts`.
+fn grouped<'a>(
+    inputs: &[(&'a Event, InputKind<'_>)],
+    starts: &[u64],
+    stays_alone: StaysAlone<'_>,
+) -> Vec<Repeated<'a>> {
+    let mut groups: Vec<Repeated<'a>> = Vec::new();
+    let mut latest: SortedMap<_, usize> = SortedMap::new();
+    for (position, &(event, kind)) in inputs.iter().enumerate() {
+        let key = (starts.partition_point(|start| *start <= event.number), kind);
+        if let Some(&group) = latest.get(&key).filter(|_| !stays_alone(position)) {
+            groups[group].repetitions += 1;
+            groups[group].until = event.at;
+        } else {
+            latest.insert(key, groups.len());
+            groups.push(Repeated { first: event, repetitions: 0, until: event.at });
+        }
+    }
+    groups
+}
+
+/// Describes the first input of a group, with those of its effects that are not `shown` already.
+fn step(group: &Repeated<'_>, shown: &SortedSet<u64>, renderer: &Renderer<'_>) -> ExplanationStep {
+    let &Repeated { first: input, repetitions, until } = group;
+    let mut sentence = renderer.sentence(input);
+    if repetitions > 0 {
+        let until = format_duration(until.since(Instant::ZERO));
+        let count = with_thousands_separators(repetitions);
+        let end =
+            if sentence.detail.is_empty() { &mut sentence.clause } else { &mut sentence.detail };
+        let is_timer = matches!(input.fact, Fact::TimerFired { .. });
+        let like_it = if is_timer { "that send messages" } else { "of its kind" };
+        *end = format!("{end} (and {count} more {like_it} until {until})");
+    }
+
+    let mut all = Vec::new();
+    if let Some(node) = input.node.filter(|_| !renderer.is_lost_message(input)) {
+        let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
+        let own = later.filter(|event| event.cause == input.number && event.node == Some(node));
+        let own = own.filter(|event| !shown.contains(&event.number));
+        all = effects(renderer.state_changes(node, input.number..input.number + 1), own, renderer);
+    }
+
+    ExplanationStep {
+        node: input.node,
+        events: vec![input.number],
+        effects: all,
+        ..ExplanationStep::new(input.at, StepSource::Event, sentence)
+    }
+}
