@@ -39,11 +39,9 @@ pub fn command(
         }
         (RunVerdict::Violation, ScenarioSource::Scenario { name, without, set }) => {
             let command = program.command_for("shrink", &quoted(name), without, set);
-            Some(format!("{command} --seed {}{}", run.seed, other_checker(scenario, run)))
+            Some(format!("{command} --seed {}", run.seed))
         }
-        (RunVerdict::Violation, ScenarioSource::Record(name)) => {
-            Some(shrink(name) + &other_checker(scenario, run))
-        }
+        (RunVerdict::Violation, ScenarioSource::Record(name)) => Some(shrink(name)),
         (RunVerdict::Violation, ScenarioSource::Program) => {
             // `shrink` needs a scenario file, so `--drawn` first writes this run to one.
             let file = file_name(run);
@@ -55,17 +53,4 @@ pub fn command(
 /// Whether the run is one that `shrink` has recorded.
 fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
     scenario.failure.as_ref().is_some_and(|record| record.shrunk && record.digest == run.digest)
-}
-
-/// The option `--checker NAME` after a space, if the run fails only other checkers than the one
-/// that its file records; else empty. Without it, `shrink` would look for the recorded violation.
-fn other_checker(scenario: &Scenario, run: &RunReport) -> String {
-    let is_found =
-        |checker: &str| run.conclusive_violations().any(|found| found.checker == checker);
-    match (&scenario.failure, run.conclusive_violations().next()) {
-        (Some(recorded), Some(found)) if !is_found(&recorded.id.checker) => {
-            format!(" --checker {}", found.checker)
-        }
-        _ => String::new(),
-    }
 }

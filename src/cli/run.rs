@@ -11,7 +11,7 @@ use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::{Instant, nanos};
 use elara_explanation::Explanation;
-use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
+use elara_explore::diagnosis::{Effort, add_diagnosis};
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{Exit, page};
@@ -379,7 +379,7 @@ fn build_explanation(
         job.scenario.faults.iter().any(
 |scheduled| matches!(&scheduled.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
         );
-    let effort = if is_reduced { DiagnosisEffort::Whole } else { DiagnosisEffort::Brief };
+    let effort = if is_reduced { Effort::Whole } else { Effort::Brief };
     let diagnosed = add_diagnosis(
         job.system,
         &job.scenario,

@@ -52,8 +52,8 @@ pub struct ShrinkArguments {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub changes: ScenarioChanges,
-    /// The checker that must find the violation; default: the recorded one, or the one whose
-    /// violation harms clients most
+    /// The checker that must find the violation; default: the one with the earliest violation, or
+    /// that of a shrunk record
     #[arg(long, value_name = "CHECKER")]
     pub checker: Option<String>,
     /// Where to write the counterexample; default: a file in this folder, named after scenario,

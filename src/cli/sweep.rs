@@ -63,8 +63,10 @@ struct Job<'a> {
     seed_file: Option<SeedFile>,
     /// The values of `--vary`, each as `PATH=VALUE`.
     setting: Vec<String>,
-    /// The folder for its failures, if they are kept.
-    keep: Option<PathBuf>,
+    /// The folder for its failures.
+    folder: PathBuf,
+    /// Whether all failures are saved, and not only the shrunk ones.
+    keeps_all: bool,
 }
 
 /// Sweeps over scenarios, one after the other. All of them are read before the first one runs.
@@ -124,9 +126,8 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     result.and(finish(&reports, &examples, rows.as_ref(), output, metrics))
 }
 
-/// Reruns one failing seed for each cause of failures, to record its events for the HTML report.
-/// The version with needless faults removed is preferred. If a rerun does not succeed, the page
-/// shows the first run, which has no events.
+/// The example of each cause of failures with its events, for the HTML report. It is the shrunk
+/// run, if there is one.
 fn trace_examples(
     job: &Job<'_>,
     report: &mut SweepReport,
@@ -134,33 +135,42 @@ fn trace_examples(
 ) -> Vec<TracedFailure> {
     let mut traced = Vec::new();
     for cause in report.causes.clone() {
-        let reduced = report.reduced.get(&cause.example.seed).cloned();
-        let (scenario, mut run) = match &reduced {
-            Some(reduced) => (&reduced.scenario, reduced.run.clone()),
-            None => (&job.scenario, report.examples[&cause.example.seed].clone()),
+        let seed = cause.example.seed;
+        let (scenario, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
+            (shrunk.scenario, shrunk.report, Some(shrunk.explanation))
+        } else {
+            let run = traced_again(job, report.examples[&seed].clone(), report, program);
+            let is_traced = !run.recording.trace.is_empty();
+            let explanation =
+                is_traced.then(|| Explanation::of_first(&job.scenario, &run)).flatten();
+            (job.scenario.clone(), run, explanation)
         };
         cause.replay().clone_into(&mut run.replay);
 
-        let focus = run.conclusive_violations().next().map(|first| first.found.at);
-        let options = RunOptions::default().showing(&run, focus.as_slice());
-        match Repeater::new(job.system, scenario).repeat(&mut run, &options) {
-            Ok(Repetition::Same(again)) => run = again,
-            Ok(Repetition::CutShort(_)) => {}
-            Ok(Repetition::Different) => report.add_difference(&run),
-            Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
-        }
-
-        let explanation = match &reduced {
-            _ if run.recording.trace.is_empty() => None,
-            Some(reduced) => reduced.explanation(&run),
-            None => Explanation::of_first(scenario, &run),
-        };
         let scene = Scene::of(&run, explanation.as_ref());
         // The scene has what the page shows. The whole traces of many causes may not fit in memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
         traced.push(TracedFailure { scenario_json: scenario.to_json(), run, scene });
     }
     traced
+}
+
+/// Repeats a failing run to record its events. If that does not succeed, returns the run without.
+fn traced_again(
+    job: &Job<'_>,
+    mut run: RunReport,
+    report: &mut SweepReport,
+    program: &Program<'_>,
+) -> RunReport {
+    let focus = run.conclusive_violations().next().map(|first| first.found.at);
+    let options = RunOptions::default().showing(&run, focus.as_slice());
+    match Repeater::new(job.system, &job.scenario).repeat(&mut run, &options) {
+        Ok(Repetition::Same(again)) => return again,
+        Ok(Repetition::CutShort(_)) => {}
+        Ok(Repetition::Different) => report.add_difference(&run),
+        Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
+    }
+    run
 }
 
 /// The job for a scenario with one setting of `--vary`. `number` counts the settings from 1.
@@ -197,13 +207,14 @@ fn new_job<'a>(
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
         repeats_first: false,
-        reduces: true,
+        shrinks: true,
         stops_runs_early: arguments.keep.is_none(),
     };
 
-    let keep = arguments.keep.clone().map(|folder| {
-        if setting.is_empty() { folder } else { folder.join(format!("setting-{number}")) }
-    });
+    let mut folder = arguments.keep.clone().unwrap_or_else(|| FOLDER.into());
+    if !setting.is_empty() {
+        folder.push(format!("setting-{number}"));
+    }
     let label = if setting.is_empty() {
         scenario.name.clone()
     } else {
@@ -218,7 +229,8 @@ fn new_job<'a>(
         options,
         seed_file,
         setting: setting.to_vec(),
-        keep,
+        folder,
+        keeps_all: arguments.keep.is_some(),
     })
 }
 
@@ -268,9 +280,8 @@ pub fn open_outputs(
 
 /// Creates the folders of `--keep`, unless two jobs would overwrite each other's files.
 fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
-    let places = jobs
-        .iter()
-        .filter_map(|job| Some((job.keep.as_deref()?, sanitize_file_name(&job.scenario.name))));
+    let keeping = jobs.iter().filter(|job| job.keeps_all);
+    let places = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
     let places: SortedSet<(&Path, String)> = places.collect();
     if !places.is_empty() && places.len() < jobs.len() {
         let message =
@@ -304,8 +315,8 @@ fn run_job(
             rows.add_run(ended.run, &job.options);
         }
         bar.record_run(ended.runs, ended.failure.is_some());
-        if let (Some(failure), Some(folder)) = (ended.failure, &job.keep) {
-            match record_failure(&job.scenario, ended.run, folder, program) {
+        if let Some(failure) = ended.failure.filter(|_| job.keeps_all) {
+            match record_failure(&job.scenario, ended.run, &job.folder, program) {
                 Ok(file) => failure.file = Some(file),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
@@ -324,7 +335,7 @@ fn run_job(
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
     };
 
-    if let Err(error) = save_reduced(&mut report, job, program) {
+    if let Err(error) = save_shrunk(&mut report, job, program) {
         write_errors.insert(error.to_string());
     }
     // A write error is only a notice, because the failure can be reproduced from its seed.
@@ -338,20 +349,20 @@ fn run_job(
     (report, result)
 }
 
-/// Saves the example of each cause of failures from which needless faults were removed, and adds
-/// the command that replays it to the report. The seed alone would give the longer, original run.
-fn save_reduced(
+/// Saves the shrunk example of each cause of failures, in place of its whole run, and adds the
+/// command that replays it to the report.
+fn save_shrunk(
     report: &mut SweepReport,
     job: &Job<'_>,
     program: &Program<'_>,
 ) -> Result<(), Failure> {
-    let folder = job.keep.as_deref().unwrap_or(FOLDER.as_ref());
     for cause in &mut report.causes {
-        let Some(reduced) = report.reduced.get(&cause.example.seed) else { continue };
-        let path = folder.join(reduced.file_name());
-        files::create_folder(folder)?;
-        program.write_scenario(&path, &reduced.scenario)?;
-        cause.reduced = Some(program.replay_command(&path.to_string_lossy()));
+        let seed = cause.example.seed;
+        let Some(shrunk) = report.shrunk.get(&seed) else { continue };
+        let path = job.folder.join(file_name(&report.examples[&seed]));
+        files::create_folder(&job.folder)?;
+        program.write_scenario(&path, &shrunk.scenario)?;
+        cause.shrunk = Some(program.replay_command(&path.to_string_lossy()));
     }
     Ok(())
 }

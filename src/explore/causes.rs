@@ -20,7 +20,7 @@
 //! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups.
 //!
 //! Experiments distinguish bugs that break the same rule. The first few failures of a cause,
-//! its *sample*, are [reduced](crate::reduction), and those that need other faults are other
+//! its *sample*, are [shrunk](crate::shrink), and those that need other faults are other
 //! groups. So one bug has several groups if faults of several classes trigger it.
 
 use std::cmp::Reverse;
@@ -36,7 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Failure;
 use crate::failure_text::FailureText;
 
-/// The number of failures of each cause that are reduced.
+/// The number of failures of each cause that are shrunk.
 pub const SAMPLE_SIZE: usize = 5;
 
 /// The cause of a failure in which clients got a wrong answer, but no internal rule was broken.
@@ -55,19 +55,20 @@ pub struct CauseReport {
     pub example: Failure,
     /// The violation of the example, in one sentence.
     pub message: String,
+    /// The checker that found it. A shrunk run may lack some violations of the example.
+    pub checker: String,
     /// The first rule that the example broke, after the name of its checker, if that is another
     /// violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_broken: Option<String>,
-    /// The sentences that explain the example, or its reduced run if there is one.
+    /// The sentences that explain the example, or its shrunk run if there is one.
     pub explanation: Vec<String>,
-    /// The sentences of the explanation that rest on further runs: about the faults, and a missing
-    /// fsync.
+    /// The sentences of the explanation that rest on further runs, such as a missing fsync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnosis: Vec<String>,
-    /// The command that replays the reduced run, if that was saved.
+    /// The command that replays the shrunk run, if that was saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reduced: Option<String>,
+    pub shrunk: Option<String>,
 }
 
 impl CauseReport {
@@ -75,43 +76,52 @@ impl CauseReport {
     #[must_use]
     #[doc(hidden)]
     pub fn new(runs: u64, example: Failure, text: FailureText) -> Self {
-        let FailureText { message, first_broken, explanation, diagnosis } = text;
+        let FailureText { message, checker, first_broken, explanation, diagnosis } = text;
         Self {
             cause: example.cause.clone(),
+            // A run that lacks its expected violation has no explanation.
+            checker: if checker.is_empty() { example.checker.clone() } else { checker },
             runs,
             example,
             message,
             first_broken,
             explanation,
             diagnosis,
-            reduced: None,
+            shrunk: None,
         }
     }
 
     /// Whether this group of failures makes `other` redundant. It does if both have the same cause,
     /// or if `other` is only known as a wrong answer, and its checker objects to this example too.
+    /// But a failure that needs another kind of fault may be another bug, unless both only delay.
     #[must_use]
     #[doc(hidden)]
     pub fn covers(&self, other: &Self) -> bool {
         let checker = &other.example.checker;
         let violates_too = self.example.checker == *checker || self.example.also.contains(checker);
-        self.cause == other.cause || (other.cause == WRONG_ANSWER && violates_too)
+        let is_alike = self.cause == other.cause || (other.cause == WRONG_ANSWER && violates_too);
+
+        let needs = |group: &Self| {
+            let classes = group.example.needs.iter().flatten().copied();
+            classes.filter(|class| !class.only_delays()).collect::<Vec<_>>()
+        };
+        is_alike && needs(self) == needs(other)
     }
 
     /// The command that replays the run of the explanation, or else the example's seed.
     #[must_use]
     #[doc(hidden)]
     pub fn replay(&self) -> &str {
-        self.reduced.as_ref().unwrap_or(&self.example.replay)
+        self.shrunk.as_ref().unwrap_or(&self.example.replay)
     }
 
-    /// The labelled commands that replay the explained run and, if that was reduced, the original
+    /// The labelled commands that replay the explained run and, if that was shrunk, the original
     /// run, which needs no file.
     #[must_use]
     #[doc(hidden)]
     pub fn replay_lines(&self) -> Vec<String> {
         let mut lines = vec![format!("replay: {}", self.replay())];
-        if self.reduced.is_some() {
+        if self.shrunk.is_some() {
             lines.push(format!("the original run: {}", self.example.replay));
         }
         lines
@@ -125,7 +135,7 @@ impl CauseReport {
     }
 
     /// The faults with which the example fails, as the end of a phrase; empty if it was not
-    /// reduced.
+    /// shrunk.
     #[must_use]
     #[doc(hidden)]
     pub fn needs(&self) -> String {
@@ -142,40 +152,58 @@ impl CauseReport {
     /// The violation of the example, and its checker.
     #[must_use]
     pub fn headline(&self) -> String {
-        format!("{} ({})", self.message, self.example.checker)
+        format!("{} ({})", self.message, self.checker)
     }
 }
 
-/// The sort key that decides which failures of a cause are in its sample, the few that are examined
-/// further: first those that clients notice, then by seed. It does not depend on the other
-/// failures, so the sample of a whole sweep is among the samples of its shards.
+/// The order of the failures of a cause: first those that clients notice, then by seed.
 fn rank(failure: &Failure) -> (Severity, u64) {
     (failure.severity.max(Severity::WrongAnswer), failure.seed)
 }
 
+/// The seeds of the failures of one cause that are in its sample, the few that are shrunk. Runs
+/// with other classes of faults are likelier to have another bug, so the sets of classes take
+/// turns. The sample of a whole sweep is among the samples of its shards.
+fn sample_of<'a>(failures: impl Iterator<Item = &'a Failure>) -> Vec<u64> {
+    let mut ranked: Vec<&Failure> = failures.collect();
+    ranked.sort_by_key(|failure| rank(failure));
+
+    let mut counts = SortedMap::new();
+    let mut turns = Vec::new();
+    for failure in ranked {
+        let turn = counts.entry(&failure.faults).or_insert(0);
+        *turn += 1;
+        turns.push((*turn, failure.seed));
+    }
+
+    turns.sort_by_key(|(turn, _)| *turn);
+    turns.into_iter().take(SAMPLE_SIZE).map(|(_, seed)| seed).collect()
+}
+
 /// The samples of all causes so far, each failure with a `T` that belongs to it.
-pub(super) struct Samples<T>(SortedMap<String, SortedMap<(Severity, u64), T>>);
+pub(super) struct Samples<T>(SortedMap<String, Vec<(Failure, T)>>);
 
 impl<T> Samples<T> {
     pub const fn new() -> Self {
         Self(SortedMap::new())
     }
 
-    /// Keeps a failure if it is among the `SAMPLE_SIZE` best ranked of its cause so far, and evicts
-    /// the one that it displaces. `data` may be costly, so it is called only for a kept failure.
+    /// Keeps a failure if it is in the sample of its cause so far, and evicts the one that it
+    /// displaces. `data` may be costly, so it is called only for a kept failure.
     pub fn offer(&mut self, failure: &mut Failure, data: impl FnOnce(&mut Failure) -> T) {
         let sample = self.0.entry(failure.cause.clone()).or_default();
-        if sample.keys().nth(SAMPLE_SIZE - 1).is_none_or(|last| rank(failure) < *last) {
-            sample.insert(rank(failure), data(failure));
-        }
-        if let Some(&last) = sample.keys().nth(SAMPLE_SIZE) {
-            sample.remove(&last);
+        let seeds = sample_of(sample.iter().map(|(kept, _)| kept).chain([&*failure]));
+        sample.retain(|(kept, _)| seeds.contains(&kept.seed));
+        if seeds.contains(&failure.seed) {
+            sample.push((failure.clone(), data(failure)));
         }
     }
 
     /// Removes a failure from its sample, and returns its data.
     pub fn take(&mut self, failure: &Failure) -> Option<T> {
-        self.0.get_mut(&failure.cause)?.remove(&rank(failure))
+        let sample = self.0.get_mut(&failure.cause)?;
+        let position = sample.iter().position(|(kept, _)| kept.seed == failure.seed)?;
+        Some(sample.remove(position).1)
     }
 }
 
@@ -197,7 +225,7 @@ pub fn may_belong(failure: &Failure, example: &Failure) -> bool {
 }
 
 /// The position of the example to whose group a failure belongs; `None` if none has its cause. A
-/// failure that was not reduced joins the first one whose faults it has too.
+/// failure that was not shrunk joins the first one whose faults it has too.
 #[must_use]
 pub fn group_of<'a>(
     failure: &Failure,
@@ -234,8 +262,9 @@ pub(super) fn group(
 
     let mut examples: Vec<Failure> = Vec::new();
     for of_cause in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
-        // More failures may have been reduced, but which ones depends on the order of the runs.
-        for failure in of_cause.iter_mut().skip(SAMPLE_SIZE) {
+        // More failures may have been shrunk, but which ones depends on the order of the runs.
+        let sample = sample_of(of_cause.iter().map(|failure| &**failure));
+        for failure in of_cause.iter_mut().filter(|failure| !sample.contains(&failure.seed)) {
             failure.needs = None;
         }
 
@@ -259,7 +288,7 @@ pub(super) fn group(
     reports
 }
 
-/// Whether `example` can stand for another reduced failure of the same cause, so that this needs no
+/// Whether `example` can stand for another shrunk failure of the same cause, so that this needs no
 /// group of its own.
 fn represents(example: &Failure, failure: &Failure, is_shard: bool) -> bool {
     let (Some(example_needs), Some(needs)) = (&example.needs, &failure.needs) else { return false };
@@ -337,8 +366,15 @@ mod tests {
 
     #[test]
     fn a_failure_outside_the_sample_joins_a_group_whose_faults_it_has() {
-        let needs = ["clock", "clock", "clock", "clock", "restart", "restart disk"];
-        assert_eq!(groups(&needs), [(1, 4), (5, 2)]);
+        let needs =
+            ["clock", "restart", "clock disk", "clock pause", "clock network", "restart disk"];
+        assert_eq!(groups(&needs), [(1, 4), (2, 2)]);
+    }
+
+    #[test]
+    fn a_late_failure_with_other_faults_is_in_the_sample() {
+        let needs = ["clock", "clock", "clock", "clock", "clock", "clock", "restart"];
+        assert_eq!(groups(&needs), [(1, 6), (7, 1)]);
     }
 
     #[test]

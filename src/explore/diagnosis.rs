@@ -60,9 +60,9 @@ const NAMED_LOSSES_MAX: usize = 3;
 const RESTART_DELAYS: [Duration; 3] =
     [Duration::from_millis(1), Duration::from_millis(7), Duration::from_millis(30)];
 
-/// How many runs a diagnosis may take. The result never depends on the time that they take.
+/// How many runs a diagnosis or shrinking may take. No result depends on their real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiagnosisEffort {
+pub enum Effort {
     /// So few that nobody waits for them. A long run gets no diagnosis, and no run gets places in
     /// the source.
     Brief,
@@ -81,7 +81,7 @@ pub fn add_diagnosis(
     scenario: &Scenario,
     run: &RunReport,
     explanation: &mut Explanation,
-    effort: DiagnosisEffort,
+    effort: Effort,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<Option<CrashFinding>, RunError> {
     let explained = run.conclusive_violations().find(|found| found.checker == explanation.checker);
@@ -89,8 +89,19 @@ pub fn add_diagnosis(
         return Ok(None);
     };
 
+    // A lost write may put a protocol into a state from which it should recover. Only a node that
+    // has stopped itself shows that it could not read its disk.
+    let has_exited = |node| {
+        let absence = run.overview.health.absence(node, violation.found.at);
+        absence.is_some_and(|absence| absence.exit_reason().is_some())
+    };
+    let is_stuck = violation.property.is_liveness() && !scenario.cluster.nodes().any(has_exited);
+    if is_stuck && scenario.has_own_nodes() {
+        return Ok(None);
+    }
+
     // A run without the failure may be far longer than the one that it has ended.
-    let events = (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
+    let events = (effort == Effort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let budget = TrialBudget { runs, events, ..TrialBudget::until(stop) };
     StateTrials::scope(system, Some(&violation.failure_id()), budget, |trials| {
         add_experiments(trials, scenario, run, explanation, effort)
@@ -98,14 +109,14 @@ pub fn add_diagnosis(
 }
 
 /// The number of runs for the diagnosis of a run; `None` if it gets none.
-fn runs_max(system: &dyn System, run: &RunReport, effort: DiagnosisEffort) -> Option<u64> {
+fn runs_max(system: &dyn System, run: &RunReport, effort: Effort) -> Option<u64> {
     let has_slow_start = run.overview.host().has_slow_start();
     match effort {
-        DiagnosisEffort::Whole if has_slow_start => Some(SERVER_RUNS_MAX),
-        DiagnosisEffort::Whole => Some(RUNS_MAX),
+        Effort::Whole if has_slow_start => Some(SERVER_RUNS_MAX),
+        Effort::Whole => Some(RUNS_MAX),
         // The start of a server takes long, however few events it has.
-        DiagnosisEffort::Brief if has_slow_start => None,
-        DiagnosisEffort::Brief => {
+        Effort::Brief if has_slow_start => None,
+        Effort::Brief => {
             let runs = BRIEF_EVENTS / (run.events * event_cost(system)).max(1);
             (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX))
         }
@@ -119,7 +130,7 @@ fn add_experiments(
     scenario: &Scenario,
     run: &RunReport,
     explanation: &mut Explanation,
-    effort: DiagnosisEffort,
+    effort: Effort,
 ) -> Option<CrashFinding> {
     let has_slow_start = run.overview.host().has_slow_start();
     let expanded = expand(scenario, run);
@@ -167,7 +178,7 @@ fn add_experiments(
     if diagnosis.as_ref().is_some_and(|diagnosis| diagnosis.losses.is_empty()) {
         sentences
             .push("Further runs show that it needs no loss at all if power fails earlier.".into());
-    } else if is_reduced || effort == DiagnosisEffort::Brief {
+    } else if is_reduced || effort == Effort::Brief {
         // Unless the run was shrunk, the sentences are about an earlier power failure, or a smaller
         // loss.
         sentences.push("Further runs show the cause in its simplest form.".into());
@@ -262,7 +273,7 @@ impl<'a> LossCause<'a> {
 
     /// Examines the nodes that have lost data, until one shows a mistake such as a missing fsync.
     /// Returns that diagnosis, and the scenario that shows it.
-    pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(CrashDiagnosis, Scenario)> {
+    pub fn diagnose(&self, effort: Effort) -> Option<(CrashDiagnosis, Scenario)> {
         let all = steps::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
             self.losses.iter().rev().map(|loss| (loss.fault, loss.node)).collect();
@@ -324,7 +335,7 @@ impl<'a> LossCause<'a> {
     fn diagnose_node(
         &self,
         mut subject: ScenarioSubject<'_>,
-        effort: DiagnosisEffort,
+        effort: Effort,
     ) -> Option<(CrashDiagnosis, Scenario)> {
         let node = subject.moments[0].node;
         let own = losses::of_node(&self.losses, subject.fault, node);
@@ -354,7 +365,7 @@ impl<'a> LossCause<'a> {
             return None;
         }
 
-        if effort == DiagnosisEffort::Whole {
+        if effort == Effort::Whole {
             diagnosis = diagnosis.with_places(&subject);
         }
         diagnosis.finding.explanation.extend(self.describe_losses(Some((subject.fault, node))));

@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use elara_checkers::Category;
+use elara_explanation::faults::why_no_effect;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
-use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
+use elara_run::report::{
+    EarlyStop, Expectation, FaultOrigin, FaultSpan, RunReport, Severity, StopCause, ViolationReport,
+};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{FailureId, RecordedFailure};
-use elara_simulation::world::fault::FaultClass;
+use elara_simulation::world::fault::{Fault, FaultClass};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
-use crate::reduction::fault_classes;
 
 /// A run whose verdict was not expected. An unknown verdict is not a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +37,7 @@ pub struct Failure {
     /// The classes of the faults before its violation, such as `network` or `clock`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub faults: BTreeSet<FaultClass>,
-    /// The classes of faults that remain after reduction; `None` if the failure was not reduced.
+    /// The classes of faults that its shrunk run has; `None` if it was not shrunk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<BTreeSet<FaultClass>>,
     /// Whether the run has no violation, though its scenario expects one.
@@ -114,7 +116,7 @@ pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
 
 /// The violations that no broken assumption explains: lost writes first, then wrong answers, then
 /// the others in the order of time.
-pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
+fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
     let mut violations: Vec<_> = run.conclusive_violations().collect();
     violations.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
     violations
@@ -123,6 +125,36 @@ pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
 /// The violation that harms clients most.
 pub(super) fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).first().copied()
+}
+
+/// The faults that have taken effect by the worst violation of a run, without actions.
+fn effective_faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
+    let end = worst_violation(run).map_or(0, |worst| worst.at_ns);
+    run.overview.faults.iter().filter(move |span| {
+        span.from.as_nanos() <= end
+            && !span.fault.is_repair()
+            && !matches!(span.fault, Fault::Action { .. })
+            && why_no_effect(&run.overview, span).is_none()
+    })
+}
+
+/// Whether any fault has taken effect by the worst violation of a run.
+pub(crate) fn has_faults(run: &RunReport) -> bool {
+    effective_faults(run).next().is_some()
+}
+
+/// The number of nodes that the recovery phase has switched off by the worst violation of a run.
+pub(crate) fn switched_off(run: &RunReport) -> usize {
+    let spans = effective_faults(run).filter(|span| span.origin == FaultOrigin::RecoveryPhase);
+    spans.map(|span| span.nodes.len()).sum()
+}
+
+/// The classes of the faults that have taken effect by the worst violation of a run.
+pub(crate) fn fault_classes(run: &RunReport) -> BTreeSet<FaultClass> {
+    // Steps delay and lose messages.
+    let has_steps = run.overview.played.steps.as_ref().is_some_and(|steps| !steps.is_empty());
+    let classes = effective_faults(run).map(|span| span.fault.traits().class);
+    classes.chain(has_steps.then_some(FaultClass::Network)).collect()
 }
 
 /// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations
@@ -156,7 +188,6 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
     let failure = RecordedFailure {
         id,
         shrunk: false,
-        reduced: false,
         digest: failure.digest,
         elara: run.elara.clone(),
         command: failure.replay,

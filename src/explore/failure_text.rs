@@ -11,9 +11,9 @@ use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
-use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
+use crate::diagnosis::{Effort, add_diagnosis};
 use crate::failure::{first_broken, worst_violation};
-use crate::reduction::ReducedRun;
+use crate::shrink::Shrunk;
 
 /// The problem of a run that was expected to have a violation.
 const NOT_FOUND: &str = "the expected violation was not found";
@@ -23,6 +23,8 @@ const NOT_FOUND: &str = "the expected violation was not found";
 pub struct FailureText {
     /// The violation that harms clients most, in one sentence.
     pub message: String,
+    /// The checker that found it.
+    pub checker: String,
     /// The first broken rule after the name of its checker, if that is another violation.
     pub first_broken: Option<String>,
     /// The sentences of the explanation, then the other checkers that found violations, and why the
@@ -33,8 +35,8 @@ pub struct FailureText {
 }
 
 impl FailureText {
-    /// Repeats a run of this scenario, or its `reduced` run, with a trace, and explains it. If the
-    /// repetition differs, `run` records that, and the text has the checkers' own words.
+    /// Repeats a run of this scenario with a trace, and explains it. If the repetition differs,
+    /// `run` records that, and the text has the checkers' own words.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
@@ -42,27 +44,21 @@ impl FailureText {
         system: &dyn System,
         scenario: &Scenario,
         run: &mut RunReport,
-        mut reduced: Option<&mut ReducedRun>,
     ) -> Result<Self, RunError> {
-        let traced = if let Some(reduced) = &mut reduced {
-            let traced = traced(system, &reduced.scenario, &mut reduced.run)?;
-            run.difference = run.difference.take().or_else(|| reduced.run.difference.clone());
-            traced
-        } else {
-            traced(system, scenario, run)?
-        };
-        let Some(traced) = traced else { return Ok(Self::of(run, None)) };
+        let Some(traced) = traced(system, scenario, run)? else { return Ok(Self::of(run, None)) };
 
-        let (scenario, mut explanation) = match reduced {
-            Some(reduced) => (&reduced.scenario, reduced.explanation(&traced)),
-            None => (scenario, Explanation::of_first(scenario, &traced)),
-        };
+        let mut explanation = Explanation::of_first(scenario, &traced);
         if let Some(explanation) = &mut explanation {
-            let effort = DiagnosisEffort::Brief;
-            add_diagnosis(system, scenario, &traced, explanation, effort, &|| false)?;
+            add_diagnosis(system, scenario, &traced, explanation, Effort::Brief, &|| false)?;
         }
-
         Ok(Self::of(&traced, explanation.as_ref()))
+    }
+
+    /// The text of a shrunk run, which ends with a comparison to the original one.
+    pub(crate) fn of_shrunk(shrunk: &Shrunk) -> Self {
+        let mut text = Self::of(&shrunk.report, Some(&shrunk.explanation));
+        text.explanation.extend(shrunk.comparison());
+        text
     }
 
     /// The text of a run with its trace and its explanation. Without an explanation, it has the
@@ -82,14 +78,14 @@ impl FailureText {
             (&worst.checker, worst.message.clone(), lines)
         };
         lines.extend(also_violated(run, checker));
-        lines.extend(run.state_lines());
+        lines.extend(run.state_lines(explanation.map(|explanation| explanation.at)));
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
 
         let first_broken =
             (first.checker != *checker).then(|| format!("{}: {}", first.checker, first.message));
         let diagnosis =
             explanation.map(|explanation| explanation.experiments.clone()).unwrap_or_default();
-        Self { message, first_broken, explanation: lines, diagnosis }
+        Self { message, checker: checker.clone(), first_broken, explanation: lines, diagnosis }
     }
 }
 

@@ -23,7 +23,6 @@ pub mod failure;
 mod losses;
 pub mod merge;
 mod queue;
-pub mod reduction;
 pub mod remembered;
 pub mod seeds;
 pub mod summary;

@@ -20,7 +20,10 @@
 //! original run: without one write, other messages are lost, elections may end differently, and the
 //! violation may have other details.
 //!
-//! The order makes the search fast. First the run is cut after the violation, so that most
+//! The shrinker knows no correct code to compare with. So a candidate keeps to the sizes that the
+//! cluster states, and its settings must work if nothing happens: see `runner`.
+//!
+//! The order makes the search fast. First the run is cut after its earliest violation, so that most
 //! candidates take milliseconds. Large pieces are removed before small ones. Randomness is removed
 //! early, because a failure that does not depend on chance survives the later cuts. The first and
 //! the last cuts are also tried with other seeds: a cut that moves an election by a millisecond
@@ -35,12 +38,13 @@
 //! passes until nothing changes.
 
 mod error;
+pub mod explained;
 pub(crate) mod explicit;
 pub(crate) mod forms;
 mod guesses;
 mod harsher;
 mod lists;
-mod node_removal;
+mod nodes;
 mod operations;
 mod passes;
 pub(crate) mod roles;
@@ -49,11 +53,12 @@ pub(crate) mod simplify;
 mod slow;
 mod steps;
 pub(crate) mod times;
-pub mod explained;
 
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
+use elara_base::words::count_of;
+use elara_checkers::registry::checks_performance;
 use elara_crash_test::finding::CrashFinding;
 use elara_explanation::Explanation;
 use elara_run::inputs::record_inputs;
@@ -65,27 +70,32 @@ use elara_run::report::{FaultOrigin, RunReport, StopCause, ViolationReport, Viol
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::{Expectation, RecordedFailure};
+use elara_scenario::expectations::{Checks, Expectation, FailureId, RecordedFailure};
+use elara_simulation::world::fault::Fault;
 pub use error::ShrinkError;
 
-use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
-use crate::failure::{file_stem, violations_by_harm};
+use crate::diagnosis::{Effort, add_diagnosis};
+use crate::failure::file_stem;
 use crate::shrink::explained::{ExplainedRun, explain_run};
-use crate::shrink::harsher::FaultOrigins;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
-use crate::trials::{TrialBudget, Trials};
+use crate::trials::{TrialBudget, Trials, event_cost};
 use crate::variations::failure_rate;
 
 /// The default limit of runs.
 pub const RUNS_MAX_DEFAULT: u64 = 20_000;
+
+/// The work of brief shrinking, in events of nodes in Rust: about a second.
+const BRIEF_EVENTS: u64 = 2_000_000;
+/// The runs of brief shrinking, however long they are. Real servers get no more.
+const BRIEF_RUNS_MIN: u64 = 10;
 
 const NEEDS_TASK_ORDER: &str = "With the tasks in tokio's plain order (`cpu.fifo-tasks`), this run \
     does not fail in this way. So it may be a race between tasks.";
 
 /// The options of shrinking.
 pub struct ShrinkOptions<'a> {
-    /// The checker that must find a violation. `None`: the one of the recorded failure, or else the
-    /// one whose violation harms clients most.
+    /// The checker that must find a violation. `None`: the one of a shrunk record, or else the one
+    /// with the earliest violation.
     pub checker: Option<String>,
     /// The maximal number of runs.
     pub runs_max: u64,
@@ -141,6 +151,7 @@ impl Size {
         let unlisted = run.overview.faults.iter().filter(|span| {
             matches!(span.origin, FaultOrigin::Step | FaultOrigin::Script)
                 && !span.fault.is_repair()
+                && !matches!(span.fault, Fault::Action { .. })
         });
 
         Self {
@@ -164,12 +175,14 @@ pub struct ShrinkProgress<'a> {
     pub size: Size,
     /// The best scenario. It fails, but has no recorded failure yet.
     pub best: &'a Scenario,
+    /// Its run, until the violation.
+    pub run: &'a RunReport,
     /// The [file name](Shrunk::file_name) that the record will have.
     pub file_name: &'a str,
 }
 
 /// A shrunk failure.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shrunk {
     /// The record: an explicit scenario with the failure, and with the explanation's summary as
     /// `about`.
@@ -189,7 +202,7 @@ pub struct Shrunk {
     pub checker: String,
     /// Other checkers that found violations in the original run.
     pub also: Vec<String>,
-    /// The settings and the faults that shrinking has made harsher, in words.
+    /// The settings that shrinking has made harsher, in words.
     pub harsher: Vec<String>,
     /// The size of the original run.
     pub before: Size,
@@ -210,6 +223,28 @@ impl Shrunk {
     pub fn explanation(&self) -> Vec<String> {
         self.explanation.lines()
     }
+
+    /// Lines about its size, and about the ways in which it differs from the original run.
+    pub(crate) fn comparison(&self) -> Vec<String> {
+        let size = |size: &Size| {
+            let schedule = size.steps.map_or((size.faults, "fault"), |steps| (steps, "step"));
+            let parts = [(size.nodes, "node"), (size.operations, "operation"), schedule];
+            parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
+        };
+        let how = if self.complete { "shrunk" } else { "partly shrunk" };
+        let (after, before) = (size(&self.after), size(&self.before));
+        let mut lines = vec![format!("counterexample: {after} ({how} from {before})")];
+
+        if !self.harsher.is_empty() {
+            lines.push(format!("made harsher: {}", self.harsher.join("; ")));
+        }
+        let mut gone = self.also.clone();
+        gone.retain(|checker| violation_by(&self.report, checker).is_none());
+        if !gone.is_empty() {
+            lines.push(format!("the original run also violates: {}", gone.join(", ")));
+        }
+        lines
+    }
 }
 
 /// Shrinks a failing run of this scenario, with its seed and its ablations.
@@ -222,102 +257,215 @@ pub fn shrink(
     scenario: &Scenario,
     options: &ShrinkOptions<'_>,
 ) -> Result<Shrunk, ShrinkError> {
-    let shrunk = shrink_run(system, scenario, options, true)?;
-    let Some(other_form) = forms::second_attempt(system, scenario, &shrunk, options.stop)? else {
-        return Ok(shrunk);
-    };
-
-    let runs_max = options.runs_max.saturating_sub(shrunk.runs);
-    let checker = Some(shrunk.checker.clone());
-    let rest = ShrinkOptions { checker, runs_max, command: options.command.clone(), ..*options };
-    let mut second = match shrink_run(system, &other_form, &rest, false) {
-        Ok(second) if second.complete && !forms::mostly_waits(&second.scenario) => second,
-        Ok(_) | Err(ShrinkError::Stopped) => return Ok(shrunk),
-        Err(error) => return Err(error),
-    };
-
-    if second.after.steps.is_some() {
-        second.harsher = harsher::settings(scenario, &second.scenario);
-    }
-    let Shrunk { seed, also, before, runs, file_name, .. } = shrunk;
-    Ok(Shrunk { seed, also, before, runs: runs + second.runs, file_name, ..second })
+    Smallest::find(system, scenario, options, Effort::Whole)?.record(system, options)
 }
 
-/// Makes one attempt of [`shrink`]. With `may_change_form`, it may first convert faults at times
-/// into a list of single steps or the reverse, if that [form](forms) explains the failure better.
-pub(crate) fn shrink_run(
+/// The smallest failing run that shrinking has found, before it is recorded and explained.
+pub(crate) struct Smallest {
+    best: FailingRun,
+    failure: FailureId,
+    /// The scenario of the original run, with all that its seed has drawn.
+    original: Scenario,
+    /// The settings of the scenario that has found the failure.
+    origin: Option<serde_json::Value>,
+    /// The checkers that found violations in the original run.
+    violated: Vec<String>,
+    before: Size,
+    runs: u64,
+    complete: bool,
+    file_name: String,
+    effort: Effort,
+}
+
+impl Smallest {
+    /// Searches within the limits of `options`. With a brief effort, the search also ends after a
+    /// fixed amount of work.
+    pub fn find(
+        system: &dyn System,
+        scenario: &Scenario,
+        options: &ShrinkOptions<'_>,
+        effort: Effort,
+    ) -> Result<Self, ShrinkError> {
+        let (original, mut run) = original_run(system, scenario, options)?;
+        let violated = violated_checkers(&run);
+        let recorded = scenario.failure.iter().filter(|failure| failure.shrunk);
+        let recorded =
+            recorded.map(|failure| &failure.id.checker).find(|name| violated.contains(name));
+        let requested = options.checker.as_ref().or(recorded).cloned();
+        let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
+
+        for checker in &checkers {
+            let Some(first) =
+                FailingRun::original(system, &original, &mut run, checker, options.stop)?
+            else {
+                continue;
+            };
+            let failure = violation_by(&first.report, checker).expect("the run fails").failure_id();
+            let file_name = format!("{}-{checker}.json", file_stem(&run));
+
+            let budget = budget(system, &first.report, options, effort);
+            let search = |trials: &Trials<'_>| {
+                let runner = CandidateRunner::new(trials, &original, run.events, &first, options);
+                let mut shrinker = Shrinker::new(runner, &original, first, &file_name, options);
+                passes::run_all(&mut shrinker, &run);
+
+                let Shrinker { runner, best, .. } = shrinker;
+                runner.check_errors().map(|()| (best, runner.runs(), !runner.must_stop()))
+            };
+            let (best, runs, complete) = Trials::scope(system, Some(&failure), budget, search)??;
+
+            return Ok(Self {
+                best,
+                failure,
+                before: Size::of(&original, &run),
+                original,
+                origin: scenario.origin_settings(),
+                violated,
+                runs,
+                complete,
+                file_name,
+                effort,
+            });
+        }
+
+        if checkers.iter().any(|checker| violated.contains(checker)) && (options.stop)() {
+            return Err(ShrinkError::Stopped);
+        }
+        let (seed, verdict) = (scenario.seed, run.verdict);
+        Err(ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated })
+    }
+
+    /// Its run, until the violation.
+    pub const fn run(&self) -> &RunReport {
+        &self.best.report
+    }
+
+    /// Runs the scenario as a replay would, and records and explains its failure.
+    pub fn record(
+        mut self,
+        system: &dyn System,
+        options: &ShrinkOptions<'_>,
+    ) -> Result<Shrunk, ShrinkError> {
+        let checker = self.failure.checker.clone();
+        let mut variations = None;
+        // A sweep of real programs has no time for their variations.
+        if self.complete
+            && (self.effort == Effort::Whole || !self.original.host().has_slow_events())
+        {
+            let budget = TrialBudget { pool: options.pool, ..TrialBudget::until(options.stop) };
+            variations = failure_rate(system, &self.best.scenario, &self.failure, budget)?;
+        }
+
+        self.best.restore_checkers(system, &self.original, &self.failure)?;
+        let mut scenario = self.best.scenario;
+
+        let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
+        let (Repetition::Same(report) | Repetition::CutShort(report)) =
+            Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
+        else {
+            return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
+        };
+
+        scenario.failure = Some(RecordedFailure {
+            id: self.failure,
+            digest: report.digest.clone(),
+            elara: report.elara.clone(),
+            command: options.command.clone(),
+            shrunk: self.complete,
+            settings: Some(scenario.settings_digest()),
+            variations,
+            origin: self.origin,
+        });
+
+        let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
+        let finding =
+            add_diagnosis(system, &scenario, &report, &mut explanation, self.effort, options.stop)?;
+        if self.complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
+            explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
+        }
+        scenario.about =
+            [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
+        scenario.inputs = record_inputs(&report);
+
+        Ok(Shrunk {
+            seed: self.original.seed,
+            also: self.violated.into_iter().filter(|name| *name != checker).collect(),
+            harsher: harsher::settings(&self.original, &scenario),
+            before: self.before,
+            after: Size::of(&scenario, &report),
+            runs: self.runs,
+            complete: self.complete,
+            file_name: self.file_name,
+            scenario,
+            report,
+            explanation,
+            finding,
+            checker,
+        })
+    }
+}
+
+/// Runs a scenario with all its checkers. Returns it with all that its seed has drawn, and the run.
+fn original_run(
     system: &dyn System,
     scenario: &Scenario,
     options: &ShrinkOptions<'_>,
-    may_change_form: bool,
-) -> Result<Shrunk, ShrinkError> {
+) -> Result<(Scenario, RunReport), ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
 
     let Scenario { calm, skips_impossible_steps, .. } = *scenario;
     let drawing = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
-    let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
-    let mut original = run_valid(system, &drawing, &options_with_history, options.stop)?;
-    if original.was_stopped_by(StopCause::Interrupted) {
+    let with_history = RunOptions { keep_history: true, ..RunOptions::default() };
+    let mut run = run_valid(system, &drawing, &with_history, options.stop)?;
+    if run.was_stopped_by(StopCause::Interrupted) {
         return Err(ShrinkError::Stopped);
     }
 
-    let mut start = for_single_run(&expand(&drawing, &original));
+    let mut explicit = for_single_run(&expand(&drawing, &run));
     // A new failure must not shrink to a known one. But a known one alone can be shrunk too.
-    if !std::mem::take(&mut original.known).is_empty() {
-        start.known.clear();
-        for violation in original.violations.iter_mut().filter(|found| !found.is_excused()) {
+    if !std::mem::take(&mut run.known).is_empty() {
+        explicit.known.clear();
+        for violation in run.violations.iter_mut().filter(|found| !found.is_excused()) {
             violation.status = ViolationStatus::Counts;
         }
     }
+    Ok((explicit, run))
+}
 
-    let violated = violated_checkers(&original);
-    let recorded = scenario.failure.as_ref().map(|failure| failure.id.checker.clone());
-    let requested = options.checker.clone().or(recorded);
-    let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
-    let before = Size::of(&start, &original);
-    let stem = file_stem(&original);
-
-    if may_change_form
-        && let Some(found) = checkers.first().and_then(|first| violation_by(&original, first))
-        && let Some(better) = forms::better_form(system, &start, &original, found, options.stop)?
-    {
-        (start, original) = better;
-    }
-
-    for checker in &checkers {
-        let Some(best) =
-            FailingRun::original(system, &start, &mut original, checker, options.stop)?
-        else {
-            continue;
-        };
-        let failure = violation_by(&best.report, checker).expect("the run fails").failure_id();
-
-        // The original run is the first.
-        let runs = options.runs_max.saturating_sub(1);
-        let budget = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
-        let shrunk = Trials::scope(system, Some(&failure), budget, |trials| {
-            let Some(runner) = CandidateRunner::new(trials, &best, options) else {
-                return Ok(None);
-            };
-            let mut shrinker = Shrinker::new(runner, &start, &original, best, &stem, options);
-            shrinker.show_progress();
-            passes::run_all(&mut shrinker, system);
-            shrinker.runner.check_errors()?;
-            shrinker.finish(system, &violated, before).map(Some)
-        })??;
-
-        if let Some(mut shrunk) = shrunk {
-            let failure = shrunk.scenario.failure.as_mut().expect("it is a record");
-            failure.origin = scenario.origin_settings();
-            return Ok(Shrunk { seed: scenario.seed, ..shrunk });
+/// The work for the candidates of a failing run. That run itself counts as the first.
+fn budget<'a>(
+    system: &dyn System,
+    run: &RunReport,
+    options: &ShrinkOptions<'a>,
+    effort: Effort,
+) -> TrialBudget<'a> {
+    let runs = options.runs_max.saturating_sub(1);
+    let whole = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
+    match effort {
+        Effort::Whole => whole,
+        // The start of a server takes long, however few events it has.
+        Effort::Brief if run.overview.host().has_slow_start() => {
+            TrialBudget { runs: runs.min(BRIEF_RUNS_MIN), ..whole }
+        }
+        Effort::Brief => {
+            let events = (BRIEF_EVENTS / event_cost(system)).max(BRIEF_RUNS_MIN * run.events);
+            TrialBudget { events: Some(events), ..whole }
         }
     }
+}
 
-    if checkers.iter().any(|checker| violated.contains(checker)) && (options.stop)() {
-        return Err(ShrinkError::Stopped);
+/// Removes the bounds on performance, which hold only for the timing that a scenario states.
+pub(crate) fn remove_performance_goals(scenario: &mut Scenario) {
+    scenario.watch = None;
+    scenario.service_level = None;
+    scenario.availability = None;
+
+    if let Checks::Also(names) | Checks::Only(names) = &mut scenario.checks {
+        names.retain(|name| !checks_performance(name));
+        if names.is_empty() {
+            scenario.checks = Checks::Default;
+        }
     }
-    let verdict = original.verdict;
-    Err(ShrinkError::DoesNotFail { seed: scenario.seed, checker: requested, verdict, violated })
 }
 
 /// Removes the parts of a scenario that only sweeps, paired runs and lessons need.
@@ -335,9 +483,13 @@ pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
     }
 }
 
-/// The checkers that found violations, the most harmful first.
+/// The checkers that found violations, the earliest first. A missed bound on performance comes
+/// last, because any bug may cause that on the way.
 fn violated_checkers(report: &RunReport) -> Vec<String> {
-    violations_by_harm(report).into_iter().map(|violation| violation.checker.clone()).collect()
+    let mut violations: Vec<_> = report.conclusive_violations().collect();
+    violations
+        .sort_by_key(|found| (checks_performance(&found.checker), found.at_ns, found.severity()));
+    violations.into_iter().map(|violation| violation.checker.clone()).collect()
 }
 
 /// The number of operations in the script; 0 without a script.
@@ -361,32 +513,35 @@ fn edit(change: impl Fn(&mut Scenario) + Sync + 'static) -> ScenarioEdit {
 struct Shrinker<'a> {
     /// The scenario of the original run, with all that its seed has drawn.
     original: &'a Scenario,
-    origins: FaultOrigins,
     runner: CandidateRunner<'a>,
     best: FailingRun,
     /// The number of seeds to try each candidate with.
     seeds: u64,
     /// The limit of `seeds`, whatever a pass asks for.
     seeds_max: u64,
-    file_name: String,
+    file_name: &'a str,
     options: &'a ShrinkOptions<'a>,
 }
 
 impl<'a> Shrinker<'a> {
-    /// A shrinker that begins with `best`. `run` is the run of the `original` scenario with all
-    /// checkers, and `stem` its [`file_stem`], with which the file name of the result begins.
+    /// A shrinker that begins with `best`. `file_name` is that of the record.
     fn new(
-        mut runner: CandidateRunner<'a>,
+        runner: CandidateRunner<'a>,
         original: &'a Scenario,
-        run: &RunReport,
         best: FailingRun,
-        stem: &str,
+        file_name: &'a str,
         options: &'a ShrinkOptions<'a>,
     ) -> Self {
-        runner.limit_events(run.events);
-        let file_name = format!("{stem}-{}.json", runner.checker());
-        let origins = FaultOrigins::of(original);
-        Self { original, origins, runner, best, seeds: 1, seeds_max: u64::MAX, file_name, options }
+        let shrinker =
+            Self { original, runner, best, seeds: 1, seeds_max: u64::MAX, file_name, options };
+        shrinker.show_progress();
+        shrinker
+    }
+
+    /// Goes on with another form of the failure, however large that is.
+    fn restart_from(&mut self, failing: FailingRun) {
+        self.runner.compare_with(&failing);
+        self.best = failing;
     }
 
     fn best(&self) -> &Scenario {
@@ -499,7 +654,6 @@ impl<'a> Shrinker<'a> {
         if let Some((index, failing)) =
             self.runner.first_failing(&self.best, count * seeds.len(), &with_seed)
         {
-            self.origins.follow(&self.best.scenario.faults, &failing.scenario.faults);
             self.best = failing;
             kept = Some(index / seeds.len());
         }
@@ -512,75 +666,8 @@ impl<'a> Shrinker<'a> {
             runs: self.runner.runs(),
             size: Size::of(self.best(), self.report()),
             best: self.best(),
-            file_name: &self.file_name,
-        });
-    }
-
-    /// Runs the best scenario as a replay would, and records the failure. `violated` names the
-    /// checkers that objected to the original run, and `before` is the size of that run.
-    fn finish(
-        mut self,
-        system: &dyn System,
-        violated: &[String],
-        before: Size,
-    ) -> Result<Shrunk, ShrinkError> {
-        let complete = !self.runner.must_stop();
-        let failure = self.violation().failure_id();
-        let checker = failure.checker.clone();
-        let mut scenario = self.best.scenario.clone();
-
-        let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
-        let (Repetition::Same(report) | Repetition::CutShort(report)) =
-            Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
-        else {
-            return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
-        };
-
-        let budget =
-            TrialBudget { pool: self.options.pool, ..TrialBudget::until(self.options.stop) };
-        let variations =
-            if complete { failure_rate(system, &scenario, &failure, budget)? } else { None };
-        scenario.failure = Some(RecordedFailure {
-            id: failure,
-            digest: report.digest.clone(),
-            elara: report.elara.clone(),
-            command: self.options.command.clone(),
-            shrunk: complete,
-            settings: Some(scenario.settings_digest()),
-            variations,
-            ..RecordedFailure::default()
-        });
-
-        let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
-        let effort = DiagnosisEffort::Whole;
-        let finding =
-            add_diagnosis(system, &scenario, &report, &mut explanation, effort, self.options.stop)?;
-        if complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
-            explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
-        }
-        scenario.about =
-            [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
-        scenario.inputs = record_inputs(&report);
-
-        let after = Size::of(&scenario, &report);
-        let also = violated.iter().filter(|name| **name != checker).cloned().collect();
-        let runs = self.runner.runs();
-        let mut harsher = harsher::settings(self.original, &scenario);
-        harsher.extend(self.origins.harsher(self.original, &scenario));
-        Ok(Shrunk {
-            scenario,
-            report,
-            explanation,
-            finding,
-            seed: self.original.seed,
-            checker,
-            also,
-            harsher,
-            before,
-            after,
-            runs,
-            complete,
+            run: self.report(),
             file_name: self.file_name,
-        })
+        });
     }
 }

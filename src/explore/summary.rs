@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;
 use crate::failure::Failure;
-use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
+use crate::shrink::Shrunk;
 
 /// The maximal number of reasons for unknown verdicts. All shards keep the same ones.
 pub const REASONS_MAX: usize = 100;
@@ -42,6 +42,10 @@ pub struct SweepReport {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub faults_off: Vec<String>,
+    /// Whether a swarm has drawn the faults. The metrics then say little about the system.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub is_swarm: bool,
     /// The values of `--vary` with which it ran, each as `PATH=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
@@ -132,10 +136,10 @@ pub struct SweepReport {
     #[serde(skip)]
     #[doc(hidden)]
     pub examples: SortedMap<u64, RunReport>,
-    /// The reduced runs of those examples that have one.
+    /// The shrunk runs of those examples that have one.
     #[serde(skip)]
     #[doc(hidden)]
-    pub reduced: SortedMap<u64, ReducedRun>,
+    pub shrunk: SortedMap<u64, Shrunk>,
     /// The real cost of the programs of all seeds, if the command line has measured it.
     #[serde(skip)]
     #[doc(hidden)]

@@ -14,6 +14,7 @@ use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
@@ -27,13 +28,15 @@ use elara_run::report::{LatencyScope, ProcessorUsage, RunReport, RunVerdict, Sto
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
+use elara_simulation::world::nemesis::Nemesis;
 
 use crate::causes::{Samples, group};
-use crate::failure::Failure;
+use crate::diagnosis::Effort;
+use crate::failure::{Failure, fault_classes, has_faults};
 use crate::failure_text::FailureText;
 use crate::queue::{QueuedRun, SeedQueue};
-use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
+use crate::shrink::{ShrinkError, ShrinkOptions, Shrunk, Smallest};
 use crate::summary::{CheckerRuns, Stopped, SweepReport};
 
 /// One seed in this many is run twice, to check determinism.
@@ -65,10 +68,9 @@ pub struct SweepOptions {
     /// determinism.
     #[doc(hidden)]
     pub repeats_first: bool,
-    /// Whether the first failures of each cause are rerun with fewer faults, to explain them and to
-    /// tell bugs apart. That takes up to 40 further runs for each, and 2,000 short ones for a list
-    /// of steps, so it is off by default.
-    pub reduces: bool,
+    /// Whether the first failures of each cause are shrunk, to explain them and to tell bugs apart.
+    /// That takes about a second for each, so it is off by default.
+    pub shrinks: bool,
     /// Whether a long run ends at its first wrong answer. It then cannot be saved as a record.
     #[doc(hidden)]
     pub stops_runs_early: bool,
@@ -140,6 +142,11 @@ pub fn sweep_with_observer(
     let mut report = empty_report(system, scenario, options);
 
     let stop = observer.stop;
+    let shrinking = ShrinkOptions {
+        pool: options.pool,
+        stop: &|| stop().is_some(),
+        ..ShrinkOptions::default()
+    };
     // Failing runs wait here until all earlier runs are consumed, so that an early end of the sweep
     // does not lose them.
     let waiting = Mutex::new(SortedMap::new());
@@ -178,23 +185,12 @@ pub fn sweep_with_observer(
                 new_failures += 1;
             }
             samples.offer(failure, |failure| {
-                let run = finished.run.clone();
-                if !options.reduces || failure.lacks_violation || run.difference.is_some() {
-                    return (run, None);
+                let mut sample = Sample { run: finished.run.clone(), smallest: None };
+                if options.shrinks && can_be_shrunk(&sample.run) {
+                    rerun_error =
+                        find_needs(system, scenario, &mut sample, failure, &shrinking).err();
                 }
-
-                let reduced =
-                    ReducedRun::of(system, scenario, &run, options.pool, &|| stop().is_some());
-                let reduced = reduced.unwrap_or_else(|error| {
-                    rerun_error = Some(error);
-                    None
-                });
-                failure.needs = match &reduced {
-                    Some(reduced) if !reduced.was_stopped => Some(reduced.needs.clone()),
-                    _ if failure.faults.is_empty() => Some(BTreeSet::new()),
-                    _ => None,
-                };
-                (run, reduced)
+                sample
             });
         }
         record(&mut report, finished, failure);
@@ -225,8 +221,88 @@ pub fn sweep_with_observer(
     }
 
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
-    let explanation_error = add_causes(system, scenario, &mut report, samples);
+    // A time limit is for the search, so its examples are shrunk after it.
+    let shrinking = ShrinkOptions { stop: &|| stop() == Some(Stopped::Interrupted), ..shrinking };
+    let shrinking = options.shrinks.then_some(&shrinking);
+    let explanation_error = add_causes(system, scenario, shrinking, &mut report, samples);
     conclude(report, &queue, rerun_error.or(explanation_error), end)
+}
+
+/// A failure among the first of its cause.
+struct Sample {
+    run: RunReport,
+    /// Its shrunk run, unless shrinking has stopped because no fault was left.
+    smallest: Option<Smallest>,
+}
+
+/// Shrinks a failing run briefly.
+fn shrink_briefly(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &mut RunReport,
+    options: &ShrinkOptions<'_>,
+) -> Result<Option<Smallest>, RunError> {
+    let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
+    ShrinkError::absorb(Smallest::find(system, &scenario, options, Effort::Brief), run)
+}
+
+/// Finds by shrinking which classes of faults a failure needs, and notes them in it. Most failures
+/// are never shown, so this ends as soon as no fault is left.
+fn find_needs(
+    system: &dyn System,
+    scenario: &Scenario,
+    sample: &mut Sample,
+    failure: &mut Failure,
+    options: &ShrinkOptions<'_>,
+) -> Result<(), RunError> {
+    if !has_faults(&sample.run) {
+        failure.needs = Some(failure.faults.clone());
+        return Ok(());
+    }
+
+    let is_settled = AtomicBool::new(false);
+    let until_settled = ShrinkOptions {
+        pool: options.pool,
+        stop: &|| is_settled.load(Ordering::Relaxed) || (options.stop)(),
+        watch: &|progress| _ = is_settled.fetch_or(!has_faults(progress.run), Ordering::Relaxed),
+        ..ShrinkOptions::default()
+    };
+    let smallest = shrink_briefly(system, scenario, &mut sample.run, &until_settled)?;
+
+    // The needs must not depend on the moment at which a sweep is stopped.
+    if !(options.stop)() {
+        failure.needs = smallest.as_ref().map(|smallest| fault_classes(smallest.run()));
+        sample.smallest = smallest.filter(|_| !is_settled.into_inner());
+    }
+    Ok(())
+}
+
+/// Explains the example of a cause. Returns its shrunk run too, unless that is impossible.
+fn explain_example(
+    system: &dyn System,
+    scenario: &Scenario,
+    sample: &mut Sample,
+    shrinking: Option<&ShrinkOptions<'_>>,
+) -> Result<(FailureText, Option<Shrunk>), RunError> {
+    let Sample { run, smallest } = sample;
+    if let Some(options) = shrinking.filter(|_| can_be_shrunk(run)) {
+        let options = &ShrinkOptions { command: run.replay.clone(), checker: None, ..*options };
+        if smallest.is_none() {
+            *smallest = shrink_briefly(system, scenario, run, options)?;
+        }
+
+        if let Some(smallest) = smallest.take()
+            && let Some(shrunk) = ShrinkError::absorb(smallest.record(system, options), run)?
+        {
+            return Ok((FailureText::of_shrunk(&shrunk), Some(shrunk)));
+        }
+    }
+    Ok((FailureText::repeating(system, scenario, run)?, None))
+}
+
+/// Whether a run has a violation, and is not known to differ from its repetition.
+fn can_be_shrunk(run: &RunReport) -> bool {
+    run.conclusive_violations().next().is_some() && run.difference.is_none()
 }
 
 /// Groups the failures by cause, and reruns the example of each group to explain it. Returns the
@@ -234,22 +310,23 @@ pub fn sweep_with_observer(
 fn add_causes(
     system: &dyn System,
     scenario: &Scenario,
+    shrinking: Option<&ShrinkOptions<'_>>,
     report: &mut SweepReport,
-    mut samples: Samples<(RunReport, Option<ReducedRun>)>,
+    mut samples: Samples<Sample>,
 ) -> Option<RunError> {
     let mut first_error = None;
     let mut failures = std::mem::take(&mut report.failures);
     report.causes = group(&mut failures, report.shard.is_some(), |example| {
-        let (mut run, mut reduced) = samples.take(example).expect("an example is in its sample");
-        let text = FailureText::repeating(system, scenario, &mut run, reduced.as_mut());
-        let text = text.unwrap_or_else(|error| {
+        let mut sample = samples.take(example).expect("an example is in its sample");
+        let explained = explain_example(system, scenario, &mut sample, shrinking);
+        let (text, shrunk) = explained.unwrap_or_else(|error| {
             first_error.get_or_insert(error);
-            FailureText::of(&run, None)
+            (FailureText::of(&sample.run, None), None)
         });
 
-        report.add_difference(&run);
-        report.reduced.extend(reduced.map(|reduced| (run.seed, reduced)));
-        report.examples.insert(run.seed, run);
+        report.add_difference(&sample.run);
+        report.shrunk.extend(shrunk.map(|shrunk| (example.seed, shrunk)));
+        report.examples.insert(example.seed, sample.run);
         text
     });
     report.failures = failures;
@@ -302,6 +379,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         without: scenario.patterns_off_with(&options.without),
         searches_off: elara_run::searches_off(scenario),
         faults_off: elara_run::faults_off(scenario),
+        is_swarm: matches!(scenario.nemesis, Nemesis::Swarm(_)),
         seeds: options.seeds,
         shard: options.shard,
         checkers: declared.collect(),

@@ -307,7 +307,7 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
 
     if let Some(reason) = mismatch {
         let mut now = match run.verdict {
-            RunVerdict::Violation => explain_run(system, &scenario, &mut run, None),
+            RunVerdict::Violation => explain_run(system, &scenario, &mut run),
             RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
         };
         now.extend(run.difference_notice());

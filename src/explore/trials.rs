@@ -1,6 +1,6 @@
 //! Runs the candidates of a search: scenarios that may or may not have a known failure.
 //!
-//! Shrinking, reduction, diagnosis and variations make their own candidates, and add their own
+//! Shrinking, diagnosis and variations make their own candidates, and add their own
 //! conditions. This module has their common parts: the test for the same failure, the budget, the
 //! cache, and the order of parallel results.
 //!
@@ -33,6 +33,9 @@ pub(crate) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Syn
 /// The processor time of an event of a real program, roughly, in events of a node in Rust.
 const PROGRAM_EVENT_COST: u64 = 20;
 
+/// The processor time for the start and the report of a run, roughly, in events.
+const START_EVENTS: u64 = 200;
+
 /// The processor time of an event of this system, in events of a node in Rust.
 pub(crate) fn event_cost(system: &dyn System) -> u64 {
     if system.description().host.has_slow_events() { PROGRAM_EVENT_COST } else { 1 }
@@ -49,8 +52,8 @@ pub(crate) fn has_script(system: &dyn System) -> bool {
 pub(crate) struct TrialBudget<'a> {
     /// The number of distinct candidates for [`Trials::first`] and [`Trials::cached`].
     pub runs: u64,
-    /// The events of all runs together. Only for searches that make one run after the other: in
-    /// parallel, it would depend on timing which run reaches the limit.
+    /// The events of all runs together. A run on the caller's thread stops at this limit. One of
+    /// [`Trials::first`] goes on, or it would depend on timing which run reaches the limit.
     pub events: Option<u64>,
     pub pool: Pool,
     pub stop: StopRequest<'a>,
@@ -131,7 +134,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
 
     /// Whether no further candidate can be tried, so that some may have been left out.
     pub fn has_ended(&self) -> bool {
-        self.runs() >= self.budget.runs || self.events_left() == Some(0) || self.is_stopped()
+        self.is_spent() || self.is_stopped()
     }
 
     /// Returns the error that [`scope`](Self::scope) will return, if there is one by now.
@@ -147,10 +150,19 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
 
     /// Makes one run on this thread. It is not cached, and does not count as a candidate.
     pub fn run(&self, scenario: &Scenario, options: &RunOptions) -> Result<Trial, Ended> {
-        self.run_until(scenario, options, &|| false)
+        let events_left = self.events_left();
+        if events_left == Some(0) {
+            return Err(Ended);
+        }
+
+        let events_max = options.events_max.into_iter().chain(events_left).min();
+        let options = RunOptions { events_max, ..options.clone() };
+        let trial = self.run_until(scenario, &options, &|| false)?;
+        self.ledger().events += trial.run.events;
+        Ok(trial)
     }
 
-    /// Like [`run`](Self::run), for a run that `cancel` may stop too.
+    /// Makes a run outside the budget, which `cancel` may stop too.
     pub fn run_until(
         &self,
         scenario: &Scenario,
@@ -158,19 +170,13 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         cancel: StopRequest<'_>,
     ) -> Result<Trial, Ended> {
         let stop = || cancel() || self.is_stopped();
-        let events_left = self.events_left();
-        if stop() || events_left == Some(0) {
+        if stop() {
             return Err(Ended);
         }
 
-        let events_max = options.events_max.into_iter().chain(events_left).min();
-        let options = RunOptions { events_max, ..options.clone() };
-        match run_valid(self.system, scenario, &options, &stop) {
+        match run_valid(self.system, scenario, options, &stop) {
             Ok(run) if run.was_stopped_by(StopCause::Interrupted) => Err(Ended),
-            Ok(run) => {
-                self.ledger().events += run.events;
-                Ok(Trial { verdict: self.verdict(&run), run })
-            }
+            Ok(run) => Ok(Trial { verdict: self.verdict(&run), run }),
             Err(error) if error.kind == RunErrorKind::Machine => Err(self.abort(error)),
             Err(RunError { message, .. }) => {
                 let run = RunReport {
@@ -222,34 +228,34 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         }
 
         let work = |index: usize, cancel: StopRequest<'_>| {
-            let Some(candidate) = make(index) else { return Ok(Continue(None)) };
-            let digest = Digest::of_debug(&candidate);
+            let Some(mut candidate) = make(index) else { return Ok(Continue(None)) };
+            let digest = digest_of(&mut candidate);
             if self.ledger().rejected.contains(&digest) {
                 return Ok(Continue(None));
             }
 
             let Trial { verdict, run } = self.run_until(&candidate, options, cancel)?;
+            let events = run.events + START_EVENTS;
             if verdict == TrialVerdict::Reproduced
                 && let Some(accepted) = accept(candidate, run, cancel)?
             {
-                return Ok(Break((index, accepted)));
+                return Ok(Break((index, accepted, events)));
             }
-            Ok(Continue(Some(digest)))
+            Ok(Continue(Some((digest, events))))
         };
 
-        let found = self.in_order(count, work, |rejected| {
+        let (index, accepted, events) = self.in_order(count, work, |rejected| {
             // A candidate may occur twice, and even run twice in parallel, but counts once.
-            let mut ledger = self.ledger();
-            if rejected.is_some_and(|digest| ledger.rejected.insert(digest)) {
-                ledger.runs += 1;
+            if let Some((digest, events)) = rejected
+                && self.ledger().rejected.insert(digest)
+            {
+                self.count_run(events);
             }
-            if ledger.runs < self.budget.runs { Continue(()) } else { Break(()) }
-        });
+            if self.is_spent() { Break(()) } else { Continue(()) }
+        })?;
 
-        if found.is_some() {
-            self.ledger().runs += 1;
-        }
-        found
+        self.count_run(events);
+        Some((index, accepted))
     }
 
     /// Runs `count` scenarios, and passes them to `consume` in order and on this thread, until it
@@ -258,11 +264,12 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         &self,
         count: usize,
         make: impl Fn(usize) -> Scenario + Sync,
+        options: &RunOptions,
         mut consume: impl FnMut(Scenario, Trial) -> ControlFlow<()>,
     ) {
         let work = |index: usize, cancel: StopRequest<'_>| {
             let scenario = make(index);
-            let trial = self.run_until(&scenario, &RunOptions::default(), cancel)?;
+            let trial = self.run_until(&scenario, options, cancel)?;
             Ok(ControlFlow::<(), _>::Continue((scenario, trial)))
         };
         self.in_order(count, work, |(scenario, trial)| consume(scenario, trial));
@@ -276,7 +283,6 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         work: impl Fn(usize, StopRequest<'_>) -> Result<ControlFlow<B, V>, Ended> + Sync,
         mut consume: impl FnMut(V) -> ControlFlow<()>,
     ) -> Option<B> {
-        assert!(self.budget.events.is_none(), "parallel runs cannot share a budget of events");
         let last_needed = AtomicUsize::new(usize::MAX);
         let end_at = |index: u64, value| {
             last_needed.fetch_min(index as usize, Ordering::Relaxed);
@@ -321,6 +327,16 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         TrialVerdict::Gone
     }
 
+    fn count_run(&self, events: u64) {
+        let mut ledger = self.ledger();
+        ledger.runs += 1;
+        ledger.events += events;
+    }
+
+    fn is_spent(&self) -> bool {
+        self.runs() >= self.budget.runs || self.events_left() == Some(0)
+    }
+
     fn is_stopped(&self) -> bool {
         self.machine_error.get().is_some() || (self.budget.stop)()
     }
@@ -332,4 +348,13 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
     fn ledger(&self) -> MutexGuard<'_, Ledger<T>> {
         self.ledger.lock().expect("nothing panics while it has the lock")
     }
+}
+
+/// Identifies a candidate. The `Debug` text of a long list of steps would cost as much as its run,
+/// so the list is hashed by itself.
+fn digest_of(candidate: &mut Scenario) -> u64 {
+    let steps = candidate.steps.take();
+    let digest = Digest::of(&(Digest::of_debug(candidate), &steps));
+    candidate.steps = steps;
+    digest
 }

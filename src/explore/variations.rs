@@ -14,13 +14,14 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use elara_checkers::PANIC;
 use elara_run::RunError;
-use elara_run::report::{NOTHING_CHECKED, RunReport};
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::variations::{Recurrence, VariationReport};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
 
-use crate::trials::{Trial, TrialBudget, TrialVerdict, Trials};
+use crate::trials::{TrialBudget, TrialVerdict, Trials};
 use crate::variations::neighbourhood::Neighbourhood;
 
 /// The least number of variations that must pass.
@@ -30,6 +31,8 @@ const VARIATIONS_MAX: u64 = 1_000;
 const EVENTS_MAX: u64 = 500_000;
 /// Runs of real programs may take seconds. So only this many measure how often they fail.
 const SAMPLE_OF_PROGRAMS: u64 = 10;
+/// After this many failures, more long runs would not change the verdict on a fix.
+const FAILURES_ENOUGH: u64 = 10;
 
 /// The result of a search.
 #[derive(Debug, Default)]
@@ -76,10 +79,9 @@ pub fn search(
     })?;
 
     found.report.recorded = failure.variations;
-    // A shrunk record of a panic has no checker.
-    let is_doubt =
-        |reason: &&String| failure.id.checker != PANIC.name || *reason != NOTHING_CHECKED;
-    found.report.replay_doubt = replay.unknown_because.iter().find(is_doubt).cloned();
+    if !is_checked(replay, &failure.id.checker) {
+        found.report.replay_doubt = replay.unknown_because.first().cloned();
+    }
     found.report.skipped_steps = replay.overview.played.skipped_steps;
     Ok(found)
 }
@@ -91,13 +93,25 @@ pub(crate) fn failure_rate(
     failure: &FailureId,
     budget: TrialBudget<'_>,
 ) -> Result<Option<FailureRate>, RunError> {
-    let report = Trials::scope(system, Some(failure), budget, |trials| {
-        run_variations(trials, scenario, failure, sample_size(system), &mut |_| {}).report
-    })?;
+    let options = RunOptions { stop_at: Some(failure.checker.clone()), ..RunOptions::default() };
+    let mut rate = FailureRate::default();
+    let mut events = 0;
 
-    // The code is the recorded one, so a panic at another line is another bug.
-    let failed = if report.recurrence == Some(Recurrence::Same) { report.failed } else { 0 };
-    Ok((report.runs > 0).then_some(FailureRate { failed, runs: report.runs }))
+    Trials::<()>::scope(system, Some(failure), budget, |trials| {
+        let around = Neighbourhood::new(trials, scenario, &failure.checker);
+        let variation = |number: usize| around.variation(number as u64);
+
+        trials.each(sample_size(system) as usize, variation, &options, |_, trial| {
+            rate.runs += 1;
+            rate.failed += u64::from(trial.verdict == TrialVerdict::Reproduced);
+
+            // A run in which the nodes are stuck is long.
+            events += trial.run.events;
+            let is_enough = events >= EVENTS_MAX && rate.failed >= FAILURES_ENOUGH;
+            if is_enough { Break(()) } else { Continue(()) }
+        });
+    })?;
+    Ok((rate.runs > 0).then_some(rate))
 }
 
 /// The number of variations from which a failure rate is measured.
@@ -106,13 +120,11 @@ fn sample_size(system: &dyn System) -> u64 {
 }
 
 /// Whether a run without a failure is evidence of a fix: the checker had something to check.
-fn is_checked(Trial { verdict, run }: &Trial, checker: &str) -> bool {
-    if checker == PANIC.name {
-        // A shrunk record of a panic has no checker, so its runs are never ok.
-        *verdict == TrialVerdict::Gone && run.violations.is_empty()
-    } else {
-        run.as_expected && run.held.iter().any(|held| held == checker)
-    }
+/// A shrunk run often gives the other checkers nothing, so they do not count.
+fn is_checked(run: &RunReport, checker: &str) -> bool {
+    // No checker looks for panics.
+    let has_held = checker == PANIC.name || run.held.iter().any(|held| held == checker);
+    has_held && run.stopped.is_none() && run.violations.iter().all(|found| !found.is_excused())
 }
 
 /// Runs up to `count` variations. Ends early if the failure is back and its rate is measured, or if
@@ -132,7 +144,7 @@ fn run_variations(
     found.report.failure = failure.clone();
     let mut events = 0;
 
-    trials.each(count as usize, variation, |scenario, trial| {
+    trials.each(count as usize, variation, &RunOptions::default(), |scenario, trial| {
         let run = &trial.run;
         let report = &mut found.report;
         let recurrence = Recurrence::in_run(run, failure);
@@ -155,7 +167,7 @@ fn run_variations(
             if recurrence == report.recurrence {
                 report.failed += 1;
             }
-        } else if !is_checked(&trial, &failure.checker) {
+        } else if !is_checked(run, &failure.checker) {
             report.unknown += 1;
         }
 

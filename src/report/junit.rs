@@ -193,7 +193,7 @@ fn cause_problem(cause: &CauseReport) -> Problem {
         text += &format!("\nbroken rule: {rule}");
     }
     text += &format!("\nruns: {}\n{}", cause.runs, cause.replay_lines().join("\n"));
-    Problem::new(Outcome::Failure, &cause.example.checker, &cause.message, &text)
+    Problem::new(Outcome::Failure, &cause.checker, &cause.message, &text)
 }
 
 /// The problem of a run, if there is one. Unexpected and missing violations are failures. Unknown

@@ -106,6 +106,7 @@ pub fn sweep() -> SweepReport {
     let failures = vec![failure(7, Some("kept/coast-seed-7.json")), failure(80, None)];
     let text = FailureText {
         message: "c0's write of <7> is lost".into(),
+        checker: "durability".into(),
         first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
         explanation: vec!["Violation: c0's write of <7> is lost (durability).".into()],
         diagnosis: Vec::new(),

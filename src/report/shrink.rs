@@ -31,7 +31,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
             text += &indented_paragraph(paragraph, style.width);
         }
-        text += &state_text(&shrunk.report, "  ");
+        text += &state_text(&shrunk.report, Some(explanation), "  ");
     }
     if !shrunk.harsher.is_empty() {
         text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));

@@ -235,11 +235,11 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
                 indented(&stop.to_string(), page);
             }
         }
-        if let Some(reduced) = &group.reduced {
-            page.line(&format!("  {}", style.colors.paint(TextColor::Bold, reduced)));
+        if let Some(shrunk) = &group.shrunk {
+            page.line(&format!("  {}", style.colors.paint(TextColor::Bold, shrunk)));
         }
-        if group.reduced.is_some() || example.needs.is_some() && !example.faults.is_empty() {
-            indented("The run with all its faults:", page);
+        if group.shrunk.is_some() || example.needs.is_some() && !example.faults.is_empty() {
+            indented("The original run:", page);
         }
         page.line(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
         if let Some(file) = &example.file {
@@ -247,7 +247,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         }
         other_failures(sweep, group, page);
     }
-    unreduced(sweep, page);
+    unshrunk(sweep, page);
     if sweep.causes.len() > LISTED_MAX {
         let more = sweep.causes.len() - LISTED_MAX;
         page.line(&format!("and {more} more causes (--format json lists all)"));
@@ -255,7 +255,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
 }
 
 /// Says how many failures are in their groups without an experiment, and names one that fits none.
-fn unreduced(sweep: &SweepReport, page: &mut Page) {
+fn unshrunk(sweep: &SweepReport, page: &mut Page) {
     let mut others = sweep
         .failures
         .iter()
@@ -266,7 +266,7 @@ fn unreduced(sweep: &SweepReport, page: &mut Page) {
     }
     let runs = count_of(count as u64, "run");
     page.wrapped_line(&format!(
-        "Not reduced: {runs}; a sweep reduces {SAMPLE_SIZE} for each broken rule."
+        "Not shrunk: {runs}; a sweep shrinks {SAMPLE_SIZE} for each broken rule."
     ));
     let fits =
         |failure: &Failure| sweep.causes.iter().any(|group| may_belong(failure, &group.example));

@@ -160,12 +160,17 @@ fn of_run(
         }
         None => course::render(run, style.width),
     };
-    head + &middle + &state_text(run, "") + &tail
+    head + &middle + &state_text(run, explanation, "") + &tail
 }
 
 /// The paragraph about the state of the nodes at a violation, if there is one. It is not wrapped.
-pub(crate) fn state_text(run: &RunReport, indent: &str) -> String {
-    let text: String = run.state_lines().iter().flat_map(|line| [indent, line, "\n"]).collect();
+pub(crate) fn state_text(
+    run: &RunReport,
+    explanation: Option<&Explanation>,
+    indent: &str,
+) -> String {
+    let lines = run.state_lines(explanation.map(|explanation| explanation.at));
+    let text: String = lines.iter().flat_map(|line| [indent, line, "\n"]).collect();
     if text.is_empty() { text } else { text + "\n" }
 }
 

@@ -47,7 +47,6 @@ use elara_base::words::Words;
 use elara_checkers::PANIC;
 use elara_checkers::registry::DURABILITY;
 use elara_scenario::expectations::Expectation;
-use elara_scenario::systems::is_built_in;
 use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
 use elara_simulation::inspection::RunDisks;
@@ -467,9 +466,9 @@ fn simulation_options(
     };
 
     let description = scenario.system.description;
-    let explains_messages = description.has_wrapped_messages()
-        || description.host.can_be_stepped() && !is_built_in(description);
-    let recording = if explains_steps || (options.keep_trace && states_from.is_some()) {
+    let explains_messages = description.has_wrapped_messages() || scenario.has_own_nodes();
+    let shows_states = options.keep_trace || (options.keep_events && scenario.has_own_nodes());
+    let recording = if explains_steps || (shows_states && states_from.is_some()) {
         RecordingLevel::Snapshots
     } else if options.keep_trace || (options.keep_events && explains_messages) {
         RecordingLevel::Trace

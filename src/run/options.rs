@@ -57,6 +57,9 @@ pub struct RunOptions {
 /// A page of a long run has the states of about this many events before and after a key moment.
 const EVENTS_AROUND_MOMENT: u64 = 250;
 
+/// A run with at most this many events is explained with all its states.
+const SHORT_RUN_EVENTS: u64 = 20_000;
+
 #[doc(hidden)]
 impl RunOptions {
     /// The options of a run that can be explained without a repetition.
@@ -70,7 +73,7 @@ impl RunOptions {
     pub fn explaining(self, run: &RunReport) -> Self {
         // The states that violate an `eventually` may be much older than its deadline.
         let needed_from = |violation: &ViolationReport| {
-            if violation.property.is_liveness() {
+            if violation.property.is_liveness() || run.events <= SHORT_RUN_EVENTS {
                 return Instant::ZERO;
             }
             // The handler that breaks an invariant may have begun earlier.

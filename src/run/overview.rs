@@ -14,6 +14,7 @@ use elara_checkers::registry::{self, PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
+use elara_scenario::systems::is_built_in;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
 
@@ -153,6 +154,9 @@ fn count_by_name(kinds: impl Iterator<Item = FaultKind>) -> BTreeMap<String, u64
     counts
 }
 
+/// After more steps than these, a reader needs the states of the nodes too.
+const SHORT_LIST_MAX: usize = 60;
+
 /// The violations in words, in the order in which they were found.
 fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
     let mut words = overview.words();
@@ -166,9 +170,10 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
 
-        // A list of steps shows what each one has changed.
-        let is_listed = overview.played.short_list().is_some()
-            && overview.health.recovery_since().is_none_or(|since| found.at <= since);
+        // A short list of steps shows what each one has changed.
+        let is_listed =
+            overview.played.steps.as_ref().is_some_and(|all| all.len() <= SHORT_LIST_MAX)
+                && overview.health.recovery_since().is_none_or(|since| found.at <= since);
         if is_listed && property != PANIC {
             found.dump = None;
         }
@@ -208,6 +213,7 @@ fn waiting_evidence<'a>(
     overview: &'a Overview,
 ) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
+    let is_shipped = overview.system.is_some_and(is_built_in);
     overview.cluster.nodes().filter_map(move |node| {
         let waits = overview.waiting.iter().find(|(waiter, _)| *waiter == node);
         let observation = match (overview.health.absence(node, end), waits) {
@@ -218,6 +224,8 @@ fn waiting_evidence<'a>(
             // A healthy server is blocked too, so its waits prove nothing.
             (None, _) if overview.host().is_black_box() => return None,
             (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.into()),
+            // The messages of a user's nodes show what they do.
+            (None, _) if overview.host().can_be_stepped() && !is_shipped => return None,
             (None, _) => Observation::Remark("does not report what it waits for".into()),
         };
         Some(Evidence { actor: Some(node.into()), ..observation.into() })

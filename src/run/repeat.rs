@@ -164,7 +164,7 @@ impl<'a> Repeater<'a> {
         if let Some(digest) = &recorded.settings
             && *digest != self.scenario.settings_digest()
         {
-            return Some("the file has been edited".to_owned());
+            return Some("the file has been edited, or a default has changed".to_owned());
         }
 
         let old = &recorded.elara;

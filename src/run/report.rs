@@ -48,7 +48,7 @@ pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
 };
 pub use elara_scenario::expectations::{Expectation, FailureId};
-pub use elara_simulation::client::step::{Firings, PlayedStep, SYNC_WORK, Step};
+pub use elara_simulation::client::step::{Firings, MessageGroup, PlayedStep, SYNC_WORK, Step};
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
     BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
@@ -66,7 +66,7 @@ pub use crate::notices::NoticeReport;
 use crate::programs::RunInputs;
 pub use crate::stop::{Busy, BusyAction, EarlyStop, StopCause};
 use crate::variations::VariationReport;
-pub use crate::verdict::{NO_UPDATE, NOTHING_CHECKED};
+pub use crate::verdict::NO_UPDATE;
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -206,11 +206,13 @@ impl RunReport {
         self.conclusive_violations().find(|violation| violation.failure_id() == *failure)
     }
 
-    /// The lines about the state at the first violation that has any.
+    /// The lines about the state at the first violation that has any, unless that comes after the
+    /// one that is `explained` and would seem to belong to it.
     #[must_use]
     #[doc(hidden)]
-    pub fn state_lines(&self) -> Vec<String> {
+    pub fn state_lines(&self, explained: Option<Instant>) -> Vec<String> {
         let first = self.conclusive_violations().find(|violation| !violation.state.is_empty());
+        let first = first.filter(|found| explained.is_none_or(|at| found.at_ns <= at.as_nanos()));
         first.map(|violation| violation.state.clone()).unwrap_or_default()
     }
 

@@ -124,7 +124,10 @@ fn states(nodes: &[(NodeId, String)], at: Instant, words: &Words<'_>) -> (String
 
     let mut differing = differences(&states);
     if differing.is_empty() {
-        let rows = fields(states[0]).into_iter().map(|(path, value)| (path, shown(Some(&value))));
+        let mut rows = fields(states[0]);
+        // The first row only names the type, unless there are no others.
+        rows.drain(..usize::from(rows.len() > 1));
+        let rows = rows.into_iter().map(|(path, value)| (path, shown(Some(&value))));
         return (format!("State of {} at {at}", names.join(", ")), selected(rows.collect()));
     }
 

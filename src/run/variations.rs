@@ -156,32 +156,46 @@ impl VariationReport {
             0 => String::new(),
             count => format!(", of which {count} could not be checked"),
         };
-        vec![format!("Ok: not reproduced in {all}{unknown}."), self.confidence()]
+        let pass = format!("not reproduced in {all}{unknown}");
+        if let Some(weakness) = self.weakness() {
+            return vec![
+                format!("Ok, but this may be luck: {pass}."),
+                format!("{weakness} Sweep the original scenario too."),
+            ];
+        }
+
+        let mut lines = vec![format!("Ok: {pass}.")];
+        lines.extend(self.skipped().or_else(|| self.recorded_rate()));
+        lines
     }
 
-    /// Says whether a pass may be luck, given how often the recorded code failed.
-    fn confidence(&self) -> String {
-        if self.skipped_steps > 0 {
-            return format!(
-                "{} can no longer happen. Unless the fix explains that, sweep the original \
-                 scenario too.",
-                count_of(self.skipped_steps, "recorded step")
-            );
-        }
+    /// A sentence about how often the variations failed with the bug, if the record says that.
+    fn recorded_rate(&self) -> Option<String> {
+        let FailureRate { failed, runs } = self.recorded?;
+        Some(format!("With the recorded code, {failed} of {runs} failed."))
+    }
+
+    /// A sentence that says why a pass proves little; `None` if the recorded code would have failed
+    /// in several of these variations.
+    fn weakness(&self) -> Option<String> {
         let Some(FailureRate { failed, runs }) = self.recorded else {
-            return "The record does not say how many failed with the bug, so this may be luck; \
-                `shrink` measures that."
-                .into();
+            return Some(
+                "The record does not say how many failed with the bug; `shrink` measures that."
+                    .into(),
+            );
         };
 
-        let is_convincing = failed.saturating_mul(self.runs - self.unknown)
-            >= runs.max(1).saturating_mul(CONVINCING_FAILURES);
-        let doubt = if is_convincing {
-            ""
-        } else {
-            " So this may be luck; sweep the original scenario too."
-        };
-        format!("With the recorded code, {failed} of {runs} failed.{doubt}")
+        let checked = self.runs - self.unknown;
+        let is_rare =
+            failed.saturating_mul(checked) < runs.max(1).saturating_mul(CONVINCING_FAILURES);
+        if is_rare { self.recorded_rate() } else { None }
+    }
+
+    /// A sentence about the recorded steps that were skipped, if there are any.
+    fn skipped(&self) -> Option<String> {
+        let steps = count_of(self.skipped_steps, "recorded step");
+        let advice = "Unless the fix explains that, sweep the original scenario too.";
+        (self.skipped_steps > 0).then(|| format!("{steps} can no longer happen. {advice}"))
     }
 }
 
@@ -192,6 +206,16 @@ mod tests {
     fn id(text: &str) -> FailureId {
         let mut parts = text.splitn(2, ": ").map(str::to_owned);
         FailureId { checker: parts.next().unwrap(), signature: parts.next() }
+    }
+
+    #[test]
+    fn the_headline_says_if_the_failure_was_too_rare_for_a_pass_to_count() {
+        let headline = |failed| {
+            let recorded = Some(FailureRate { failed, runs: 100 });
+            VariationReport { runs: 100, recorded, ..VariationReport::default() }.lines().remove(0)
+        };
+        assert_eq!(headline(5), "Ok: not reproduced in 100 variations.");
+        assert_eq!(headline(4), "Ok, but this may be luck: not reproduced in 100 variations.");
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub(super) use crate::verdict::known::triage;
 use crate::warnings::Warning;
 
 /// The reason for the verdict *unknown* if all checkers were vacuous.
-pub const NOTHING_CHECKED: &str = "no checker had anything to check";
+const NOTHING_CHECKED: &str = "no checker had anything to check";
 
 /// The facts about a run that decide whether the checkers' results can be trusted.
 pub(super) struct Circumstances<'a> {

@@ -146,8 +146,6 @@ pub struct RecordedFailure {
     pub command: String,
     /// Whether it was shrunk to the end, so that it needs each of its faults.
     pub shrunk: bool,
-    /// Whether a sweep has reduced it: removed the faults that a few reruns showed to be needless.
-    pub reduced: bool,
     /// The [digest of its scenario](crate::Scenario::settings_digest), which shows later edits.
     pub settings: Option<String>,
     /// How many of its variations failed when it was shrunk.
@@ -389,8 +387,6 @@ impl Object for RecordedFailure {
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);
 
         keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
-        keys.key("reduced", "a sweep has removed some of its faults or steps")
-            .omit_default(&mut self.reduced, FLAG);
         keys.key("settings", "the digest of the rest of this file")
             .omit_none(&mut self.settings, TEXT);
         keys.key("variations", "how many variations of the run failed")

@@ -15,6 +15,7 @@ pub mod book;
 mod cluster;
 mod codec;
 mod comment;
+mod defaults;
 mod distribution;
 mod entries;
 mod error;
@@ -94,7 +95,7 @@ use crate::reading::{parse_tree, read};
 use crate::roles::NAMED_ROLES;
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
-use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice};
+use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice, is_built_in};
 pub use crate::values::{duration_text, parse_duration};
 use crate::values::{duration_up_to, text};
 
@@ -310,7 +311,8 @@ impl Scenario {
     /// If the path or the value is invalid.
     pub fn set(&self, change: &str) -> Result<Self, ScenarioError> {
         let systems = [self.system.description];
-        Self::parse_with(&systems, "scenario", self.to_json().as_bytes(), &[change.to_owned()])
+        let text = write::pretty(&to_value(self));
+        Self::parse_with(&systems, "scenario", text.as_bytes(), &[change.to_owned()])
     }
 
     /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or
@@ -334,9 +336,13 @@ impl Scenario {
         Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
     }
 
-    /// Writes the scenario, with all defaults spelled out. Reading it gives the same scenario.
+    /// Writes the scenario. Reading it gives the same scenario. A recorded failure has only the
+    /// values that differ from their defaults, and any other scenario has all.
     #[must_use]
     pub fn to_json(&self) -> String {
+        if self.failure.is_some() {
+            return write::pretty(&defaults::without_defaults(self));
+        }
         write::pretty(&to_value(self))
     }
 
@@ -354,6 +360,14 @@ impl Scenario {
     #[doc(hidden)]
     pub const fn host(&self) -> HostProfile {
         self.system.description.host
+    }
+
+    /// Whether its nodes are a user's implementations of `Node`. Only their messages tell what they
+    /// do.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_own_nodes(&self) -> bool {
+        self.host().can_be_stepped() && !is_built_in(self.system.description)
     }
 
     /// The time window in which random faults begin.

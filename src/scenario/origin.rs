@@ -9,12 +9,13 @@ use elara_base::system::Description;
 use serde_json::{Value, json};
 
 use crate::codec::Codec;
+use crate::defaults::without_defaults;
 use crate::entries::entries;
 use crate::error::{Document, Problem};
 use crate::json::{Json, JsonContent, shorten};
 use crate::keys::join_with_and;
 use crate::reading::{read, tree_of};
-use crate::{Scenario, ScenarioError, path_covers, schema, to_value};
+use crate::{Scenario, ScenarioError, path_covers, schema};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
 const KEYS: [&str; 13] = [
@@ -82,7 +83,7 @@ impl Scenario {
             return None;
         }
 
-        let mut settings = to_value(self);
+        let mut settings = without_defaults(self);
         settings.as_object_mut()?.retain(|key, _| KEYS.contains(&&**key));
         Some(settings)
     }

@@ -21,9 +21,7 @@ pub fn parse_tree(
     let mut tree =
         Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
     expand_short_forms(&mut tree, &mut ids);
-    if let Some(keys) = default_keys(&tree, systems) {
-        add_default_keys(&mut tree, &keys, &mut ids);
-    }
+    add_builder_keys(&mut tree, systems, &mut ids);
 
     for (index, option) in document.overrides.iter().enumerate() {
         overrides::apply(&mut tree, index, option, &mut ids)?;
@@ -32,6 +30,13 @@ pub fn parse_tree(
 
     shipped::expand(&mut tree, &mut ids);
     Ok(tree)
+}
+
+/// Adds the keys that the builder of the scenario's cluster implies, unless the scenario has them.
+pub fn add_builder_keys(tree: &mut Json, systems: &[&'static Description], ids: &mut IdAllocator) {
+    if let Some(keys) = default_keys(tree, systems) {
+        add_default_keys(tree, &keys, ids);
+    }
 }
 
 /// The system that a scenario names.

@@ -138,7 +138,7 @@ fn report_variations(
         run.verdict = report.verdict();
         run.as_expected = run.verdict == RunVerdict::Ok;
         if report.replay_doubt.is_none() {
-            run.unknown_because.extend(report.doubt());
+            run.unknown_because = Vec::from_iter(report.doubt());
         }
         run.variations = Some(report);
         return report_run(job, first, output, LogArguments::default(), program);

@@ -29,7 +29,7 @@ use elara_simulation::world::nemesis::HealScope;
 use crate::diagnosis::states::{StateTrials, complaint};
 use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
-use crate::diagnosis::{DiagnosisEffort, LossCause};
+use crate::diagnosis::{Effort, LossCause};
 use crate::failure::{failure_scenario, file_stem, worst_violation};
 use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
@@ -268,8 +268,7 @@ fn explain(
 
     let diagnose = |trials: &StateTrials<'_>| {
         let cause = LossCause::reduced(trials, &scenario, losses::of_run(&scenario, &first))?;
-        let diagnosed =
-            if cause.has_faulty_disk() { None } else { cause.diagnose(DiagnosisEffort::Whole) };
+        let diagnosed = if cause.has_faulty_disk() { None } else { cause.diagnose(Effort::Whole) };
         Some(diagnosed.unwrap_or_else(|| {
             let finding = unexplained(subject, case, &cause, trials, &failure.checker);
             let losses = case.crash.loses.clone();

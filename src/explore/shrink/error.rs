@@ -30,6 +30,27 @@ pub enum ShrinkError {
     Stopped,
 }
 
+impl ShrinkError {
+    /// The result of shrinking a `run` that is known to fail, for a report that goes on without it.
+    /// Only an error of the scenario or of the machine remains one. If the nodes have proved not to
+    /// be deterministic, `run` records that.
+    pub(crate) fn absorb<T>(
+        result: Result<T, Self>,
+        run: &mut RunReport,
+    ) -> Result<Option<T>, RunError> {
+        match result {
+            Ok(value) => return Ok(Some(value)),
+            Err(Self::Run(error)) => return Err(error),
+            Err(Self::NotDeterministic(other)) => run.difference = other.difference,
+            Err(Self::DoesNotFail { .. }) => {
+                run.difference = Some("only the first one has the violation".to_owned());
+            }
+            Err(Self::TraceFull(_) | Self::Stopped) => {}
+        }
+        Ok(None)
+    }
+}
+
 impl fmt::Display for ShrinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

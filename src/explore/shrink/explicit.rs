@@ -13,7 +13,6 @@ use elara_crash_test::reduction::reduce;
 use elara_run::options::RunOptions;
 use elara_run::report::FaultSpan;
 use elara_run::run_valid;
-use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::world::cluster::NodeName;
@@ -123,7 +122,7 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
 
 /// Replaces a random network by a reliable one and a short list of *fates*: the single messages
 /// that must be lost, delayed, duplicated or damaged for the failure. Returns whether it did.
-pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System) -> bool {
+pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>) -> bool {
     let random = shrinker.best.clone();
     let network = &random.scenario.network;
     let Distribution::Constant(delay) = constant(network.link.delay) else { return false };
@@ -132,13 +131,14 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     }
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_valid(system, &random.scenario, &options, shrinker.options.stop);
+    let run =
+        run_valid(shrinker.runner.system(), &random.scenario, &options, shrinker.options.stop);
     let Some(run) = shrinker.runner.or_end(run.map_err(ShrinkError::Run)) else { return false };
 
     let mut explicit = network.without_randomness(delay);
     let end = Instant::from_nanos(run.virtual_ns);
     explicit.fates = fates_from_trace(&run.recording.trace, random.scenario.cluster.size(), end);
-    if system.description().host.has_slow_events() && explicit.fates.len() > FATES_OF_PROGRAMS_MAX {
+    if random.scenario.host().has_slow_events() && explicit.fates.len() > FATES_OF_PROGRAMS_MAX {
         return false;
     }
 

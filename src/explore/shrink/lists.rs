@@ -1,5 +1,4 @@
-//! Removes items from a scenario's lists, except operations: patterns that are off, faults, fates
-//! of messages, clients and nodes.
+//! Removes faults, fates of messages, and clients from a scenario.
 
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use elara_scenario::Scenario;
 use elara_simulation::client::workload::Routing;
 use elara_simulation::world::network::fates::LinkEnd;
 
-use crate::shrink::node_removal::{map_link_ends, without_node};
+use crate::shrink::nodes::map_link_ends;
 use crate::shrink::{ScenarioEdit, Shrinker};
 
 /// The maximal number of clients to merge. Merging tries each pair, which takes too long with more.
@@ -29,13 +28,6 @@ pub(super) fn remove_random_faults(shrinker: &mut Shrinker<'_>) -> bool {
     let faults = shrinker.best().faults.iter().cloned();
     let (random, stated): (Vec<_>, Vec<_>) = faults.partition(|fault| fault.can_be_held_back);
     shrinker.minimize(&random, |scenario, kept| scenario.faults = [stated.clone(), kept].concat())
-}
-
-/// Switches the system's design patterns on again if the failure does not need them off. Returns
-/// whether it restored any.
-pub(super) fn restore_patterns(shrinker: &mut Shrinker<'_>) -> bool {
-    let all = shrinker.best().without.clone();
-    shrinker.minimize(&all, |scenario, kept| scenario.without = kept)
 }
 
 /// Removes the listed losses, delays and other fates of single messages that the failure does not
@@ -137,44 +129,7 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
     without_client(&merged, from)
 }
 
-/// Removes the nodes that the failure does not need. A system that elects leaders never shrinks to
-/// two nodes, because both would have to be up. Returns whether it removed any.
-pub(super) fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
-    let elects_leaders = !shrinker.report().overview.leaders.is_empty();
-    let nodes = |shrinker: &Shrinker<'_>| shrinker.best().cluster.nodes().collect::<Vec<_>>();
-
-    // Pairs first, so that an odd number of voters stays odd.
-    let all = nodes(shrinker);
-    let mut pairs = Vec::new();
-    if !elects_leaders || all.len() != 4 {
-        for &one in all.iter().rev() {
-            for &other in all.iter().rev().filter(|&&other| other < one) {
-                pairs.extend(also_with_extra_time(move |scenario| {
-                    without_node(&without_node(scenario, one)?, other)
-                }));
-            }
-        }
-    }
-    let changed = shrinker.apply_first(&pairs);
-
-    let all = nodes(shrinker);
-    let mut singles = Vec::new();
-    if !elects_leaders || all.len() != 3 {
-        for &node in all.iter().rev() {
-            singles.extend(also_with_extra_time(move |scenario| without_node(scenario, node)));
-        }
-    }
-    shrinker.apply_first(&singles) || changed
-}
-
-/// The edit, and the same edit with extra time.
-fn also_with_extra_time(
-    change: impl Fn(&Scenario) -> Option<Scenario> + Copy + Sync + 'static,
-) -> [ScenarioEdit; 2] {
-    [Box::new(change), Box::new(move |scenario| change(scenario).map(with_extra_time))]
-}
-
-fn with_extra_time(mut scenario: Scenario) -> Scenario {
+pub(super) fn with_extra_time(mut scenario: Scenario) -> Scenario {
     scenario.duration += EXTRA_TIME;
     scenario
 }

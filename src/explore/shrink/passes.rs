@@ -1,8 +1,10 @@
 //! The order of the passes: see the diagram in [`shrink`](crate::shrink).
 
-use elara_run::systems::System;
+use elara_run::report::RunReport;
 
-use crate::shrink::{Shrinker, explicit, lists, operations, roles, simplify, slow, steps, times};
+use crate::shrink::{
+    Shrinker, explicit, forms, lists, nodes, operations, roles, simplify, slow, steps, times,
+};
 use crate::trials::has_script;
 
 /// The maximal number of rounds, in case two edits undo each other.
@@ -16,16 +18,53 @@ const SEEDS_FOR_LISTS: u64 = 16;
 /// The number of seeds for any candidate if the nodes are real programs.
 const SEEDS_OF_PROGRAMS: u64 = 2;
 
-/// Runs all shrinking passes that are worth their time for this system.
-pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
-    if shrinker.best().steps.is_some() {
-        return steps::run_passes(shrinker);
+/// Runs all passes, on the [form](forms) that explains the failure best. `whole` is the original
+/// run.
+pub(super) fn run_all(shrinker: &mut Shrinker<'_>, whole: &RunReport) {
+    let has_own_nodes = shrinker.best().has_own_nodes();
+    if shrinker.best().steps.is_some() && (has_own_nodes || !forms::try_times(shrinker, whole)) {
+        // The recovery phase of a long list may go another way as steps, where that of a short one
+        // does not.
+        forms::try_steps(shrinker);
+        steps::run_passes(shrinker);
+        if forms::try_steps(shrinker) {
+            steps::run_passes(shrinker);
+        }
+
+        let listed = shrinker.best.clone();
+        if has_own_nodes && forms::may_lack_fsync(shrinker) && forms::try_times(shrinker, whole) {
+            run_timed(shrinker);
+            if !forms::may_lack_fsync(shrinker) || shrinker.runner.must_stop() {
+                shrinker.restart_from(listed);
+            }
+        }
+        return;
+    }
+
+    // A run that is stuck has many events, and only a short one is worth trying as steps.
+    let is_liveness = shrinker.violation().property.is_liveness();
+    let timed = shrinker.best.clone();
+    if !is_liveness && forms::try_steps(shrinker) {
+        steps::run_passes(shrinker);
+        if !forms::mostly_waits(shrinker.best()) || shrinker.runner.must_stop() {
+            return;
+        }
+        shrinker.restart_from(timed);
     }
 
     // A long run may lose its failure with any change, so the plain order gets a second chance.
     try_fifo_tasks(shrinker);
-    run_timed(shrinker, system);
+    run_timed(shrinker);
     try_fifo_tasks(shrinker);
+
+    // A long timed run often goes another way without its times, where its shrunk form does not.
+    let timed = shrinker.best.clone();
+    if forms::try_steps(shrinker) {
+        steps::run_passes(shrinker);
+        if forms::mostly_waits(shrinker.best()) || shrinker.runner.must_stop() {
+            shrinker.restart_from(timed);
+        }
+    }
 }
 
 /// Tries to run async tasks first in, first out, as tokio does. If the run still fails, the failure
@@ -37,16 +76,16 @@ fn try_fifo_tasks(shrinker: &mut Shrinker<'_>) {
 }
 
 /// The passes for a run whose faults and operations have times.
-fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
+fn run_timed(shrinker: &mut Shrinker<'_>) {
     explicit::fix_roles(shrinker);
     // A test script may rely on all that the scenario states, so only random faults can go.
-    if has_script(system) {
+    if has_script(shrinker.runner.system()) {
         shrinker.apply(explicit::fix_stream_ids);
         while lists::remove_random_faults(shrinker) {}
         return;
     }
 
-    if system.description().host.has_slow_events() {
+    if shrinker.best().host().has_slow_events() {
         shrinker.seeds_max = SEEDS_OF_PROGRAMS;
         slow::cut(shrinker);
     }
@@ -55,12 +94,12 @@ fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     if shrinker.best().host().has_slow_start() {
         slow::finish(shrinker);
     } else {
-        run_passes(shrinker, system);
+        run_passes(shrinker);
     }
 }
 
 /// The passes for runs that take milliseconds once they are short.
-fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
+fn run_passes(shrinker: &mut Shrinker<'_>) {
     while times::drop_end(shrinker) {}
     shrinker.apply_all(explicit::faults_and_operations(shrinker));
 
@@ -80,7 +119,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     if explicit::fix_losses(shrinker) {
         run_rounds(shrinker);
     }
-    if explicit::fix_message_fates(shrinker, system) {
+    if explicit::fix_message_fates(shrinker) {
         run_rounds(shrinker);
     }
 
@@ -103,13 +142,12 @@ fn run_rounds(shrinker: &mut Shrinker<'_>) {
         let passes = [
             simplify::environment,
             simplify::lower_custom_limits,
-            lists::restore_patterns,
             lists::remove_fates,
             lists::remove_faults,
             times::remove_idle_time,
             operations::remove_unneeded,
             lists::remove_clients,
-            lists::remove_nodes,
+            nodes::remove,
             times::drop_end,
             simplify::faults,
         ];

@@ -2,22 +2,32 @@
 //!
 //! It must have the same failure, or shrinking could slide from one bug to another. [`Trials`]
 //! tests that. The further conditions here keep the result a fair proof of the same bug.
+//!
+//! A run may also fail because its settings are impossible, as with a network that loses nearly
+//! everything. Its record would still fail after the fix. So new settings get a *control run*
+//! without faults and operations, in which the nodes must not get stuck.
 
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use elara_base::history::{Phase, functions};
 use elara_base::primitives::sorted::SortedSet;
+use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, Severity, ViolationReport, ViolationStatus};
+use elara_run::report::{FailureId, RunReport, Severity, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
+use elara_run::{RunError, RunErrorKind, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_workloads::proof::is_still_read;
 
+use crate::failure::switched_off;
 use crate::shrink::steps::is_among_steps;
-use crate::shrink::{ShrinkError, ShrinkOptions};
-use crate::trials::{Ended, MakeCandidate, StopRequest, Trial, TrialBudget, TrialVerdict, Trials};
+use crate::shrink::{ShrinkError, ShrinkOptions, remove_performance_goals};
+use crate::trials::{
+    Ended, MakeCandidate, StopRequest, Trial, TrialBudget, TrialVerdict, Trials, has_script,
+};
 
 /// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is
 /// not simpler, and may never end.
@@ -26,6 +36,9 @@ const EVENTS_GROWTH_MAX: u64 = 4;
 const EVENTS_LIMIT_MIN: u64 = 200_000;
 /// The events by which other steps may exceed those of the best run.
 const SPARE_EVENTS: u64 = 20;
+
+/// The time of a control run before its recovery phase.
+const CONTROL_DURATION: Duration = Duration::from_secs(1);
 
 /// A failing scenario, and its run up to the violation.
 #[derive(Clone, Debug)]
@@ -66,10 +79,18 @@ impl FailingRun {
             with_all = Some(Self { scenario: scenario.clone(), report });
         }
 
+        // Whether data counts as lost depends on all that clients do in the recovery phase, also
+        // for the other checkers.
         let mut only = scenario.clone();
-        // The explanation of the record must still know which checkers do not fit the system.
-        if !matches!(&only.checks, Checks::AllBut(off) if !off.iter().any(|name| name == checker)) {
+        if violation_by(whole, checker).is_none_or(|found| found.severity() != Severity::DataLoss) {
             only.checks = Checks::Only(vec![checker.to_owned()]);
+        }
+        if !checks_performance(checker) {
+            remove_performance_goals(&mut only);
+        }
+
+        if with_all.is_some() && only == *scenario {
+            return Ok(with_all);
         }
 
         let found = with_all.as_ref().and_then(|failing| violation_by(&failing.report, checker));
@@ -87,6 +108,33 @@ impl FailingRun {
             Ok(_) => with_all,
             Err(Ended) => None,
         })
+    }
+
+    /// Gives the scenario the checkers of the `original` one again, if it still fails with them.
+    /// After an edit of the code, the bug may break another rule.
+    pub fn restore_checkers(
+        &mut self,
+        system: &dyn System,
+        original: &Scenario,
+        failure: &FailureId,
+    ) -> Result<(), RunError> {
+        let mut scenario = Scenario { checks: original.checks.clone(), ..self.scenario.clone() };
+        if !checks_performance(&failure.checker) {
+            remove_performance_goals(&mut scenario);
+        }
+        if scenario == self.scenario || scenario.validate().is_err() {
+            return Ok(());
+        }
+
+        match run_valid(system, &scenario, &up_to_violation(&failure.checker), &|| false) {
+            Ok(report) if report.violation_of(failure).is_some() => {
+                *self = Self { scenario, report }
+            }
+            Err(error) if error.kind == RunErrorKind::Machine => return Err(error),
+            // The checker may be one that the user has asked for in addition.
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Whether the run follows an explicit list of steps, and ends before the recovery phase that
@@ -127,47 +175,73 @@ pub(super) struct CandidateRunner<'a> {
     checker: &'a str,
     options: &'a ShrinkOptions<'a>,
     run_options: RunOptions,
-    /// Whether the original scenario passes with all patterns on. If so, candidates must too.
-    /// Otherwise they may fail for another reason, such as a checker that does not fit the shrunk
-    /// scenario.
-    needs_ablations: bool,
-    /// Whether the original run [fails among its steps](is_among_steps).
+    /// The scenario of the original run, with all its checkers.
+    original: &'a Scenario,
+    /// Whether the nodes get stuck even in the control run of that scenario.
+    is_original_stuck: OnceLock<bool>,
+    /// The event limit of a candidate, unless it must fail among its steps.
+    events_max: u64,
+    /// Whether the first run of the current form [fails among its steps](is_among_steps).
     fails_among_steps: bool,
-    /// Whether the original run also ends before its recovery phase. The time alone cannot tell,
-    /// because that phase begins at the time of the last step.
+    /// Whether that run also ends before its recovery phase. The time alone cannot tell, because
+    /// that phase begins at the time of the last step.
     ends_among_steps: bool,
-    /// The virtual time and the events of the original run, until its violation.
+    /// The virtual time and the events of that run, until its violation.
     original_length: (u64, u64),
     /// The error that ends the search, because its result would mean nothing.
     error: OnceLock<ShrinkError>,
 }
 
 impl<'a> CandidateRunner<'a> {
-    /// A runner for simpler forms of the `original` run. `None` if the search must stop.
+    /// A runner for simpler forms of the run `first`. The whole run of the `original` scenario has
+    /// this many `events`.
     pub fn new(
         trials: &'a Trials<'a>,
-        original: &FailingRun,
+        original: &'a Scenario,
+        events: u64,
+        first: &FailingRun,
         options: &'a ShrinkOptions<'a>,
-    ) -> Option<Self> {
+    ) -> Self {
         let checker = &trials.failure.expect("shrinking looks for one failure").checker;
-        let scenario = &original.scenario;
         let mut runner = Self {
             trials,
             checker,
             options,
             run_options: up_to_violation(checker),
-            needs_ablations: false,
-            fails_among_steps: fails_among_steps(&original.report, checker),
-            ends_among_steps: original.ends_among_steps(),
-            original_length: (original.report.virtual_ns, original.report.events),
+            original,
+            is_original_stuck: OnceLock::new(),
+            events_max: (events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN),
+            fails_among_steps: false,
+            ends_among_steps: false,
+            original_length: (0, 0),
             error: OnceLock::new(),
         };
+        runner.compare_with(first);
+        runner
+    }
 
-        if !scenario.without.is_empty() {
-            runner.needs_ablations = !runner.fails_with_patterns(scenario, options.stop).ok()?;
+    /// Requires later candidates to fail in the same phase as this run, and no later.
+    pub fn compare_with(&mut self, first: &FailingRun) {
+        self.fails_among_steps = fails_among_steps(&first.report, self.checker);
+        self.ends_among_steps = first.ends_among_steps();
+        self.original_length = (first.report.virtual_ns, first.report.events);
+        self.run_options.events_max = Some(self.events_max);
+    }
+
+    /// Runs another form of the failure. `None` if it is invalid, or does not fail.
+    pub fn run_other_form(&self, scenario: Scenario) -> Option<FailingRun> {
+        if self.must_stop() || scenario.validate().is_err() {
+            return None;
         }
 
-        Some(runner)
+        let options = RunOptions { events_max: Some(self.events_max), ..self.run_options.clone() };
+        let trial = self.trials.run(&scenario, &options).ok()?;
+        let fails = trial.run.stopped.is_none() && has_new_failure(&trial, self.checker);
+        fails.then_some(FailingRun { scenario, report: trial.run })
+    }
+
+    pub const fn system(&self) -> &'a dyn System {
+        self.trials.system
     }
 
     /// The number of runs: the original one and the candidates.
@@ -177,11 +251,6 @@ impl<'a> CandidateRunner<'a> {
 
     pub const fn checker(&self) -> &str {
         self.checker
-    }
-
-    /// Limits later runs to a multiple of this number of events.
-    pub fn limit_events(&mut self, events: u64) {
-        self.run_options.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN));
     }
 
     /// Whether the search must end, because its budget is spent or there was an error.
@@ -214,7 +283,7 @@ impl<'a> CandidateRunner<'a> {
                 if failing.visibility(self.checker) < visibility {
                     return Ok(None);
                 }
-                Ok(self.is_fair(&failing, cancel)?.then_some(failing))
+                Ok(self.is_fair(&failing, best, cancel)?.then_some(failing))
             })?;
 
         if self.fails_among_steps {
@@ -239,7 +308,7 @@ impl<'a> CandidateRunner<'a> {
     /// the repetition differs, the search ends.
     pub fn run_with_trace(&self, failing: &FailingRun) -> Option<RunReport> {
         let options = RunOptions { keep_trace: true, ..self.run_options.clone() };
-        let system = self.trials.system;
+        let system = self.system();
         let repeater = Repeater { system, scenario: &failing.scenario, stop: self.options.stop };
         self.or_end(repeat(repeater, &mut failing.report.clone(), &options))?
     }
@@ -249,16 +318,25 @@ impl<'a> CandidateRunner<'a> {
         result.map_err(|error| self.error.get_or_init(|| error)).ok()
     }
 
-    /// Whether a candidate that has the failure shows the same bug as the original run.
-    fn is_fair(&self, failing: &FailingRun, cancel: StopRequest<'_>) -> Result<bool, Ended> {
+    /// Whether a candidate that has the failure shows the same bug as the `best` run.
+    fn is_fair(
+        &self,
+        failing: &FailingRun,
+        best: &FailingRun,
+        cancel: StopRequest<'_>,
+    ) -> Result<bool, Ended> {
+        // A node that a removed fault had kept down may be switched off instead: a new fault.
+        let has_new_fault = switched_off(&failing.report) > switched_off(&best.report);
+
         // A new failure must not shrink to a known one.
         Ok(violation_by(&failing.report, self.checker).is_some()
             && (!self.fails_among_steps || fails_among_steps(&failing.report, self.checker))
             && (!self.ends_among_steps || failing.ends_among_steps())
             && !self.is_longer(failing)
+            && !has_new_fault
             // Few candidates fail, so only those are validated.
             && failing.scenario.validate().is_ok()
-            && !(self.needs_ablations && self.fails_with_patterns(&failing.scenario, cancel)?))
+            && !self.has_impossible_settings(&failing.scenario, &best.scenario, cancel)?)
     }
 
     /// Whether a run takes more time and more events than the original. Either alone may grow: a
@@ -271,16 +349,55 @@ impl<'a> CandidateRunner<'a> {
         ends_at_violation && report.virtual_ns > virtual_ns && report.events > events
     }
 
-    /// Whether the checker finds any violation with all patterns on, even that of another failure:
-    /// a record must pass with them.
-    fn fails_with_patterns(
+    /// Whether the nodes get stuck in a candidate's control run, though not in the original's.
+    fn has_impossible_settings(
         &self,
-        scenario: &Scenario,
+        candidate: &Scenario,
+        best: &Scenario,
         cancel: StopRequest<'_>,
     ) -> Result<bool, Ended> {
-        let sound = Scenario { without: Vec::new(), ..scenario.clone() };
-        let trial = self.trials.run_until(&sound, &self.run_options, cancel)?;
-        Ok(violation_by(&trial.run, self.checker).is_some())
+        // These failures keep their settings, or rely on their faults and their load.
+        if candidate.host().has_slow_start()
+            || has_script(self.system())
+            || checks_performance(self.checker)
+        {
+            return Ok(false);
+        }
+
+        let control = self.control(candidate);
+        if control == self.control(best) || !self.is_stuck(&control, cancel)? {
+            return Ok(false);
+        }
+
+        if self.is_original_stuck.get().is_none() {
+            let is_stuck = self.is_stuck(&self.control(self.original), cancel)?;
+            self.is_original_stuck.get_or_init(|| is_stuck);
+        }
+        Ok(self.is_original_stuck.get() == Some(&false))
+    }
+
+    /// The scenario with only its settings, and with the checkers of the original one.
+    fn control(&self, scenario: &Scenario) -> Scenario {
+        let mut control = Scenario {
+            seed: self.original.seed,
+            faults: Vec::new(),
+            steps: None,
+            skips_impossible_steps: false,
+            duration: CONTROL_DURATION,
+            checks: self.original.checks.clone(),
+            ..scenario.clone()
+        };
+        control.workload.script = Some(Vec::new());
+        control.network.fates.clear();
+        control.cluster.roles.clear();
+        remove_performance_goals(&mut control);
+        control
+    }
+
+    fn is_stuck(&self, scenario: &Scenario, cancel: StopRequest<'_>) -> Result<bool, Ended> {
+        let options = RunOptions { events_max: Some(self.events_max), ..RunOptions::default() };
+        let Trial { run, .. } = self.trials.run_until(scenario, &options, cancel)?;
+        Ok(run.conclusive_violations().any(|found| found.property.is_liveness()))
     }
 }
 
@@ -295,7 +412,7 @@ fn up_to_violation(checker: &str) -> RunOptions {
 }
 
 /// Whether a trial has the failure, and the scenario does not list that as known.
-pub(super) fn has_new_failure(trial: &Trial, checker: &str) -> bool {
+fn has_new_failure(trial: &Trial, checker: &str) -> bool {
     trial.verdict == TrialVerdict::Reproduced && violation_by(&trial.run, checker).is_some()
 }
 

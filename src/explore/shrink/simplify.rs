@@ -35,7 +35,9 @@ pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
         edit(remove_loss),
         edit(constant_network_delay),
     ]);
-    raise_loss(shrinker) || changed
+    // Correct nodes may make no progress on such a network either.
+    let may_raise = !shrinker.violation().property.is_liveness();
+    (may_raise && raise_loss(shrinker)) || changed
 }
 
 /// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need
@@ -416,12 +418,15 @@ pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
         edit(|scenario| scenario.faults.sort_by_key(|fault| fault.at)),
         edit(|scenario| scenario.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
         edit(|scenario| scenario.seed = 1),
-        // Listed losses need no odds.
-        edit(|scenario| {
-            let DiskOptions { survival, tearing, .. } = DiskOptions::of(scenario.disk.file_system);
-            scenario.disk = DiskOptions { survival, tearing, ..scenario.disk };
-        }),
+        edit(default_loss_rates),
     ]);
+}
+
+/// Resets the chances that unsynced data survives or is torn. They do not matter if a scenario
+/// lists its losses, or has none.
+pub(super) fn default_loss_rates(scenario: &mut Scenario) {
+    let DiskOptions { survival, tearing, .. } = DiskOptions::of(scenario.disk.file_system);
+    scenario.disk = DiskOptions { survival, tearing, ..scenario.disk };
 }
 
 /// Renames the keys of the script to 0, 1, 2 and so on.

@@ -1,8 +1,9 @@
 //! Shrinks a list of steps.
 //!
 //! ```text
-//!   halves, quarters ... single steps -> a step with its effects -> nodes -> shortcuts
-//!       -> any range -> any two steps -> the plainest order
+//!   all steps of a node, a client or a kind -> halves, quarters ... single steps
+//!       -> a step with its effects -> nodes -> shortcuts -> any range -> any two steps
+//!       -> the plainest order -> the lost messages that matter
 //! ```
 //!
 //! A delivery whose message is no longer sent takes an earlier one of its kind, so whole terms can
@@ -11,18 +12,17 @@
 //!
 //! Source: Scott et al. 2016, *Minimizing Faulty Executions of Distributed Systems*.
 
-mod nodes;
 mod trace;
 
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
-use elara_run::report::RunReport;
+use elara_run::report::{Fact, RunReport};
 use elara_scenario::Scenario;
-use elara_simulation::client::step::{Firings, MessageName, PlayedStep, Step};
+use elara_simulation::client::step::{Firings, MessageGroup, MessageName, PlayedStep, Step};
 
 use crate::shrink::forms::length_of;
-pub(super) use crate::shrink::steps::nodes::renamed;
 pub(super) use crate::shrink::steps::trace::from_trace;
-use crate::shrink::{Shrinker, lists, simplify};
+use crate::shrink::{Shrinker, nodes, simplify};
 
 /// The passes that try all pairs of steps are for lists of at most this length.
 const SHORT_LIST_MAX: usize = 64;
@@ -31,12 +31,13 @@ const SHORT_LIST_MAX: usize = 64;
 pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     simplify::remove_randomness(shrinker);
     remove_silent_timers(shrinker);
+    remove_classes(shrinker);
     remove_pieces(shrinker);
-    lists::restore_patterns(shrinker);
     simplify::environment(shrinker);
 
     // The costly passes wait until the cheap ones are done.
-    let passes = [remove_pieces, remove_nodes, take_shortcuts, remove_ranges_and_pairs];
+    let passes =
+        [remove_pieces, remove_classes, remove_nodes, take_shortcuts, remove_ranges_and_pairs];
     loop {
         while passes.iter().any(|pass| pass(shrinker)) {}
         simplify_restarts(shrinker);
@@ -45,15 +46,11 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
             break;
         }
     }
-
-    // Three nodes of which one is called n5 would look like a part of a cluster.
-    let names = shrinker.original.cluster.names[..shrinker.best().cluster.size()].to_vec();
-    if shrinker.best().cluster.regions.is_empty() && shrinker.best().cluster.is_uniform() {
-        shrinker.apply(move |scenario| scenario.cluster.names.clone_from(&names));
-    }
+    name_lost_messages(shrinker);
 
     let duration = length_of(shrinker.report());
     shrinker.apply(move |scenario| scenario.duration = duration);
+    shrinker.apply(simplify::default_loss_rates);
     list_played(shrinker);
 }
 
@@ -138,6 +135,80 @@ fn remove_silent_timers(shrinker: &mut Shrinker<'_>) {
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
 }
 
+/// A set of steps that a failure may not need at all.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum StepClass {
+    Node(NodeId),
+    Restarts,
+    Actions,
+    Reconfigurations,
+    Stalls,
+    Copies,
+    Client(u32),
+    Messages(&'static str),
+}
+
+impl StepClass {
+    /// The classes to which a step belongs.
+    fn of(step: &Step) -> impl Iterator<Item = Self> {
+        let own = match *step {
+            Step::Deliver(message) if message.is_copy => Some(Self::Copies),
+            Step::Deliver(message) => Some(Self::Messages(message.kind)),
+            Step::Request { client, .. } | Step::Retry { client, .. } => Some(Self::Client(client)),
+            Step::Restart { .. } => Some(Self::Restarts),
+            Step::Action { .. } => Some(Self::Actions),
+            Step::Reconfigure { .. } => Some(Self::Reconfigurations),
+            Step::Stall { .. } | Step::Resume { .. } => Some(Self::Stalls),
+            Step::Timer { .. } | Step::Lose(_) | Step::Reconnect(_) | Step::Wait(_) => None,
+        };
+        own.into_iter().chain(step.node().map(Self::Node))
+    }
+}
+
+/// Tries the list without each class of steps. Such steps are spread over the whole list, and often
+/// depend on each other. Returns whether it has become shorter.
+fn remove_classes(shrinker: &mut Shrinker<'_>) -> bool {
+    let classes: SortedSet<StepClass> = played(shrinker).iter().flat_map(StepClass::of).collect();
+
+    let mut is_shorter = false;
+    for class in classes {
+        is_shorter |= at_each_position(shrinker, usize::MAX, |steps, _| {
+            let rest = without(steps, |at| StepClass::of(&steps[at]).any(|own| own == class));
+            (rest.len() < steps.len()).then_some(rest)
+        });
+    }
+    is_shorter
+}
+
+/// Replaces a last step that loses all messages by steps that lose only those which matter.
+fn name_lost_messages(shrinker: &mut Shrinker<'_>) {
+    let mut steps = played(shrinker);
+    if steps.pop() != Some(Step::Lose(None)) || shrinker.runner.must_stop() {
+        return;
+    }
+    let Some(traced) = shrinker.runner.run_with_trace(&shrinker.best) else { return };
+
+    let loss = traced.overview.played.steps.iter().flatten().last().expect("it has that step");
+    let events = traced.recording.events_from(loss.first_event).iter();
+    let groups = events.map_while(|event| match (&event.fact, event.node) {
+        (&Fact::Lost { to, kind, .. }, Some(from)) => {
+            Some(MessageGroup { from, to: NodeId(to.0), kind })
+        }
+        _ => None,
+    });
+    let groups: SortedSet<MessageGroup> = groups.collect();
+
+    let losses: Vec<Step> = groups.into_iter().map(|group| Step::Lose(Some(group))).collect();
+    let store = move |scenario: &mut Scenario, kept| {
+        scenario.steps = Some([steps.clone(), kept].concat());
+    };
+    let mut all = shrinker.best().clone();
+    store(&mut all, losses.clone());
+    if shrinker.keep_first([all]) {
+        shrinker.minimize(&losses, store);
+    }
+}
+
 /// Removes ever smaller, overlapping pieces of the list, and then each step with its effects.
 /// Returns whether the list has become shorter.
 fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
@@ -155,7 +226,7 @@ fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
 /// Removes nodes, or else hands their steps to other nodes. Returns whether fewer remain.
 fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
     list_played(shrinker);
-    lists::remove_nodes(shrinker) || nodes::merge(shrinker)
+    nodes::remove(shrinker)
 }
 
 /// Replaces two steps by one. A client asks the right node at once, and a node learns from any
@@ -278,9 +349,37 @@ fn in_order(steps: &[Step], order: &[usize]) -> Vec<Step> {
 }
 
 /// The list without some positions.
-fn without(steps: &[Step], mut is_removed: impl FnMut(usize) -> bool) -> Vec<Step> {
+pub(super) fn without(steps: &[Step], mut is_removed: impl FnMut(usize) -> bool) -> Vec<Step> {
     let order: Vec<usize> = (0..steps.len()).filter(|&position| !is_removed(position)).collect();
     in_order(steps, &order)
+}
+
+/// The steps with new ids for all nodes, and without those of a node that gets none.
+pub(super) fn renamed(steps: &[Step], new_id: impl Fn(NodeId) -> Option<NodeId>) -> Vec<Step> {
+    let mut steps = steps.to_vec();
+    let is_kept: Vec<bool> = steps.iter_mut().map(|step| rename(step, &new_id)).collect();
+    without(&steps, |position| !is_kept[position])
+}
+
+/// Gives the nodes of a step their new ids. Returns whether the step still makes sense.
+fn rename(step: &mut Step, new_id: impl Fn(NodeId) -> Option<NodeId>) -> bool {
+    if let Step::Reconfigure { members, .. } = step {
+        members.retain(|member| new_id(*member).is_some());
+    }
+    for node in step.nodes_mut() {
+        let Some(id) = new_id(*node) else { return false };
+        *node = id;
+    }
+
+    match step {
+        Step::Deliver(MessageName { from, to, .. }) | Step::Reconnect([from, to]) => from != to,
+        Step::Reconfigure { members, .. } => {
+            members.sort_unstable();
+            members.dedup();
+            !members.is_empty()
+        }
+        _ => true,
+    }
 }
 
 /// The list without the first of two steps, and with a new one in place of the second.

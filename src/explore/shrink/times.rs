@@ -55,7 +55,7 @@ pub(super) fn drop_end(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// The edit that ends a slow run soon after this time. Only the recovery phase follows.
-pub(crate) fn end_soon_after(violation: Instant) -> ScenarioEdit {
+pub(super) fn end_soon_after(violation: Instant) -> ScenarioEdit {
     let end = round_up(violation.since(Instant::ZERO) + SLACK, Duration::from_millis(100));
     Box::new(move |scenario| {
         if scenario.duration < end + SAVING_MIN {

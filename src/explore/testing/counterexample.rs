@@ -1,5 +1,5 @@
 //! The message of a test that has found a violation: the explanation, the shrunk counterexample,
-//! and the command that replays it. With the lines of the test runner, it fits on one screen.
+//! and the command that replays it.
 
 #![allow(clippy::disallowed_types, reason = "shrinking may be limited by the wall clock")]
 
@@ -8,29 +8,21 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
 use elara_base::command_line::quoted;
-use elara_base::words::count_of;
 use elara_crash_test::this_test::{command_of_this_test, test_name};
 use elara_explanation::Explanation;
 use elara_run::RunError;
-use elara_run::pool::Pool;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;
 
+use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
-use crate::failure_text::{FailureText, also_violated};
-use crate::reduction::ReducedRun;
-use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
+use crate::failure_text::FailureText;
+use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Smallest};
 use crate::testing::{
     COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record, chosen_seed,
 };
-
-/// The lines of the explanation of a shrunk run.
-const EXPLANATION_LINES_MAX: usize = 18;
-/// The faults that are listed. The saved file has all.
-const FAULTS_MAX: usize = 4;
 
 /// The work that a test may spend on shrinking its failure.
 #[derive(Clone, Copy, Debug)]
@@ -55,34 +47,25 @@ pub(super) fn report(
     budget: ShrinkBudget,
 ) -> String {
     if let Some(file) = chosen_record() {
-        let explanation = explain_run(system, scenario, &mut run, None).join("\n");
+        let explanation = explain_run(system, scenario, &mut run).join("\n");
         return format!("{explanation}\nthis is the run of {file}");
     }
 
     run.replay = test_command(SEED_VARIABLE, &run.seed.to_string());
-    let (mut lines, smaller) = match try_shrink(system, scenario, &mut run, budget) {
-        Ok(Some(shrunk)) => (shrunk_lines(&shrunk), Some((shrunk.scenario, shrunk.file_name))),
-        not_shrunk => {
-            let (reduced, error) =
-                match not_shrunk.and_then(|_| reduce(system, scenario, &run, budget)) {
-                    Ok(reduced) => (reduced, None),
-                    Err(error) => (None, Some(error)),
-                };
-            let record =
-                reduced.as_ref().map(|reduced| (reduced.scenario.clone(), reduced.file_name()));
-            let mut lines = explain_run(system, scenario, &mut run, reduced);
-            lines.extend(error.map(|error| format!("not shrunk: {error}")));
-            (lines, record)
-        }
+    let shrunk = try_shrink(system, scenario, &mut run, budget);
+    let mut lines = match &shrunk {
+        Ok(Some(shrunk)) => shrunk_lines(shrunk),
+        _ => explain_run(system, scenario, &mut run),
     };
+    lines.extend(shrunk.as_ref().err().map(|error| format!("not shrunk: {error}")));
     lines.extend(run.difference_notice());
 
     // proptest ends the message with a full stop, so a command must not come last.
-    if let Some((record, name)) = smaller {
-        let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{name}"));
+    if let Ok(Some(Shrunk { scenario, file_name, .. })) = shrunk {
+        let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{file_name}"));
         lines.push(format!("replay: {replay}"));
         lines.push(format!("the original run: {}", run.replay));
-        lines.push(save(system, &record, &name));
+        lines.push(save(system, &scenario, &file_name));
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
         lines.push(format!("replay: {}", run.replay));
@@ -93,46 +76,21 @@ pub(super) fn report(
 
 /// The part of the message that explains a shrunk run.
 fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
-    let mut lines = shrunk.explanation();
-    lines.extend(also_violated(&shrunk.report, &shrunk.explanation.checker));
-    // Each step of a stepped run is needed to understand the next.
-    if shrunk.after.steps.is_none() {
-        lines = shortened(lines);
-    }
-    [lines, shrunk.report.state_lines(), last_words(&shrunk.report), counterexample(shrunk)]
-        .concat()
-}
-
-/// Whether a failure may be shrunk or reduced: not in a replay, and only if it is deterministic.
-fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
-    budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none()
-}
-
-/// Reruns a failure with fewer faults, as a cheap substitute for shrinking. `None` if reruns are
-/// not allowed, or there is nothing to remove.
-fn reduce(
-    system: &dyn System,
-    scenario: &Scenario,
-    run: &RunReport,
-    budget: ShrinkBudget,
-) -> Result<Option<ReducedRun>, RunError> {
-    if !may_rerun(run, budget) {
-        return Ok(None);
-    }
-    let start = WallClock::now();
-    ReducedRun::of(system, scenario, run, Pool::default(), &|| start.elapsed() >= budget.time)
+    let mut lines = FailureText::of(&shrunk.report, Some(&shrunk.explanation)).explanation;
+    lines.extend(last_words(&shrunk.report));
+    lines.extend(shrunk.comparison());
+    lines
 }
 
 /// Shrinks a failing run within the budget, and notes in `run` if it proves not to be
-/// deterministic. `None` if it is not shrunk. Real servers never are, because each of their runs
-/// takes seconds, and a test shows no progress.
+/// deterministic. `None` if it is not shrunk, as in a replay.
 fn try_shrink(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Result<Option<Shrunk>, RunError> {
-    if !may_rerun(run, budget) || system.description().host.has_slow_start() {
+    if budget.runs == 0 || chosen_seed().is_some() || run.difference.is_some() {
         return Ok(None);
     }
 
@@ -143,17 +101,12 @@ fn try_shrink(
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
+    // Each run of real servers takes seconds, and a test shows no progress.
+    let effort = if scenario.host().has_slow_start() { Effort::Brief } else { Effort::Whole };
 
-    match shrink(system, &Scenario { seed: run.seed, ..scenario.clone() }, &options) {
-        Ok(shrunk) => return Ok(Some(shrunk)),
-        Err(ShrinkError::Run(error)) => return Err(error),
-        Err(ShrinkError::NotDeterministic(other)) => run.difference = other.difference,
-        Err(ShrinkError::DoesNotFail { .. }) => {
-            run.difference = Some("only the first one has the violation".to_owned());
-        }
-        Err(_) => {}
-    }
-    Ok(None)
+    let scenario = Scenario { seed: run.seed, ..scenario.clone() };
+    let smallest = Smallest::find(system, &scenario, &options, effort);
+    ShrinkError::absorb(smallest.and_then(|smallest| smallest.record(system, &options)), run)
 }
 
 /// The explanation of a run that has a violation, and the last words of a node that is broken.
@@ -161,10 +114,9 @@ pub(super) fn explain_run(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
-    mut reduced: Option<ReducedRun>,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        match FailureText::repeating(system, scenario, run, reduced.as_mut()) {
+        match FailureText::repeating(system, scenario, run) {
             Ok(text) => text.explanation,
             Err(error) => {
                 let mut lines = FailureText::of(run, None).explanation;
@@ -176,7 +128,7 @@ pub(super) fn explain_run(
         FailureText::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
 
-    lines.extend(last_words(reduced.as_ref().map_or(run, |reduced| &reduced.run)));
+    lines.extend(last_words(run));
     lines
 }
 
@@ -188,45 +140,6 @@ fn last_words(run: &RunReport) -> Vec<String> {
 
     let mut lines = vec![format!("{node} {}.", symptoms.state)];
     lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
-    lines
-}
-
-/// Keeps the headline, and the lines that are nearest to the violation.
-fn shortened(mut lines: Vec<String>) -> Vec<String> {
-    if lines.len() > EXPLANATION_LINES_MAX {
-        let count = lines.len() + 1 - EXPLANATION_LINES_MAX;
-        let gap = format!("({count} lines are left out; the saved run has them.)");
-        lines.splice(1..=count, [gap]);
-    }
-    lines
-}
-
-/// The size of the shrunk run, and its faults.
-fn counterexample(shrunk: &Shrunk) -> Vec<String> {
-    let Shrunk { scenario, before, after, complete, harsher, .. } = shrunk;
-    let size = |size: &Size| {
-        let schedule = size.steps.map_or((size.faults, "fault"), |steps| (steps, "step"));
-        let parts = [(size.nodes, "node"), (size.operations, "operation"), schedule];
-        parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
-    };
-    let shrunk = if *complete {
-        "shrunk".into()
-    } else {
-        format!("partly shrunk, in {},", count_of(shrunk.runs, "run"))
-    };
-    let mut lines =
-        vec![format!("counterexample: {} ({shrunk} from {})", size(after), size(before))];
-
-    let faults = scenario.faults.iter().map(|fault| format_fault(fault, &scenario.cluster));
-    lines.extend(faults.map(|fault| format!("  {fault}")));
-    if scenario.faults.len() > FAULTS_MAX {
-        let rest = scenario.faults.len() + 1 - FAULTS_MAX;
-        lines.splice(FAULTS_MAX.., [format!("  and {rest} more")]);
-    }
-
-    if !harsher.is_empty() {
-        lines.push(format!("made harsher: {}", harsher.join("; ")));
-    }
     lines
 }
 

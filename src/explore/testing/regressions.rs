@@ -85,7 +85,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         && let Some(recurrence) = Recurrence::in_run(&run, &failure.id)
     {
         let verdict = recurrence.verdict("the recorded run fails", &failure.id);
-        let mut lines = explain_run(system, scenario, &mut run, None);
+        let mut lines = explain_run(system, scenario, &mut run);
         lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
         return Ok(lines);
     }
@@ -98,7 +98,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         (_, Some((variation, mut run))) => {
             run.replay.clone_from(&failure.command);
             let record = failure_scenario(&variation, &run).expect("the variation has failed");
-            lines.extend(explain_run(system, &variation, &mut run, None));
+            lines.extend(explain_run(system, &variation, &mut run));
             lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)));
         }
     }

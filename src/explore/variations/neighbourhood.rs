@@ -15,15 +15,14 @@ use elara_base::primitives::time::Instant;
 use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
-use elara_scenario::expectations::Checks;
 use elara_simulation::client::step::{Firings, Step};
 use elara_simulation::world::fault::{Fault, Target, Trigger};
 use elara_simulation::world::options::DiskOptions;
 
 use crate::shrink::explicit::fix_stream_ids;
-use crate::shrink::for_single_run;
 use crate::shrink::roles::with_role;
 use crate::shrink::times::{event_times, map_times};
+use crate::shrink::{for_single_run, remove_performance_goals};
 use crate::trials::{Ended, Trial, Trials, has_script};
 
 /// A shrunk run ends at its violation, which may now come this much later.
@@ -61,15 +60,8 @@ impl<'a> Neighbourhood<'a> {
         fix_stream_ids(&mut centre);
 
         let is_rigid = has_script(trials.system) || checks_performance(checker);
-        // Bounds on performance hold only for the recorded timing, which the variations change.
-        let has_bounds = centre.watch.is_some()
-            || centre.service_level.is_some()
-            || centre.availability.is_some();
-        if has_bounds && !is_rigid {
-            centre.watch = None;
-            centre.service_level = None;
-            centre.availability = None;
-            centre.checks = Checks::Only(vec![checker.to_owned()]);
+        if !is_rigid {
+            remove_performance_goals(&mut centre);
         }
 
         // The summary of a shrunk record is about that run alone.

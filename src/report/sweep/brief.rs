@@ -52,6 +52,18 @@ fn evidence(sweep: &SweepReport, page: &mut Page) {
     };
     page.wrapped_field("Coverage", &unreached);
 
+    // Under a swarm, the metrics would measure its faults more than the system.
+    if !sweep.is_swarm || sweep.checkers.contains_key("service-level") {
+        main_metrics(sweep, page);
+    }
+
+    if sweep.as_expected() && sweep.violations == 0 {
+        let more = sweep.runs.saturating_mul(10);
+        page.wrapped_field("Next", &format!("rarer bugs need more runs: try --seeds {more}"));
+    }
+}
+
+fn main_metrics(sweep: &SweepReport, page: &mut Page) {
     let shown = distributions::main_metrics(slice::from_ref(sweep));
     let table = metrics::aligned(&distributions::cells(sweep, &shown));
     page.field_lines("Metrics", &table);
@@ -60,11 +72,6 @@ fn evidence(sweep: &SweepReport, page: &mut Page) {
     }
     if !shown.is_empty() && sweep.exposure.steps > 0 {
         page.wrapped_line("Runs with a chosen order of steps are not measured.");
-    }
-
-    if sweep.as_expected() && sweep.violations == 0 {
-        let more = sweep.runs.saturating_mul(10);
-        page.wrapped_field("Next", &format!("rarer bugs need more runs: try --seeds {more}"));
     }
 }
 
@@ -84,7 +91,7 @@ fn failures(sweep: &SweepReport, page: &mut Page) {
     page.text.push('\n');
 
     for other in distinct.iter().take(OTHERS_MAX) {
-        page.wrapped_field("Other seeds", &other.headline());
+        page.wrapped_field("Other seeds", &(other.headline() + &other.needs()));
         page.line(other.replay());
     }
     if distinct.len() > OTHERS_MAX {
@@ -95,7 +102,7 @@ fn failures(sweep: &SweepReport, page: &mut Page) {
     if let Some(file) = &worst.example.file {
         page.field("Saved", file);
     }
-    if worst.reduced.is_some() {
+    if worst.shrunk.is_some() {
         page.field("Whole run", &worst.example.replay);
     }
     page.field("Replay", &page.colors.paint(TextColor::Bold, worst.replay()));

@@ -9,6 +9,8 @@
 //! With any other arguments, the program is elara's command line for these systems.
 
 mod common;
+#[cfg(test)]
+mod counterexamples;
 mod paxos;
 mod raft;
 mod score;
@@ -157,19 +159,21 @@ mod tests {
 
     #[test]
     fn a_failure_of_five_nodes_shrinks_to_three_and_its_ticks_fold() {
-        for (name, bug, seed, steps_max) in [
-            ("raft", "current-term-commit", 4, 25),
+        for (name, bug, seed, checker, steps_max) in [
+            ("raft", "current-term-commit", 4, "committed-logs-agree", 25),
             // Its primaries take turns, so the nodes must be renumbered.
-            ("vr", "last-normal-view", 200, 20),
+            ("vr", "last-normal-view", 200, "linearizability", 20),
             // Its timeouts are random numbers of ticks.
-            ("raft-snapshots", "commit-before-read", 75, 12),
+            ("raft-snapshots", "commit-before-read", 75, "linearizability", 12),
         ] {
             let subject = all().into_iter().find(|subject| subject.name() == name);
             let Subject { system, swarm, .. } = subject.expect("it exists");
             let system = &*system;
             let scenario = Scenario { seed, without: vec![bug.to_owned()], ..swarm };
 
-            let shrunk = shrink(system, &scenario, &ShrinkOptions::default()).expect("it fails");
+            let checker = Some(checker.to_owned());
+            let options = ShrinkOptions { checker, ..ShrinkOptions::default() };
+            let shrunk = shrink(system, &scenario, &options).expect("it fails");
             assert_eq!(shrunk.before.nodes, 5, "{bug}");
             assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"], "{bug}");
             assert!(shrunk.after.steps.is_some_and(|steps| steps <= steps_max), "{bug}");

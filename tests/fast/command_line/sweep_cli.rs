@@ -5,6 +5,7 @@ use std::path::MAIN_SEPARATOR;
 use serde_json::Value;
 
 use crate::common::place::{Place, SPLIT};
+use crate::common::program::out;
 
 #[test]
 fn a_failure_that_was_kept_is_replayed_elsewhere() {
@@ -18,9 +19,11 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     assert_eq!(failure["file"], file);
     let replay = "elara replay calm.json --without majority-quorum --seed 1";
     assert_eq!(failure["replay"], replay, "it needs no artifact");
-    assert_eq!(place.files("found").len(), 3, "two failures, their reduced example, and no drafts");
-    let reduced = document["causes"][0]["reduced"].as_str().expect("a command");
-    assert!(reduced.contains("found"), "{reduced}");
+    assert_eq!(place.files("found").len(), 2, "one for each failure, and no drafts");
+    assert_eq!(document["causes"][0]["shrunk"], format!("elara replay {file}"));
+
+    // The first failure is the example, so its file has the shrunk run.
+    let failure = &document["failures"][1];
     let elsewhere = Place::new();
     let record = place.read(failure["file"].as_str().expect("a name"));
     elsewhere.write("moved.json", &record);
@@ -28,6 +31,18 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     assert_eq!((&replayed["digest"], code), (&failure["digest"], Some(1)));
     let mut violations = replayed["violations"].as_array().expect("a list").iter();
     assert!(violations.any(|it| it["checker"] == failure["checker"]), "{replayed}");
+}
+
+#[test]
+fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {
+    let place = Place::new();
+    let shows_metrics = |options: &str| {
+        let sweep = format!("sweep calm.json --seeds 1 --set duration=1s {options}");
+        out(&place.elara(sweep.trim_end())).contains("\nMetrics ")
+    };
+    assert!(shows_metrics("--set nemesis=[]"));
+    assert!(!shows_metrics("--set nemesis=swarm"));
+    assert!(shows_metrics("--set nemesis=swarm -v"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
-//! Invariants, and the failures that they find: reduced, grouped and explained.
+//! Invariants, and the failures that they find: shrunk, grouped and explained.
 
 mod explanations;
 mod invariants;
-mod reductions;
+mod shrinking;
+mod shrinking_sweeps;
 mod states;

@@ -112,7 +112,11 @@ fn an_eventual_invariant_shows_a_state_in_which_it_is_false() {
     });
     let run =
         run_on(&system, &scenario(&system), &RunOptions::default().explained()).expect("it runs");
-    assert!(run.state_lines().concat().contains(" on n1; absent on n2"), "{:?}", run.violations);
+    assert!(
+        run.state_lines(None).concat().contains(" on n1; absent on n2"),
+        "{:?}",
+        run.violations
+    );
 }
 
 #[test]

@@ -49,6 +49,9 @@ fn the_sweep_of_the_readme_shows_one_failure_on_one_screen_and_its_replay_shows_
     let report = out(&place.elara("sweep raft.json --without read-index --seeds 20"));
     assert!(report.lines().count() <= 24, "{report}");
     assert!(!report.contains("Other seeds"), "{report}");
+    assert!(report.contains("\ncounterexample: 3 nodes, 2 operations, 0 faults "), "{report}");
+    let record = place.read("target/elara/raft-seed-2-without-read-index.json");
+    assert!(record.lines().count() <= 40 && !record.contains("checks"), "{record}");
 
     let failure = report.lines().find_map(|line| line.strip_prefix("Seed ")).unwrap();
     let (_, failure) = failure.split_once(": ").unwrap();
@@ -105,16 +108,17 @@ fn the_next_command_of_a_run_works_when_it_is_pasted() {
     assert_eq!(next("replay short.json"), "shrink short.json", "it is only partly shrunk");
     place.elara(&next("replay without/majority-quorum"));
     assert!(place.path("run.html").exists(), "what is short already is better looked at");
-    place.elara("sweep split.json --seeds 1 --keep found");
-    let kept = "found/split-seed-1-without-majority-quorum.json";
+    place.elara("sweep split.json --seeds 2 --keep found");
+    let kept = "found/split-seed-2-without-majority-quorum.json";
     assert_eq!(next(&format!("replay {kept}")), format!("shrink {kept}"));
-    // `shrink` would look for the recorded violation, which this run does not have.
+
+    // This run does not have the recorded violation.
     let mut changed: Value = serde_json::from_str(&place.read(kept)).expect("it is JSON");
     changed["checks"] =
         serde_json::json!({ "only": ["leader-append-only", "state-machine-safety"] });
     place.write("changed.json", &changed.to_string());
-    let other = next("run changed.json");
-    assert!(other.ends_with(" --seed 1 --checker state-machine-safety"), "{other}");
+    let shrunk = place.elara(&(next("run changed.json") + " --runs 2"));
+    assert!(out(&shrunk).contains("state-machine-safety is violated"), "{}", stderr(&shrunk));
 }
 
 #[test]

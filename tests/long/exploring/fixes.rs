@@ -173,7 +173,10 @@ fn replay_has_one_exit_code_for_each_answer() {
     let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
     let replay = |name: &str, pointer: &str, value: Json, code: i32, expected: &str| {
         let mut edited = record.clone();
-        *edited.pointer_mut(pointer).expect("the record has it") = value;
+        match edited.pointer_mut(pointer) {
+            Some(old) => *old = value,
+            None => edited[&pointer[1..]] = value,
+        }
         place.write(name, &edited.to_string());
         let output = place.elara(&format!("replay {name}"));
         let printed =
@@ -201,13 +204,13 @@ fn replay_has_one_exit_code_for_each_answer() {
     assert_eq!(place.elara("replay suite").status.code(), Some(0));
     fs::remove_file(place.path("suite/copy.json")).expect("it is there");
 
-    replay("slower.json", "/disk/access", json!("1ns"), 1, "the file has been edited");
+    replay("slower.json", "/disk", json!({ "access": "1ns" }), 1, "the file has been edited");
     replay("suite/hidden.json", read, json!(later), 1, "Not fixed: it still fails in ");
     assert_eq!(place.elara("replay target/elara").status.code(), Some(1), "there is a new record");
     replay(
         "unchecked.json",
-        "/checks/only",
-        json!(["election-safety"]),
+        "/checks",
+        json!({ "only": ["election-safety"] }),
         3,
         "checked in 0 of 1,000 variations",
     );

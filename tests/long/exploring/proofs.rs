@@ -2,7 +2,7 @@
 //! matters.
 
 use elara_explanation::{Explanation, ExplanationStep};
-use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
+use elara_explore::diagnosis::{Effort, add_diagnosis};
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunReport};
 use elara_scenario::Scenario;
@@ -57,7 +57,7 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
     ] {
         let (scenario, run, mut explanation) = failure(system, off, seed, &settings);
         let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");
-        add_diagnosis(system, &scenario, &run, &mut explanation, DiagnosisEffort::Brief, &|| false)
+        add_diagnosis(system, &scenario, &run, &mut explanation, Effort::Brief, &|| false)
             .expect("it can be run");
         let text = explanation.lines().join("\n");
         assert_eq!(!explanation.experiments.is_empty(), is_blamed, "{text}");

@@ -414,6 +414,19 @@ fn a_jump_to_new_members_shrinks_to_a_few_faults_and_operations() {
 }
 
 #[test]
+fn answers_that_contradict_each_other_only_in_their_versions_show_those() {
+    let checker = "session-guarantees";
+    let mut scenario = common::load("docs/examples/raft.json");
+    scenario.without = vec!["read-index".into()];
+    scenario.checks = Checks::Only(vec![checker.into()]);
+    scenario.seed = (1..=20).find(|seed| common::run(&scenario, *seed, &[]).fails()).unwrap();
+    let shrunk = shrunk(shipped(&scenario.system).expect("it is shipped"), &scenario);
+
+    let text = shrunk.explanation().join("\n");
+    assert_eq!(text.matches(", at version ").count(), 2, "{text}");
+}
+
+#[test]
 fn the_program_writes_a_record_that_replays_elsewhere() {
     let folder = temp_dir::TempDir::new().expect("a folder");
     let elara = |arguments: &[&str]| {

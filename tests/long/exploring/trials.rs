@@ -83,16 +83,16 @@ fn failing() -> Scenario {
 }
 
 #[test]
-fn reductions_do_not_depend_on_threads() {
+fn the_examples_of_a_sweep_do_not_depend_on_threads() {
     let swept = |jobs| {
         let seeds = Seeds { from: 1, to: 20 };
         let options =
-            SweepOptions { seeds, pool: pool(jobs), reduces: true, ..SweepOptions::default() };
+            SweepOptions { seeds, pool: pool(jobs), shrinks: true, ..SweepOptions::default() };
         sweep(&counters(), &failing(), &options).expect("it runs")
     };
     let alone = swept(1);
-    let experiments = alone.causes[0].diagnosis.join(" ");
-    assert!(experiments.contains("with only 1 of its 4 faults"), "{experiments}");
+    let text = alone.causes[0].explanation.join("\n");
+    assert!(text.contains(", 1 fault (shrunk from ") && text.contains(", 4 faults)"), "{text}");
     for jobs in [2, 3, 8] {
         assert_eq!(swept(jobs), alone, "{jobs} threads");
     }
@@ -102,18 +102,18 @@ fn reductions_do_not_depend_on_threads() {
 fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
     let scenario = failing();
     let seeds = Seeds { from: scenario.seed, to: scenario.seed };
-    let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
-    let text = report_each_error(1, |system| {
+    let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
+    let text = report_each_error(effort::sample_size(23, 5), |system| {
         let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
         match sweep_with_observer(system, &scenario, &options, &mut observer) {
-            Ok(report) => report.causes[0].diagnosis.join(" "),
+            Ok(report) => report.causes[0].explanation.join(" "),
             Err(aborted) => {
                 assert_eq!(aborted.report.causes.len() as u64, aborted.report.runs);
                 aborted.error.message
             }
         }
     });
-    assert!(text.contains("it still fails") && text.contains("Missing fsync"), "{text}");
+    assert!(text.contains("(shrunk from ") && text.contains("Missing fsync"), "{text}");
 }
 
 #[test]

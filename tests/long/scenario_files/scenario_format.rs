@@ -511,7 +511,6 @@ fn judged() -> BoxedStrategy<Scenario> {
         shrunk: text.is_empty(),
         settings: text.is_ascii().then(|| text.clone()),
         variations: text.is_ascii().then_some(FailureRate { failed: 3, runs: 10 }),
-        reduced: text.is_ascii(),
         origin: text.is_ascii().then(|| serde_json::json!({ "network": { "loss": 0.01 } })),
         command: text,
     });

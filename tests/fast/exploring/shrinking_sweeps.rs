@@ -51,7 +51,7 @@ fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
     let options = SweepOptions {
         seeds: Seeds { from, to: from + 11 },
         shard,
-        reduces: true,
+        shrinks: true,
         ..SweepOptions::default()
     };
     sweep(&system, &scenario, &options).expect("it runs")
@@ -66,7 +66,7 @@ fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
         let text = group.explanation.join("\n");
         assert_eq!(group.name(), format!("whole, with {name} faults"));
         assert!(text.matches(fault).count() == 1 && !text.contains(" are cut"), "{text}");
-        assert!(text.contains("with only 1 of its "), "{text}");
+        assert!(text.contains(", 1 fault (shrunk from "), "{text}");
     }
 }
 
@@ -122,7 +122,7 @@ fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_nee
             .always("content", move |nodes| nodes.iter().all(holds));
         let scenario = elara::scenario::parse(&system, json).expect("it is valid");
         let seeds = Seeds { from: 1, to: 8 };
-        let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
+        let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
         let groups = sweep(&system, &scenario, &options).expect("it runs").causes;
         let [group] = &groups[..] else { panic!("{groups:#?}") };
         (group.name(), group.explanation.join("\n"))
@@ -138,7 +138,7 @@ fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_nee
 }
 
 #[test]
-fn a_reduced_run_has_no_fault_that_its_seed_lacks() {
+fn a_shrunk_run_has_no_fault_that_its_seed_lacks() {
     // The crash is needed, unless the recovery phase switches n1 off in its place.
     let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
@@ -150,9 +150,9 @@ fn a_reduced_run_has_no_fault_that_its_seed_lacks() {
     let mut crashes_only = 0;
     for seed in 1..=100 {
         let seeds = Seeds { from: seed, to: seed };
-        let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
+        let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
         for failure in sweep(&system, &scenario, &options).expect("it runs").failures {
-            let needs = failure.needs.expect("it was reduced");
+            let needs = failure.needs.expect("it was shrunk");
             assert!(needs.iter().all(|class| failure.faults.contains(class)), "seed {seed}");
             crashes_only += usize::from(failure.faults.len() == 1);
         }

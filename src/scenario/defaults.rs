@@ -1,0 +1,58 @@
+//! Leaves the defaults out of a written scenario.
+//!
+//! A default may depend on other keys, on the system and on the builder of a cluster. Only the
+//! reader knows them all. So a key is left out if the rest is read as the same scenario.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::json::{IdAllocator, Json, Origin};
+use crate::reading::{add_builder_keys, read};
+use crate::{Scenario, to_value};
+
+/// These objects are no settings, and are written whole.
+const RECORDED_KEYS: [&str; 2] = ["failure", "inputs"];
+
+/// The scenario as JSON, with only the keys that it needs.
+pub(super) fn without_defaults(scenario: &Scenario) -> Value {
+    let mut root = to_value(scenario);
+    remove_needless_keys(&mut root, "", &|root| is_read_as(root, scenario));
+    root
+}
+
+/// Removes each key of the object at this JSON pointer, if the root stays `is_same`. Otherwise it
+/// goes on with the keys inside that key's value.
+fn remove_needless_keys(root: &mut Value, pointer: &str, is_same: &dyn Fn(&Value) -> bool) {
+    let Some(Value::Object(object)) = root.pointer(pointer) else { return };
+    let keys: Vec<String> = object.keys().cloned().collect();
+
+    for key in keys.iter().filter(|key| !RECORDED_KEYS.contains(&key.as_str())) {
+        let mut smaller = root.clone();
+        if let Some(Value::Object(object)) = smaller.pointer_mut(pointer) {
+            object.shift_remove(key);
+        }
+
+        if is_same(&smaller) {
+            *root = smaller;
+        } else {
+            let escaped = key.replace('~', "~0").replace('/', "~1");
+            remove_needless_keys(root, &format!("{pointer}/{escaped}"), is_same);
+        }
+    }
+}
+
+/// Whether the JSON means this scenario, both with the keys that its builder adds and without them.
+/// So a record does not rely on a setting of the builder, which its user may change.
+fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
+    let systems = [scenario.system.description];
+    let mut ids = IdAllocator::default();
+    let mut tree = Json::from_value(root.clone(), Origin::Code, &mut ids);
+    let is_same =
+        |tree: &mut Json| read(tree, &systems, Path::new("")).is_ok_and(|read| read == *scenario);
+
+    is_same(&mut tree) && {
+        add_builder_keys(&mut tree, &systems, &mut ids);
+        is_same(&mut tree)
+    }
+}
