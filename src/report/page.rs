@@ -25,7 +25,7 @@ const TEMPLATE: &str = include_str!("page/page.html");
 pub(crate) const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
-pub(crate) const MODULES: [&str; 22] = [
+pub(crate) const MODULES: [&str; 23] = [
     include_str!("page/dom.js"),
     include_str!("page/data.js"),
     include_str!("page/layout.js"),
@@ -44,6 +44,7 @@ pub(crate) const MODULES: [&str; 22] = [
     include_str!("page/head.js"),
     include_str!("page/filter.js"),
     include_str!("page/help.js"),
+    include_str!("page/steps.js"),
     include_str!("page/run.js"),
     include_str!("page/others.js"),
     include_str!("page/compare.js"),

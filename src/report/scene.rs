@@ -6,17 +6,16 @@
 
 mod events;
 mod operations;
-mod relevance;
-mod selection;
 mod spans;
 pub(crate) mod states;
+mod steps;
 mod window;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
 use elara_explanation::Explanation;
-use elara_run::report::{Interest, Phase, RunReport, RunVerdict, StateView, ViolationReport};
+use elara_run::report::{Interest, RunReport, RunVerdict, StateView, ViolationReport};
 use serde::Serialize;
 
 pub use crate::scene::events::{Rank, SceneEvent};
@@ -25,6 +24,7 @@ pub use crate::scene::operations::{Activity, Harm, Proof, SceneOperation};
 pub(crate) use crate::scene::spans::COLOURS;
 pub use crate::scene::spans::{SceneAbsence, SceneFault, SceneRole};
 pub use crate::scene::states::StateChange;
+pub use crate::scene::steps::StepTable;
 use crate::scene::window::Window;
 use crate::text::expectation;
 
@@ -48,6 +48,9 @@ pub struct Scene {
     pub expectation: String,
     /// The steps that led to the violation, if there was one.
     pub explanation: Vec<SceneStep>,
+    /// Those steps as a sequence diagram, if they list the inputs of the nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steps: Option<StepTable>,
     /// The steps that contradict each other, and the faults that are left out; may be empty.
     pub contradiction: String,
     /// The sentences about the loss of data that the violation needs, if it needs one.
@@ -117,6 +120,8 @@ pub struct Lane {
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SceneStep {
+    /// Its number in the explanation.
+    pub number: usize,
     /// When it happened.
     pub at_ns: u64,
     /// The event, in a sentence.
@@ -148,11 +153,12 @@ impl Scene {
         let (events, missing) = window.events(words.index());
         scene.missing = missing;
         scene.events = events::in_words((run, &words), &events, &scene);
-        if explanation.is_some() && run.overview.played.short_list().is_some() {
-            events::remove_undelivered(&mut scene);
-        }
+        // A moment that the user asks for is among the events, and seldom among the steps.
+        let listed = explanation.filter(|explanation| explanation.lists_inputs && at.is_none());
+        scene.steps = listed.map(|explanation| StepTable::of(run, &words, explanation));
         events::rank(&mut scene);
-        scene.states = states::of_events(run, &words, &scene.events);
+        let numbers = scene.events.iter().map(|event| (event.number(), event.number()));
+        scene.states = states::until_events(run, &words, numbers);
         scene.plot = (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run));
         scene
     }
@@ -178,14 +184,15 @@ impl Scene {
         let focus =
             explanation.map(|explanation| explanation.at.as_nanos()).or(first_fault).unwrap_or(0);
         let index = words.index();
-        let steps =
-            explanation.iter().flat_map(|explanation| &explanation.steps).map(|step| SceneStep {
-                at_ns: step.at.as_nanos(),
-                text: step.sentence(),
-                events: step.events.clone(),
-                lane: step.node.map(NodeId::index),
-                is_wrong: step.is_wrong(),
-            });
+        let steps = explanation.into_iter().flat_map(Explanation::numbered_steps);
+        let steps = steps.map(|(number, step)| SceneStep {
+            number,
+            at_ns: step.at.as_nanos(),
+            text: step.sentence(),
+            events: step.events.clone(),
+            lane: step.node.map(NodeId::index),
+            is_wrong: step.is_wrong(),
+        });
         let violation = explained_violation(run, explanation);
         let others =
             run.violations.iter().filter(|it| violation.is_none_or(|of| of.checker != it.checker));
@@ -206,6 +213,7 @@ impl Scene {
             verdict: run.verdict,
             expectation: expectation(run),
             explanation: steps.collect(),
+            steps: None,
             contradiction: explanation.and_then(Explanation::remarks).unwrap_or_default(),
             diagnosis: explanation
                 .map(|explanation| explanation.experiments.clone())
@@ -250,13 +258,6 @@ impl Scene {
     /// The numbers of the events that are evidence of the violation.
     pub(super) fn evidence_events(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.evidence.iter().filter_map(|(_, event)| *event)
-    }
-
-    /// The end of the key events: the focus, or the end of an operation that proves the violation
-    /// and succeeds after it.
-    pub(super) fn end_ns(&self) -> u64 {
-        let is_proof = |it: &&SceneOperation| it.proves.is_some() && it.outcome == Some(Phase::Ok);
-        self.operations.iter().filter(is_proof).map(|it| it.to_ns).fold(self.focus_ns, u64::max)
     }
 }
 

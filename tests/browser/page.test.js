@@ -48,6 +48,7 @@ const PAGES = {
   settings: ["sweep", "measurements/placement", "--seeds", "2", "--vary", "disk.sync=2ms,20ms"],
   compare: ["compare", "without/majority-quorum"],
   lesson: ["compare", "lessons/paxos"],
+  steps: ["replay", "tests/browser/runs/steps.json"],
   shrink: ["shrink", "tests/browser/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
 };
 
@@ -462,8 +463,8 @@ test("the page of a sweep opens an example of each cause", async (context) => {
   assert.ok(new Set(causes.map(({ cause }) => cause)).size > 1, "there are several causes");
   assert.equal(await buttons.count(), causes.length);
   for (const [index, group] of causes.entries()) {
-    const { cause, example, message, reduced, "first-broken": rule } = group;
-    const replay = reduced ?? example.replay;
+    const { cause, example, message, shrunk, "first-broken": rule } = group;
+    const replay = shrunk ?? example.replay;
     // The first one is open from the start.
     if (index > 0) await buttons.nth(index).click();
     assert.equal(
@@ -545,9 +546,63 @@ test("each step of a long run shows a state, and no label covers another", async
   }
 });
 
+const currentStep = (page) => page.locator(".sequence [aria-current=true]");
+
+test("a list of steps opens at the violation, with the states on the first screen",
+  async (context) => {
+  const page = await open(context, "steps");
+  const { rows } = dataOf("steps").scene.steps;
+  assert.equal(await page.locator(".sequence li").count(), rows.length);
+  assert.equal(await currentStep(page).locator("b").first().innerText(), `${rows.at(-1).number}`);
+  assert.ok((await page.locator(".sequence .arrow").count()) > 0);
+  assert.equal(await page.locator("img.plot").count(), 0);
+
+  await page.waitForTimeout(100);
+  const [row, diagram, states] = await Promise.all(
+    [currentStep(page), page.locator(".sequence"), page.locator(".states")].map((part) =>
+      part.boundingBox()),
+  );
+  assert.ok(row.y >= diagram.y && row.y + row.height <= diagram.y + diagram.height);
+  assert.ok(diagram.width > 1000 && states.y + 100 < 900);
+});
+
+test("keys and clicks move through the steps, and each marks what it has changed",
+  async (context) => {
+  const page = await open(context, "steps");
+  const { rows, states } = dataOf("steps").scene.steps;
+  const title = () => page.locator(".current-step strong").innerText();
+
+  await page.keyboard.press("Home");
+  await page.keyboard.press("ArrowUp");
+  let marks = 0;
+  for (const [index, { number }] of rows.entries()) {
+    assert.match(await title(), new RegExp(`^Step ${number}[,:]`));
+    const changes = states.filter(({ event }) => event === index + 1);
+    const values = changes.flatMap(({ fields }) => fields.map(([, value]) => value ?? ""));
+    for (const shown of await page.locator(".states ins").allTextContents()) {
+      assert.ok(values.includes(shown), `step ${number} marks ${shown}`);
+      marks += 1;
+    }
+    await page.keyboard.press("ArrowDown");
+  }
+  assert.ok(marks > 0);
+
+  await page.locator(".sequence li").nth(1).click();
+  await page.keyboard.press("ArrowLeft");
+  assert.match(await title(), /^Step 1[,:]/);
+});
+
+test("the events of a list of steps are one click away", async (context) => {
+  const page = await open(context, "steps");
+  await page.getByRole("button", { name: "Show all events" }).click();
+  await page.waitForSelector(".row.current");
+  assert.equal(await page.locator(".sequence").count(), 0);
+  assert.equal(await page.locator("h1").count(), 1);
+});
+
 test("axe-core finds nothing serious in any kind of page", async (context) => {
   const found = [];
-  for (const name of ["vote", "check", "sweep", "settings", "lesson", "shrink"]) {
+  for (const name of ["vote", "check", "sweep", "settings", "lesson", "shrink", "steps"]) {
     const page = await open(context, name);
     found.push(...(await barriers(page)).map((barrier) => `${name}: ${barrier}`));
   }

@@ -72,6 +72,7 @@ fn long(events: u64) -> Scene {
         to_ns: (index + 1) * length / 1_000,
     };
     let step = |at: u64| SceneStep {
+        number: 1,
         at_ns: at * length / 12,
         text: "it < goes & on ".repeat(9),
         events: vec![at],

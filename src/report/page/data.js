@@ -24,14 +24,19 @@ import { firstWhere } from "./dom.js";
  * @typedef {Span & { lane: number, key: unknown, asked: string, outcome: string | null, result:
  *   string, events: number[], proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" |
  *   "unanswered" }} Operation
- * @typedef {{ "at-ns": number, text: string, events: number[], "is-wrong"?: boolean }} Step
+ * @typedef {{ number: number, "at-ns": number, text: string, events: number[], "is-wrong"?: boolean
+ *   }} Step
+ * @typedef {{ number: number, "at-ns": number, action: string, effects: string[], label: string |
+ *   null, lane: number | null, mark: string | null, arrows: { from: number, to: number, name:
+ *   string, "is-lost": boolean, "sent-row": number }[] }} StepRow
+ * @typedef {{ rows: StepRow[], states: StateChange[] }} StepTable
  * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
  *   "mistake-ns": number | null, expectation: string, explanation: Step[], contradiction?: string,
  *   violation: string, causes: number[], off: string[], faults: Fault[], absences: Absence[],
  *   roles: Role[], operations: Operation[], events: Event[], checker: string, "is-seen": boolean,
  *   "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
  *   "also-violated": [number, string][], diagnosis?: string[], states?: StateChange[],
- *   "state-gaps-ns": number[][], plot?: string }} Scene
+ *   "state-gaps-ns": number[][], plot?: string, steps?: StepTable }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?:
  *   string[] }} Violation
@@ -58,7 +63,7 @@ import { firstWhere } from "./dom.js";
  * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay:
  *   string }} Failure
  * @typedef {{ cause: string, runs: number, example: Failure, message: string, "first-broken"?:
- *   string, reduced?: string }} Cause
+ *   string, checker: string, shrunk?: string }} Cause
  * @typedef {{ held: number, failed: number, "nothing-to-check": number, why?: string }} CheckerRuns
  * @typedef {{ scenario: string, system: string, without: string[], runs: number, ok: number,
  *   violations: number, unknown: number, causes: Cause[], failures: Failure[], checkers:
@@ -140,7 +145,7 @@ export function knownOf({ run, scene }) {
    * @type {Map<number, number>}
    */
   const steps = new Map(
-    explanation.flatMap((step, number) => step.events.map((event) => [event, number + 1])),
+    explanation.flatMap((step) => step.events.map((event) => [event, step.number])),
   );
 
   /** The indices of the direct causes of an event. @param {number} index */

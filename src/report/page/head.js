@@ -53,7 +53,7 @@ export function copied(command, title = "Run it again") {
 /**
  * @param {import("./data.js").RunPage} page
  * @param {Known} known
- * @param {(index: number) => void} select
+ * @param {(index: number) => void} [select] without it, the heading has no link to the mistake
  */
 export function runHeading({ run, scene }, known, select) {
   const wrong = scene.violation || scene["also-violated"][0]?.[1];
@@ -74,8 +74,8 @@ export function runHeading({ run, scene }, known, select) {
       ?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
   // In the explanation, this step may be below the visible part of the page.
   const mistake = known.explanation.find((step) => step["is-wrong"]);
-  const click = () => select(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
-  const where = mistake && [
+  const click = () => select?.(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
+  const where = mistake && select && [
     make("strong", {}, `Mistake, at ${moment(mistake["at-ns"])} s: `),
     make("button", { class: "link", click }, ...marked(`${mistake.text}.`)),
   ];
@@ -115,10 +115,10 @@ export function explanation(known, select) {
   /** @param {number} index @param {(string | Node)[]} content */
   const line = (index, ...content) =>
     make("li", {}, make("button", { "data-index": index, click: () => select(index) }, ...content));
-  const steps = known.explanation.map((step, number) => {
+  const steps = known.explanation.map((step) => {
     return line(
       places.get(step.events.at(-1) ?? -1) ?? known.after(step["at-ns"]),
-      make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(number + 1)),
+      make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(step.number)),
       make("time", {}, `${moment(step["at-ns"])} s`),
       " ",
       ...(step["is-wrong"] ? [make("strong", {}, "Mistake:"), " "] : []),

@@ -138,7 +138,7 @@ export function sweepPage(element, page, hooks, signal) {
     element.append(heading(verdict, headline, [` · ${title}${without}`], ""));
     const rows = causes
       .slice(0, ROWS_MAX)
-      .map(({ cause, runs, example, message, reduced, "first-broken": rule }, index) =>
+      .map(({ cause, runs, example, message, checker, shrunk, "first-broken": rule }, index) =>
         make(
           "tr",
           {},
@@ -146,11 +146,11 @@ export function sweepPage(element, page, hooks, signal) {
           make(
             "td",
             {},
-            `${message} (${example.checker}) `,
+            `${message} (${checker}) `,
             ...(examples[index] ? [opener(examples[index], cause)] : []),
           ),
           make("td", {}, rule ?? ""),
-          make("td", {}, make("code", {}, reduced ?? example.replay)),
+          make("td", {}, make("code", {}, shrunk ?? example.replay)),
         ),
       );
     const titles = ["runs", "an example", "broken rule", "run it again"].map((title) =>

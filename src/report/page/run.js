@@ -1,5 +1,6 @@
 // The page of a run. Its animation is at the top; below it, side by side, are the explanation, the
-// picture, and the details of the current event.
+// picture, and the details of the current event. A counterexample that lists its messages opens
+// with those steps instead.
 
 import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
@@ -13,6 +14,7 @@ import { ZOOM_MIN } from "./layout.js";
 import { picture } from "./picture.js";
 import { player } from "./player.js";
 import { eventSearch } from "./search.js";
+import { stepsView } from "./steps.js";
 
 const ZOOM = 1.6;
 const ZOOM_MAX = ZOOM ** 7;
@@ -24,8 +26,37 @@ const VISIBLE = 0.04;
  * @param {import("./data.js").RunPage} page
  * @param {import("./main.js").Hooks} hooks
  * @param {AbortSignal} signal removes the listeners that are outside of the element
+ * @returns {void}
  */
 export function runPage(element, page, hooks, signal) {
+  const { scene } = page;
+  if (!scene.steps?.rows.length || hooks.hasPlayer) return eventsPage(element, page, hooks, signal);
+
+  const leaves = new AbortController();
+  const showEvents = () => {
+    leaves.abort();
+    element.replaceChildren();
+    eventsPage(element, page, hooks, signal);
+  };
+  const others = scene["also-violated"].map(([, text]) => `Also violated: ${text}.`);
+  const contradiction = scene.contradiction ? [`${scene.contradiction}.`] : [];
+  const remarks = [...contradiction, ...(scene.diagnosis ?? []), ...others];
+  element.append(
+    runHeading(page, knownOf(page)),
+    stepsView(scene, scene.steps, AbortSignal.any([signal, leaves.signal])),
+    ...remarks.map((remark) => make("p", {}, remark)),
+    make(
+      "p",
+      { class: "note" },
+      "The arrow keys move through the steps. ",
+      make("button", { click: showEvents }, "Show all events"),
+    ),
+    ...(page.scenario ? [part("The scenario", false, make("pre", {}, page.scenario))] : []),
+  );
+}
+
+/** @type {typeof runPage} */
+function eventsPage(element, page, hooks, signal) {
   const known = knownOf(page);
   const { events, focus, opening } = known;
   // At first, two chains of causes are marked: the one to the first mistake, and the one to the

@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::{Sentence, Words, pictures};
-use elara_run::report::{
-    Claim, DiskAction, DiskError, Event, Fact, NoteKind, Role, RunReport, Versioning,
-};
+use elara_run::report::{Claim, DiskAction, Event, Fact, NoteKind, RunReport};
 
 use crate::scene::Scene;
-use crate::scene::selection::key_events;
 use crate::trace::kind;
 
 /// A message is late if it took more than this many times the median delay of its link.
@@ -53,58 +50,12 @@ pub enum Rank {
 }
 
 impl SceneEvent {
-    /// Whether the event is a step of a node's own: a decision, or a change of its process or its
-    /// disk.
-    pub(super) fn is_step_of_node(&self) -> bool {
-        match &self.event.fact {
-            Fact::Claimed(claim) => match *claim {
-                Claim::Role { role, .. } => matches!(role, Role::Leader | Role::Candidate),
-                Claim::Vote { candidate, .. } => Some(candidate) != self.event.node,
-                Claim::Recovered { last, .. } => last.0 > 0,
-                Claim::Versioning(claim) => {
-                    !matches!(claim, Versioning::Supersedes { .. } | Versioning::Answered { .. })
-                }
-                Claim::Durable { .. }
-                | Claim::Snapshot { .. }
-                | Claim::Recovering
-                | Claim::Holds { .. }
-                | Claim::Ownership(_) => false,
-                _ => true,
-            },
-            Fact::Note(note) => matches!(note.kind, NoteKind::Knows(_)),
-            Fact::Incident(it) => !it.precedes_stop(),
-            Fact::DiskLost { lost, torn, changes, was_reported_durable, .. } => {
-                *was_reported_durable || lost + torn + changes > 0
-            }
-            Fact::Disk { error, .. } => error.is_some_and(DiskError::is_fault),
-            Fact::Started { incarnation } => *incarnation > 1,
-            Fact::Stopped(_)
-            | Fact::Upgraded(_)
-            | Fact::Paused
-            | Fact::Resumed
-            | Fact::Wiped
-            | Fact::Restored(_)
-            | Fact::Damaged(_)
-            | Fact::DiskSuspect => true,
-            _ => false,
-        }
-    }
-
     pub(crate) const fn number(&self) -> u64 {
         self.event.number
     }
 
     pub(crate) const fn at_ns(&self) -> u64 {
         self.event.at.as_nanos()
-    }
-
-    pub(crate) const fn claim(&self) -> Option<Claim> {
-        if let Fact::Claimed(claim) = self.event.fact { Some(claim) } else { None }
-    }
-
-    /// The digest of the log entry that the event is about.
-    pub(crate) fn entry(&self) -> Option<u64> {
-        self.claim()?.entry()
     }
 }
 
@@ -199,11 +150,15 @@ fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, [usize; 2])>) -> u64 {
     delays.get(delays.len() / 2).copied().unwrap_or(0)
 }
 
-/// Ranks the events.
+/// Ranks the events. The key ones are those of the explanation and of the evidence.
 pub(super) fn rank(scene: &mut Scene) {
     let steps = scene.explanation.iter().flat_map(|step| step.events.iter().copied());
     let mut key: SortedSet<u64> = scene.evidence_events().chain(steps).collect();
-    key.extend(key_events(scene));
+    // The arrow of a message needs its sending too.
+    let events = key.iter().filter_map(|number| Some(&scene.event(*number)?.event));
+    let arrivals = events.filter(|event| matches!(event.fact, Fact::Delivered { .. }));
+    key.extend(arrivals.map(|arrival| arrival.cause).collect::<Vec<_>>());
+
     let group = |event: &Event| match event.fact {
         Fact::Sent { kind, .. } => Some((true, kind)),
         Fact::Claimed(claim) => Some((false, crate::trace::claims::topic(claim))),
@@ -219,26 +174,6 @@ pub(super) fn rank(scene: &mut Scene) {
         let is_key = key.contains(&it.number());
         it.rank = if is_key { Rank::Key } else { usual_rank(&it.event.fact, count) };
     }
-}
-
-/// Makes the picture of a list of steps its sequence diagram. Most messages of such a run never
-/// arrive, and would hide the few that do.
-pub(super) fn remove_undelivered(scene: &mut Scene) {
-    let steps: SortedSet<u64> =
-        scene.explanation.iter().flat_map(|step| step.events.iter().copied()).collect();
-
-    let mut delivered = SortedSet::new();
-    for SceneEvent { event, .. } in &scene.events {
-        if matches!(event.fact, Fact::Delivered { .. }) || steps.contains(&event.number) {
-            delivered.insert(event.cause);
-        }
-    }
-
-    scene.events.retain(|SceneEvent { event, .. }| match event.fact {
-        Fact::Sent { .. } => delivered.contains(&event.number),
-        Fact::Lost { .. } => delivered.contains(&event.cause),
-        _ => true,
-    });
 }
 
 /// The rank of an event that does not help to explain the violation. `count` is the number of

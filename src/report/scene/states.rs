@@ -9,7 +9,6 @@ use elara_run::state::{fields, readable};
 use serde::Serialize;
 
 use crate::animation::AnimationFrame;
-use crate::scene::SceneEvent;
 
 /// The number of characters of a value.
 const VALUE_MAX: usize = 400;
@@ -35,14 +34,18 @@ struct Sample {
     ns: u64,
 }
 
-pub(super) fn of_events(
+/// The changes until each of these events. Each has the `id` that comes with its event.
+pub(super) fn until_events(
     run: &RunReport,
     words: &Words<'_>,
-    events: &[SceneEvent],
+    ids_and_events: impl Iterator<Item = (u64, u64)>,
 ) -> Vec<StateChange> {
-    let sample =
-        |id| Sample { id, events: run.recording.events_before(id + 1).len(), ns: u64::MAX };
-    changes(run, words, events.iter().map(SceneEvent::number).map(sample).collect())
+    let sample = |(id, event): (u64, u64)| Sample {
+        id,
+        events: run.recording.events_before(event + 1).len(),
+        ns: u64::MAX,
+    };
+    changes(run, words, ids_and_events.map(sample).collect())
 }
 
 pub(crate) fn of_frames(

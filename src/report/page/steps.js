@@ -1,0 +1,171 @@
+// The page of a counterexample: a sequence diagram with one row for each step, and below it the
+// states of all nodes after the current step. `scene/steps.rs` describes its data.
+
+import { draw, make, moment } from "./dom.js";
+import { marked } from "./head.js";
+import { fieldsAfter, isInGap } from "./state.js";
+
+/** @typedef {import("./data.js").StepRow} StepRow */
+
+/** The height of a row, and the width of all lanes and of one, in pixels. */
+const STEP_HEIGHT = 28;
+const LANES_WIDTH = 480;
+const LANE_WIDTH_MIN = 64;
+
+/**
+ * The diagram, the current step in full, and the states. It opens at the violation.
+ * @param {import("./data.js").Scene} scene
+ * @param {import("./data.js").StepTable} table
+ * @param {AbortSignal} signal removes the listener for keys
+ */
+export function stepsView(scene, { rows, states }, signal) {
+  const names = scene.lanes.filter(({ group }) => !group).map(({ name }) => name);
+  const laneWidth = Math.max(LANE_WIDTH_MIN, Math.min(LANES_WIDTH, innerWidth / 2) / names.length);
+  const last = rows.length - 1;
+  let current = last;
+
+  const lines = rows.map((row, index) =>
+    make(
+      "li",
+      { class: row.label || index === last ? "bad" : undefined, click: () => select(index) },
+      make("b", {}, String(row.number)),
+      make("time", {}, `${moment(row["at-ns"])} s`),
+      make("span", {}, ...marked(row.action)),
+    ),
+  );
+  const drawings = rows.map((row, index) => stepDrawing(row, index, laneWidth));
+  const width = laneWidth * names.length;
+  const height = STEP_HEIGHT * rows.length;
+  const lanes = names.map((_, lane) =>
+    draw("path", { class: "lane", d: `M${(lane + 0.5) * laneWidth} 0v${height}` }),
+  );
+  const diagram = make(
+    "div",
+    { class: "sequence", tabindex: 0, style: `--lanes: ${width}px; --lane: ${laneWidth}px` },
+    make("div", { class: "names" }, ...names.map((name) => make("b", {}, name))),
+    draw("svg", { width, height, "aria-hidden": "true" }, ...lanes, ...drawings),
+    make("ol", {}, ...lines),
+  );
+  const text = make("p", { class: "current-step", "aria-live": "polite" });
+  const table = make("div", { class: "states", tabindex: 0 });
+
+  /** @param {number} index */
+  function select(index) {
+    current = Math.max(0, Math.min(last, index));
+    for (const [position, line] of lines.entries()) {
+      line.setAttribute("aria-current", String(position === current));
+      drawings[position].classList.toggle("chosen-step", position === current);
+    }
+
+    const { number, label, action, effects, "at-ns": ns } = rows[current];
+    const sentence = effects.length > 0 ? `${action} ⇒ ${effects.join("; ")}.` : `${action}.`;
+    const title = make("strong", {}, `Step ${number}${label ? `, ${label}` : ""}: `);
+    text.replaceChildren(title, ...marked(sentence));
+
+    const isKnown = states.length > 0 && !isInGap(scene["state-gaps-ns"], ns);
+    table.hidden = !isKnown;
+    if (isKnown) table.replaceChildren(stateTable(names, states, current + 1));
+    reveal();
+  }
+
+  /** Scrolls to the current row and to its first change, without moving the page. */
+  function reveal() {
+    const top = current * STEP_HEIGHT;
+    const lowest = top + 3 * STEP_HEIGHT - diagram.clientHeight;
+    diagram.scrollTop = Math.max(lowest, Math.min(diagram.scrollTop, top - STEP_HEIGHT));
+    const change = table.querySelector(".changed")?.closest("tr");
+    if (change) table.scrollTop = change.offsetTop - 2 * STEP_HEIGHT;
+  }
+
+  /** @type {Record<string, () => number>} */
+  const targets = {
+    ArrowDown: () => current + 1,
+    ArrowRight: () => current + 1,
+    ArrowUp: () => current - 1,
+    ArrowLeft: () => current - 1,
+    Home: () => 0,
+    End: () => last,
+  };
+  /** @param {KeyboardEvent} event */
+  const onKey = (event) => {
+    if (!targets[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
+    event.preventDefault();
+    select(targets[event.key]());
+  };
+  document.addEventListener("keydown", onKey, { signal });
+
+  // The diagram has a height only when it is in the document.
+  const resized = new ResizeObserver(reveal);
+  resized.observe(diagram);
+  signal.addEventListener("abort", () => resized.disconnect());
+
+  select(last);
+  return make("section", { class: "steps", "aria-label": "The steps" }, diagram, text, table);
+}
+
+/**
+ * The arrows and the mark of one step.
+ * @param {StepRow} row
+ * @param {number} index
+ * @param {number} laneWidth
+ */
+function stepDrawing({ arrows, lane, mark }, index, laneWidth) {
+  const xOf = (/** @type {number} */ lane) => (lane + 0.5) * laneWidth;
+  const yOf = (/** @type {number} */ row) => (row + 0.5) * STEP_HEIGHT;
+  const y = yOf(index);
+  const group = draw("g");
+
+  for (const { from, to, name, "is-lost": isLost, "sent-row": sentRow } of arrows) {
+    // A message waits beside the lane of its sender, and crosses in the row of its arrival.
+    const side = to < from ? -1 : 1;
+    const start = xOf(from) + side * (5 + 3 * Math.min(4, Math.floor(index - sentRow - 0.5)));
+    const end = xOf(to) - side * (isLost ? laneWidth / 4 : 5);
+    const route = `M${xOf(from)} ${yOf(sentRow)}H${start}V${y + 5}H${end}`;
+    const tip = isLost ? "m-4-4l8 8m0-8l-8 8" : `m${-6 * side}-4l${6 * side} 4l${-6 * side} 4`;
+    group.append(draw("path", { class: isLost ? "arrow lost" : "arrow", d: route + tip }));
+    if (arrows.every((other) => other.name === name && other.from === from)) {
+      const anchor = side > 0 ? "end" : "start";
+      group.append(draw("text", { x: end - 8 * side, y, "text-anchor": anchor }, name));
+    }
+  }
+
+  if (lane !== null && (mark || arrows.length === 0)) {
+    const x = xOf(lane);
+    const shape = mark === "stop" ? "m-5-5l10 10m0-10l-10 10" : "m-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0";
+    const kind = mark === "stop" ? "stop" : "input";
+    group.append(draw("path", { class: kind, d: `M${x} ${y}${shape}` }));
+    if (mark) group.append(draw("text", { x: x + 9, y: y + 4 }, mark));
+  }
+  return group;
+}
+
+/**
+ * A table with a column for each node, and a row for each field. Changed values are marked.
+ * @param {string[]} names
+ * @param {import("./data.js").StateChange[]} states
+ * @param {number} step the number of the row after which the states are shown, from 1
+ */
+function stateTable(names, states, step) {
+  const nodes = names.map((_, lane) => {
+    const own = states.filter((change) => change.lane === lane);
+    const { rows, earlier } = fieldsAfter(own, step);
+    return { values: new Map(rows), earlier };
+  });
+  // The row `self` only names the type, unless a state has no fields.
+  const paths = new Set(nodes.flatMap(({ values }) => [...values.keys()]));
+  if (paths.size > 1) paths.delete("self");
+
+  /** @param {string} path @param {(typeof nodes)[number]} node */
+  const cell = (path, { values, earlier }) => {
+    const value = values.get(path) ?? "";
+    if (!earlier.has(path)) return make("td", {}, value);
+    const old = make("del", {}, earlier.get(path) ?? "");
+    return make("td", { class: "changed" }, old, " ", make("ins", {}, value));
+  };
+  const heads = names.map((name) => make("th", { scope: "col" }, name));
+  const lines = [...paths].map((path) =>
+    make("tr", {}, make("th", { scope: "row" }, path), ...nodes.map((node) => cell(path, node))),
+  );
+  const head = make("thead", {}, make("tr", {}, make("th", { scope: "col" }, "state"), ...heads));
+  return make("table", { class: "fields" }, head, make("tbody", {}, ...lines));
+}

@@ -1,0 +1,141 @@
+//! The steps of an explanation as the rows of a sequence diagram, with the states of all nodes.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::words::Words;
+use elara_explanation::{Explanation, ExplanationStep};
+use elara_run::report::{Event, Fact, RunReport};
+use serde::Serialize;
+
+use crate::scene::states::{self, StateChange};
+
+/// A fold with more steps than these stays one row.
+const UNFOLDED_MAX: usize = 200;
+
+/// The data of the page of a counterexample.
+#[derive(Clone, Debug, Serialize)]
+pub struct StepTable {
+    rows: Vec<StepRow>,
+    /// The changes of the nodes' states. In place of an event, each has the number of its row, from
+    /// 1. The states before the first row have 0.
+    states: Vec<StateChange>,
+}
+
+/// One step.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct StepRow {
+    number: usize,
+    at_ns: u64,
+    action: String,
+    effects: Vec<String>,
+    /// The reason why it is wrong, if it is: `violation of election-safety`.
+    label: Option<String>,
+    /// The lane of the node that acts.
+    lane: Option<usize>,
+    /// The input of that node, unless it is a message: `timer`, `stop`, or the name of a client.
+    mark: Option<String>,
+    arrows: Vec<Arrow>,
+    /// Its last event.
+    #[serde(skip)]
+    end: u64,
+}
+
+/// A message that arrives in a step, or is lost in it.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct Arrow {
+    from: u32,
+    to: u32,
+    name: &'static str,
+    is_lost: bool,
+    /// The position of the row in which it was sent. A half means between two rows.
+    sent_row: f64,
+}
+
+impl StepTable {
+    pub(super) fn of(run: &RunReport, words: &Words<'_>, explanation: &Explanation) -> Self {
+        let mut rows: Vec<StepRow> = Vec::new();
+        for (first, step) in explanation.numbered_steps() {
+            let steps = match step.folded.len() {
+                1..=UNFOLDED_MAX => &step.folded[..],
+                _ => std::slice::from_ref(step),
+            };
+            for (number, step) in (first..).zip(steps) {
+                rows.push(row(number, step, &rows, run, words));
+            }
+        }
+
+        let first_event = explanation.steps.iter().find_map(|step| step.events.first());
+        let start = run.overview.played.steps.iter().flatten().next().map(|step| step.first_event);
+        let start = start.or(first_event.copied()).map_or(0, |event| event - 1);
+        let ends = [start].into_iter().chain(rows.iter().map(|row| row.end));
+        Self { states: states::until_events(run, words, (0..).zip(ends)), rows }
+    }
+}
+
+/// The row of a step that follows the `earlier` rows.
+fn row(
+    number: usize,
+    step: &ExplanationStep,
+    earlier: &[StepRow],
+    run: &RunReport,
+    words: &Words<'_>,
+) -> StepRow {
+    let events: Vec<&Event> =
+        step.events.iter().filter_map(|at| words.index().event(*at)).collect();
+    let mark = |event: &&Event| match &event.fact {
+        Fact::TimerFired { .. } => Some("timer".to_owned()),
+        Fact::Stopped(_) => Some("stop".to_owned()),
+        Fact::History(line) => Some(words.client(line.client)),
+        _ => None,
+    };
+
+    // A step without events describes the state at its time.
+    let trace = &run.recording.trace;
+    let until_then = || trace[..trace.partition_point(|event| event.at <= step.at)].last();
+    let own_end = match step.folded.last().unwrap_or(step).last_event {
+        0 => events.first().copied().or_else(until_then).map_or(0, |event| event.number),
+        last => last,
+    };
+
+    StepRow {
+        number,
+        at_ns: step.at.as_nanos(),
+        action: step.action(),
+        effects: step.effects().to_vec(),
+        label: step.label(),
+        lane: step.node.map(NodeId::index),
+        mark: events.iter().find_map(mark),
+        arrows: events.iter().filter_map(|event| arrow(event, earlier, run, words)).collect(),
+        end: earlier.last().map_or(own_end, |previous| own_end.max(previous.end)),
+    }
+}
+
+/// The arrow of an event that delivers or loses a message between nodes.
+fn arrow(end: &Event, earlier: &[StepRow], run: &RunReport, words: &Words<'_>) -> Option<Arrow> {
+    let is_lost = match end.fact {
+        Fact::Delivered { .. } => false,
+        Fact::Lost { .. } => true,
+        _ => return None,
+    };
+    let sent = words.index().event(end.cause)?;
+    let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
+
+    // A timed row ends with its input, and a row of a list with all that follows from its input.
+    let next = earlier.partition_point(|row| row.end < sent.number);
+    let is_sender = |row: &StepRow| row.lane == Some(from.0 as usize);
+    let sent_row = match earlier.iter().position(|row| row.end == sent.cause && is_sender(row)) {
+        Some(position) => position as f64,
+        None if earlier
+            .get(next)
+            .is_some_and(|row| is_sender(row) && row.at_ns <= sent.at.as_nanos()) =>
+        {
+            next as f64
+        }
+        None => next as f64 - 0.5,
+    };
+
+    let is_between_nodes = (from.0.max(to.0) as usize) < run.overview.cluster.size();
+    let name = words.message_type(end, kind);
+    is_between_nodes.then_some(Arrow { from: from.0, to: to.0, name, is_lost, sent_row })
+}
