@@ -44,6 +44,8 @@ struct Attempts {
     first: HistoryEvent,
     /// The end of the latest that has ended.
     last_end: Option<HistoryEvent>,
+    /// Whether they have ended for different reasons.
+    reasons_differ: bool,
 }
 
 impl Attempts {
@@ -77,12 +79,18 @@ impl Progress {
         let is_recovering = run.recovery.has_begun();
 
         if event.phase == Phase::Invoke {
-            let first = || Attempts { count: 0, first: event.clone(), last_end: None };
+            let first = || Attempts {
+                count: 0,
+                first: event.clone(),
+                last_end: None,
+                reasons_differ: false,
+            };
             self.attempts.entry(key).or_insert_with(first).count += 1;
         } else if event.is_served() || !is_recovering {
             self.attempts.remove(&key);
         } else if let Some(attempts) = self.attempts.get_mut(&key) {
-            attempts.last_end = Some(event.clone());
+            let earlier = attempts.last_end.replace(event.clone());
+            attempts.reasons_differ |= earlier.is_some_and(|end| end.reason != event.reason);
         }
 
         // A read of the load is not repeated if it fails, and its function may have no final read.
@@ -129,8 +137,8 @@ impl Progress {
             Some(_) => "though enough nodes are up and connected".to_owned(),
             None => format!("though all faults{but} are over"),
         };
-        // An earlier attempt may have ended in another way.
-        let last = if attempts.count > 1 { " in its last attempt" } else { "" };
+        // An explanation shows the first attempt.
+        let last = if attempts.reasons_differ { ", in its last attempt" } else { "" };
         let fate = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
             None => format!("never gets a result, {though}"),
             Some((Phase::Fail, reason)) => format!("fails, {though}: {reason}{last}"),
@@ -206,6 +214,12 @@ mod tests {
         let fails = fails.invoke(1, read()).fail(1).unserved(1);
         assert_violation(&check(&fails), "fails, though all faults are over");
         assert_violation(&check(&fails), "(2 calls)");
+    }
+
+    #[test]
+    fn the_message_says_if_only_the_last_attempt_has_ended_for_its_reason() {
+        let script = recovery().invoke(1, read()).info(1).invoke(1, read()).fail(1).unserved(1);
+        assert_violation(&check(&script), ", in its last attempt");
     }
 
     #[test]
