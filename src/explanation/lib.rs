@@ -115,11 +115,12 @@ impl Explanation {
         }
 
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
+        // Without a level, this checker compares versions, and answers may look right.
+        let is_by_versions = violation.checker == "session-guarantees" && proof.headline.is_none();
         let renderer = Renderer {
             transactions,
             files: &selection.files,
-            // Without a level, this checker compares versions, and answers may look right.
-            shows_versions: violation.checker == "session-guarantees" && proof.headline.is_none(),
+            versioned: if is_by_versions { &found.requests } else { &[] },
             ..Renderer::new(run, words, at)
         };
         let summary = found.summary.as_deref().unwrap_or(&found.message);

@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use elara_base::history::{Phase, Value, functions};
-use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
@@ -41,14 +41,14 @@ pub(crate) struct Renderer<'a> {
     pub transactions: &'a [&'a TracedOperation<'a>],
     /// The paths of the files whose losses are named first.
     pub files: &'a [String],
-    /// Whether an answer is shown with the version of the state that it has seen.
-    pub shows_versions: bool,
+    /// The requests whose answers are shown with the version of the state that they have seen.
+    pub versioned: &'a [RequestId],
 }
 
 impl<'a> Renderer<'a> {
     /// A renderer without names of transactions, preferred files and versions.
     pub const fn new(run: &'a RunReport, words: &'a Words<'a>, end: Instant) -> Self {
-        Self { run, words, end, transactions: &[], files: &[], shows_versions: false }
+        Self { run, words, end, transactions: &[], files: &[], versioned: &[] }
     }
 
     /// The numbers of the events that an event's step covers. The step of a lost message includes
@@ -245,9 +245,9 @@ impl<'a> Renderer<'a> {
         Some(format!("{}'s {noun} {name}", self.words.node(fired.node?)))
     }
 
-    /// The phrase ", at version 3" for the end of an operation, if versions are shown.
+    /// The phrase ", at version 3" for the end of an operation, if its version is shown.
     fn version(&self, ended: &HistoryEvent) -> String {
-        if self.shows_versions && ended.phase == Phase::Ok {
+        if self.versioned.contains(&ended.request) && ended.phase == Phase::Ok {
             return format!(", at version {}", ended.version);
         }
         String::new()

@@ -24,8 +24,9 @@ use crate::step::{ExplanationStep, Relevance, StepSource};
 const WHOLE_MAX: usize = 30;
 /// If more steps than these remain, the list was not shrunk. Then only its key steps are shown.
 const FOLDED_MAX: usize = 50;
-/// The number of steps before the violation that are always shown.
+/// The number of steps before the violation that are always shown, if the list was shrunk or not.
 const LAST_STEPS: usize = 8;
+const LAST_STEPS_UNSHRUNK: usize = 3;
 /// A fold of fewer steps would save nothing.
 const FOLD_MIN: usize = 2;
 /// A longer fold does not say what it has changed.
@@ -39,7 +40,7 @@ pub(super) fn folded(listing: &Listing<'_>, selected: &[ExplanationStep]) -> Vec
     let mut steps: Vec<_> = (0..count).map(|position| listing.step(position)).collect();
 
     let mut is_key: Vec<bool> = steps.iter().map(ExplanationStep::is_wrong).collect();
-    is_key[count.saturating_sub(LAST_STEPS)..].fill(true);
+    is_key[count.saturating_sub(LAST_STEPS_UNSHRUNK)..].fill(true);
     let essential = selected.iter().filter(|step| step.relevance == Relevance::Essential);
     for &event in essential.flat_map(|step| &step.events).filter(|event| **event < listing.end) {
         let position = listing.number_of(event).checked_sub(1);
@@ -53,19 +54,22 @@ pub(super) fn folded(listing: &Listing<'_>, selected: &[ExplanationStep]) -> Vec
     for compares_effects in [true, false] {
         let mut seen = SortedSet::new();
         let mut is_shown = is_key.clone();
+        is_shown[count.saturating_sub(LAST_STEPS)..].fill(true);
         for (position, step) in steps.iter().enumerate() {
             let played = &listing.steps[position].step;
             is_shown[position] |= seen.insert(signature(played, step, compares_effects))
                 || (compares_effects && listing.events_of(position).iter().any(is_election));
         }
 
-        folds = with_longest(repetitions(&steps), is_shown, SUMMARIZED_MAX);
+        folds = with_longest(repetitions(&steps), is_shown);
         if length_with(&folds, count) <= FOLDED_MAX {
             break;
         }
     }
     if length_with(&folds, count) > FOLDED_MAX {
-        folds = with_longest(Vec::new(), is_key, count);
+        let runs = is_key.chunk_by(|one, next| one == next);
+        folds = ranges(runs.map(<[_]>::len)).collect();
+        folds.retain(|range| !is_key[range.start] && range.len() >= FOLD_MIN);
     }
 
     folds.sort_by_key(|fold| Reverse(fold.start));
@@ -109,16 +113,13 @@ fn repetitions(steps: &[ExplanationStep]) -> Vec<Range<usize>> {
 }
 
 /// Adds the longest ranges without a step that must be shown to `folds`, until the list is short.
-fn with_longest(
-    mut folds: Vec<Range<usize>>,
-    mut is_taken: Vec<bool>,
-    length_max: usize,
-) -> Vec<Range<usize>> {
+fn with_longest(mut folds: Vec<Range<usize>>, mut is_taken: Vec<bool>) -> Vec<Range<usize>> {
     for range in &folds {
         is_taken[range.clone()].fill(true);
     }
 
-    let runs = is_taken.chunk_by(|one, next| one == next).flat_map(|run| run.chunks(length_max));
+    let runs =
+        is_taken.chunk_by(|one, next| one == next).flat_map(|run| run.chunks(SUMMARIZED_MAX));
     let mut candidates: Vec<_> = ranges(runs.map(<[_]>::len)).collect();
     candidates.retain(|range| !is_taken[range.start] && range.len() >= FOLD_MIN);
     candidates.sort_by_key(|range| Reverse(range.len()));
