@@ -76,15 +76,16 @@ export function sweepPage(element, page, hooks, signal) {
    * Shows the run of an example instead of the one before.
    * @param {import("./data.js").RunPage} run
    * @param {string} cause
+   * @param {number} seed that of the sweep; shrinking may have given the run another
    */
-  const opener = (run, cause) => {
+  const opener = (run, cause, seed) => {
     const open = () => {
       ends.abort();
       ends = new AbortController();
       for (const other of buttons) other.setAttribute("aria-current", String(other === button));
       const content = make("div", { class: "page" });
       shownExample.replaceChildren(
-        make("h2", {}, `An example of ${cause}: seed ${run.run.seed}`),
+        make("h2", {}, `An example of ${cause}: seed ${seed}`),
         content,
       );
       runPage(content, run, hooks, ends.signal);
@@ -96,7 +97,7 @@ export function sweepPage(element, page, hooks, signal) {
     const button = make(
       "button",
       { type: "button", class: "opens", click },
-      `Show seed ${run.run.seed}`,
+      `Show seed ${seed}`,
     );
     buttons.push(button);
     openFirst ??= open;
@@ -147,7 +148,7 @@ export function sweepPage(element, page, hooks, signal) {
             "td",
             {},
             `${message} (${checker}) `,
-            ...(examples[index] ? [opener(examples[index], cause)] : []),
+            ...(examples[index] ? [opener(examples[index], cause, example.seed)] : []),
           ),
           make("td", {}, rule ?? ""),
           make("td", {}, make("code", {}, shrunk ?? example.replay)),

@@ -159,6 +159,13 @@ pub(super) fn rank(scene: &mut Scene) {
     let arrivals = events.filter(|event| matches!(event.fact, Fact::Delivered { .. }));
     key.extend(arrivals.map(|arrival| arrival.cause).collect::<Vec<_>>());
 
+    // A fault shows in the lane of a node by the stop that it causes.
+    for SceneEvent { event, .. } in &scene.events {
+        if matches!(event.fact, Fact::Stopped(_)) && key.contains(&event.cause) {
+            key.insert(event.number);
+        }
+    }
+
     let group = |event: &Event| match event.fact {
         Fact::Sent { kind, .. } => Some((true, kind)),
         Fact::Claimed(claim) => Some((false, crate::trace::claims::topic(claim))),
