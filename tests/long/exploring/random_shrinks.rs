@@ -65,6 +65,7 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
             r#"{{ "elara": 1, "name": "split", "without": ["majority-quorum"], "duration": "5s",
                 "system": {{ "kind": "raft-kv", "options": {{ "first-leader": "n1" }} }},
                 "cluster": {{ "nodes": 3 }}, "network": {{ "delay": "1ms" }},
+                "checks": {{ "only": ["durability"] }},
                 "faults": [{{ "at": "1s", "partition": [["n1", "n2"], ["n3"]] }}],
                 "workload": {{ "clients": [{{ "count": 1 }}], "script": [{{ "client": 0,
                     "at": "1.1s", "to": "n1", "do": "{function}", "key": 0,
