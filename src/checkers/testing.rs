@@ -306,6 +306,13 @@ impl Script {
         self.history(process, Phase::Fail, None, 0)
     }
 
+    /// Like [`Self::fail`], with a reason.
+    pub fn fail_because(self, process: u64, reason: &'static str) -> Self {
+        let (phase, ended_by) = (Phase::Fail, EndedBy::Answer);
+        let event = HistoryEvent { phase, ended_by, reason, ..self.invocation_of(process) };
+        self.push(None, Fact::History(Box::new(event)))
+    }
+
     /// The client times out.
     pub fn info(self, process: u64) -> Self {
         self.gives_up(process, Phase::Info, EndedBy::Timeout)

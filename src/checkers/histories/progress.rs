@@ -218,8 +218,9 @@ mod tests {
 
     #[test]
     fn the_message_says_if_only_the_last_attempt_has_ended_for_its_reason() {
-        let script = recovery().invoke(1, read()).info(1).invoke(1, read()).fail(1).unserved(1);
-        assert_violation(&check(&script), ", in its last attempt");
+        let first = recovery().invoke(1, read()).fail_because(1, "no leader");
+        let script = first.invoke(1, read()).fail_because(1, "no room").unserved(1);
+        assert_violation(&check(&script), "no room, in its last attempt");
     }
 
     #[test]

@@ -76,7 +76,7 @@ export function sweepPage(element, page, hooks, signal) {
    * Shows the run of an example instead of the one before.
    * @param {import("./data.js").RunPage} run
    * @param {string} cause
-   * @param {number} seed that of the sweep; shrinking may have given the run another
+   * @param {number | string} seed that of the sweep; shrinking may have given the run another
    */
   const opener = (run, cause, seed) => {
     const open = () => {
