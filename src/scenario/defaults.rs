@@ -14,6 +14,9 @@ use crate::{Scenario, to_value};
 /// These objects are no settings, and are written whole.
 const RECORDED_KEYS: [&str; 2] = ["failure", "inputs"];
 
+/// A record may be saved anywhere, so it must not rely on the default `folder`: that of its file.
+const ANY_FILE: &str = "<any folder>/record.json";
+
 /// The scenario as JSON, with only the keys that it needs.
 pub(super) fn without_defaults(scenario: &Scenario) -> Value {
     let mut root = to_value(scenario);
@@ -48,8 +51,9 @@ fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
     let systems = [scenario.system.description];
     let mut ids = IdAllocator::default();
     let mut tree = Json::from_value(root.clone(), Origin::Code, &mut ids);
-    let is_same =
-        |tree: &mut Json| read(tree, &systems, Path::new("")).is_ok_and(|read| read == *scenario);
+    let is_same = |tree: &mut Json| {
+        read(tree, &systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *scenario)
+    };
 
     is_same(&mut tree) && {
         add_builder_keys(&mut tree, &systems, &mut ids);
