@@ -212,7 +212,7 @@ fn without_a_second_bug_the_masks_pass() {
 fn a_list_of_checkers_adds_and_an_ok_says_that_its_level_was_off() {
     let folder = stale_reads();
     let keep = format!(r#"{SWEEP} --seeds 1 --set 'checks=["election-safety"]' --keep kept"#);
-    expect(&folder, 1, &format!("{keep}; elara replay kept/*"), &["Next elara shrink"]);
+    expect(&folder, 1, &format!("{keep}; elara replay kept/*"), &["Next elara replay kept/"]);
     for command in [RUN, &format!("{SWEEP} --seeds 1")] {
         let only = format!(r#"{command} --set 'checks={{"only":["election-safety"]}}' | head -1"#);
         expect(&folder, 0, &only, &["switches off the workload's level `linearizable`"]);
