@@ -446,5 +446,6 @@ pub fn page_data(
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
     let explanation = build_explanation(&job, &mut run, program);
     let scene = scene_of(&run, explanation.as_ref());
-    Ok(page::data(&RunPage { run: &run, scene: &scene, scenario: &job.scenario.to_json() }))
+    let scenario = &job.scenario.to_json_with_defaults();
+    Ok(page::data(&RunPage { run: &run, scene: &scene, scenario }))
 }

@@ -343,6 +343,13 @@ impl Scenario {
         if self.failure.is_some() {
             return write::pretty(&defaults::without_defaults(self));
         }
+        self.to_json_with_defaults()
+    }
+
+    /// Writes all keys, even of a recorded failure, for a reader that does not know the defaults.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn to_json_with_defaults(&self) -> String {
         write::pretty(&to_value(self))
     }
 
