@@ -308,8 +308,12 @@ impl Script {
 
     /// Like [`Self::fail`], with a reason.
     pub fn fail_because(self, process: u64, reason: &'static str) -> Self {
-        let (phase, ended_by) = (Phase::Fail, EndedBy::Answer);
-        let event = HistoryEvent { phase, ended_by, reason, ..self.invocation_of(process) };
+        let event = HistoryEvent {
+            phase: Phase::Fail,
+            ended_by: EndedBy::Answer,
+            reason,
+            ..self.invocation_of(process)
+        };
         self.push(None, Fact::History(Box::new(event)))
     }
 

@@ -315,7 +315,9 @@ fn run_job(
             rows.add_run(ended.run, &job.options);
         }
         bar.record_run(ended.runs, ended.failure.is_some());
-        if let Some(failure) = ended.failure.filter(|_| job.keeps_all) {
+        if job.keeps_all
+            && let Some(failure) = ended.failure
+        {
             match record_failure(&job.scenario, ended.run, &job.folder, program) {
                 Ok(file) => failure.file = Some(file),
                 Err(error) => drop(write_errors.insert(error.to_string())),

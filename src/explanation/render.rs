@@ -98,8 +98,9 @@ impl<'a> Renderer<'a> {
             },
             Fact::Lost { to, .. } => {
                 if let Some((message, from)) = self.content(event.cause).zip(event.node) {
-                    let (from, to) = (words.node(from), words.endpoint(*to));
-                    subject = format!("{message} from {from} to {to}");
+                    let sender = words.node(from);
+                    let receiver = words.endpoint(*to);
+                    subject = format!("{message} from {sender} to {receiver}");
                 }
                 clause
             }

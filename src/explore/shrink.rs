@@ -232,7 +232,8 @@ impl Shrunk {
             parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
         };
         let how = if self.complete { "shrunk" } else { "partly shrunk" };
-        let (after, before) = (size(&self.after), size(&self.before));
+        let before = size(&self.before);
+        let after = size(&self.after);
         let mut lines = vec![format!("counterexample: {after} ({how} from {before})")];
 
         if !self.harsher.is_empty() {

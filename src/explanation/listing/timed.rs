@@ -152,7 +152,9 @@ fn grouped<'a>(
     let mut latest: SortedMap<_, usize> = SortedMap::new();
     for (position, &(event, kind)) in inputs.iter().enumerate() {
         let key = (starts.partition_point(|start| *start <= event.number), kind);
-        if let Some(&group) = latest.get(&key).filter(|_| !stays_alone(position)) {
+        if !stays_alone(position)
+            && let Some(&group) = latest.get(&key)
+        {
             groups[group].repetitions += 1;
             groups[group].until = event.at;
         } else {
@@ -178,7 +180,9 @@ fn step(group: &Repeated<'_>, shown: &SortedSet<u64>, renderer: &Renderer<'_>) -
     }
 
     let mut all = Vec::new();
-    if let Some(node) = input.node.filter(|_| !renderer.is_lost_message(input)) {
+    if let Some(node) = input.node
+        && !renderer.is_lost_message(input)
+    {
         let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
         let own = later.filter(|event| event.cause == input.number && event.node == Some(node));
         let own = own.filter(|event| !shown.contains(&event.number));
