@@ -88,6 +88,8 @@ pub const RUNS_MAX_DEFAULT: u64 = 20_000;
 const BRIEF_EVENTS: u64 = 2_000_000;
 /// The runs of brief shrinking, however long they are. Real servers get no more.
 const BRIEF_RUNS_MIN: u64 = 10;
+/// The most runs of brief shrinking for other programs, whose start costs more than their events.
+const BRIEF_PROGRAM_RUNS_MAX: u64 = 40;
 
 const NEEDS_TASK_ORDER: &str = "With the tasks in tokio's plain order (`cpu.fifo-tasks`), this run \
     does not fail in this way. So it may be a race between tasks.";
@@ -442,17 +444,19 @@ fn budget<'a>(
 ) -> TrialBudget<'a> {
     let runs = options.runs_max.saturating_sub(1);
     let whole = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
-    match effort {
-        Effort::Whole => whole,
-        // The start of a server takes long, however few events it has.
-        Effort::Brief if run.overview.host().has_slow_start() => {
-            TrialBudget { runs: runs.min(BRIEF_RUNS_MIN), ..whole }
-        }
-        Effort::Brief => {
-            let events = (BRIEF_EVENTS / event_cost(system)).max(BRIEF_RUNS_MIN * run.events);
-            TrialBudget { events: Some(events), ..whole }
-        }
+    if effort == Effort::Whole {
+        return whole;
     }
+
+    // The start of a server takes long, however few events it has.
+    let host = run.overview.host();
+    if host.has_slow_start() {
+        return TrialBudget { runs: runs.min(BRIEF_RUNS_MIN), ..whole };
+    }
+
+    let runs = if host.has_slow_events() { runs.min(BRIEF_PROGRAM_RUNS_MAX) } else { runs };
+    let events = (BRIEF_EVENTS / event_cost(system)).max(BRIEF_RUNS_MIN * run.events);
+    TrialBudget { runs, events: Some(events), ..whole }
 }
 
 /// Removes the bounds on performance, which hold only for the timing that a scenario states.

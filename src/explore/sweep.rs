@@ -69,7 +69,8 @@ pub struct SweepOptions {
     #[doc(hidden)]
     pub repeats_first: bool,
     /// Whether the first failures of each cause are shrunk, to explain them and to tell bugs apart.
-    /// Each takes about a second with Rust nodes, and longer with programs, so the default is off.
+    /// Each takes about a second with Rust nodes, and 10 to 40 runs with programs, so the default
+    /// is off.
     pub shrinks: bool,
     /// Whether a long run ends at its first wrong answer. It then cannot be saved as a record.
     #[doc(hidden)]
