@@ -27,8 +27,36 @@ const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause]
 /// A system under test: its kinds of nodes, the faults that it survives, and its invariants.
 ///
 /// `N` is the type of its first kind of node. Clients use that kind. Invariants see all nodes of
-/// that type, unless they ask for [another](NodeStates::of). [The crate's front page](crate) has
-/// an example.
+/// that type, unless they ask for [another](NodeStates::of).
+///
+/// ```
+/// use elara::prelude::*;
+///
+/// /// Remembers the highest id of the nodes that it has heard from.
+/// #[derive(Debug)]
+/// struct Peer {
+///     highest: NodeId,
+/// }
+///
+/// impl Node for Peer {
+///     type Message = NodeId;
+///     type Timer = ();
+///
+///     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+///         ctx.broadcast(&self.highest);
+///     }
+///
+///     fn on_message(&mut self, _: NodeId, id: NodeId, _: &mut Context<'_, Self>) {
+///         self.highest = self.highest.max(id);
+///     }
+/// }
+///
+/// let peers = Nodes::new("peer", 3..=5, |config| Peer { highest: config.id() });
+/// Cluster::new("highest", peers)
+///     .survives([Fault::Crash])
+///     .always("at-least-own-id", |nodes| nodes.with_ids().all(|(id, node)| node.highest >= id))
+///     .expect_ok(1..=20);
+/// ```
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
 pub struct Cluster<N: Node> {
     definition: Definition,

@@ -434,7 +434,9 @@ macro_rules! cluster_methods {
 
         /// Names the built-in checkers that the cluster must pass, such as `durability`, in place
         /// of the usual ones. If one has nothing to check, the run is *unknown*.
-        /// `docs/reference/claims.md` says which claims they need.
+        /// [The reference] says which claims they need.
+        ///
+        /// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/claims.md
         pub fn promises(mut self, checkers: &[&'static str]) -> Self {
             self.definition.edit().promises = Some(checkers.to_vec());
             self

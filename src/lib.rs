@@ -51,8 +51,11 @@
 //!
 //! # Stability
 //!
-//! Semantic versioning covers the items in this documentation, and nothing else. A struct with
-//! hidden fields may get more fields, so build it with `..Default::default()`.
+//! Semantic versioning covers the items in this documentation, except those of the modules that
+//! are marked **Unstable**: [`checker`], [`workload`], [`run`], [`explore`] and
+//! [`claim::specialized`]. Any release may change those, and the members that name their types.
+//!
+//! A struct with hidden fields may get more fields, so build it with `..Default::default()`.
 
 mod cluster;
 mod definition;
@@ -71,6 +74,8 @@ pub mod internal {
 }
 
 /// The imports for a node, its system and its checkers: `use elara::prelude::*;`.
+///
+/// Each item is as stable as the module that defines it.
 pub mod prelude {
     #[doc(no_inline)]
     pub use std::{process::ExitCode, time::Duration};
@@ -98,6 +103,33 @@ pub mod prelude {
 ///
 /// A node is a state machine. It handles messages, timers and client requests, and acts through
 /// its [`Context`](node::Context). A crash drops its memory; only its disk survives.
+///
+/// This node counts its starts in a [`Journal`](node::Journal), and so never uses a number twice:
+///
+/// ```
+/// use elara::prelude::*;
+///
+/// #[derive(Debug, Default)]
+/// struct Incarnation(usize);
+///
+/// impl Node for Incarnation {
+///     type Message = ();
+///     type Timer = ();
+///
+///     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+///         let mut disk = ctx.disk();
+///         let (mut journal, records) = Journal::open(&mut disk, "starts").expect("it is intact");
+///         journal.append(&mut disk, b"started").expect("the disk has no faults");
+///         journal.sync(&mut disk).expect("the disk has no faults");
+///         self.0 = records.len() + 1;
+///     }
+/// }
+///
+/// Cluster::of(3, |_| Incarnation::default())
+///     .survives([Fault::Crash, Fault::PowerFailure])
+///     .eventually("all-started", |nodes| nodes.iter().all(|node| node.0 >= 1))
+///     .expect_ok(1..=10);
+/// ```
 pub mod node {
     pub use elara_base::node::context::{Context, Disk, Machine, PartContext};
     pub use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
@@ -131,8 +163,13 @@ pub mod history {
     pub use elara_base::primitives::ids::{ClientId, RequestId};
 }
 
-/// The workloads for [`Cluster::clients`], and the parts of a custom one: functions, operation
-/// generators and consistency levels. `docs/reference/workloads.md` describes both.
+/// **Unstable**, except for the built-in workloads: the operations that clients send.
+///
+/// Pass a built-in workload, such as [`REGISTER`](workload::REGISTER), to [`Cluster::clients`]. The
+/// other items are the parts of a custom one: functions, operation generators and consistency
+/// levels. [The reference] describes both.
+///
+/// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/workloads.md
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
     pub use elara_base::system::OwnWorkload;
@@ -147,19 +184,93 @@ pub mod workload {
 
 /// Claims: a node's reports about its own state, such as "I lead term 3". They let the built-in
 /// checkers test the protocol, let faults target the leader, and add detail to explanations.
+///
+/// [The reference] says which claims each checker needs.
+///
+/// ```
+/// use elara::prelude::*;
+///
+/// /// The node with the lowest id leads for ever.
+/// #[derive(Debug)]
+/// struct FixedLeader;
+///
+/// impl Node for FixedLeader {
+///     type Message = ();
+///     type Timer = ();
+///
+///     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+///         let role = if ctx.id() == NodeId(0) { Role::Leader } else { Role::Follower };
+///         ctx.claim_role(Generation(1), role);
+///     }
+/// }
+///
+/// Cluster::of(3, |_| FixedLeader).promises(&["election-safety"]).expect_ok(1..=5);
+/// ```
+///
+/// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/claims.md
 pub mod claim {
-    pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
-    pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
-    pub use elara_base::claim::membership::{Membership, Opinion};
-    pub use elara_base::claim::ownership::{KeyRange, Ownership};
-    pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
     pub use elara_base::claim::{Claim, Role, RoleEvent};
     pub use elara_base::primitives::digest::Digest;
     pub use elara_base::primitives::ids::{Generation, LogIndex};
+
+    /// **Unstable**: the claims of protocols other than replicated logs, such as two-phase commit,
+    /// membership and version vectors.
+    pub mod specialized {
+        pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+        pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
+        pub use elara_base::claim::membership::{Membership, Opinion};
+        pub use elara_base::claim::ownership::{KeyRange, Ownership};
+        pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+    }
 }
 
-/// Custom checkers, which observe the events of a run. For a rule about the state of the nodes, an
-/// [invariant](Cluster::always) is simpler.
+/// **Unstable**: custom checkers, which observe the events of a run.
+///
+/// For a rule about the state of the nodes, an [invariant](Cluster::always) is simpler.
+///
+/// ```
+/// use elara::prelude::*;
+///
+/// /// Checks that no node claims a generation of 0.
+/// #[derive(Default)]
+/// struct PositiveGenerations {
+///     has_seen_claim: bool,
+/// }
+///
+/// impl Checker for PositiveGenerations {
+///     fn property(&self) -> Property {
+///         Property::new("positive-generations", When::Always)
+///     }
+///
+///     fn interest(&self) -> Interest {
+///         Interest::ELECTIONS
+///     }
+///
+///     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+///         let Some((node, Claim::Role { generation, .. })) = event.claim() else { return Ok(()) };
+///         if generation.0 == 0 {
+///             return Err(Violation::new(event.at, format!("{node} is in generation 0")));
+///         }
+///         self.has_seen_claim = true;
+///         Ok(())
+///     }
+///
+///     fn finish(&mut self, _: VirtualInstant) -> Verdict {
+///         Verdict::ok_if(self.has_seen_claim, "no node claimed a role")
+///     }
+/// }
+///
+/// # #[derive(Debug)]
+/// # struct Replica;
+/// # impl Node for Replica {
+/// #     type Message = ();
+/// #     type Timer = ();
+/// #     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+/// #         ctx.claim_role(Generation(1), Role::Follower);
+/// #     }
+/// # }
+/// Cluster::of(3, |_| Replica).checker(PositiveGenerations::default).expect_ok(1..=5);
+/// ```
 pub mod checker {
     pub use elara_base::primitives::text::Text;
     pub use elara_base::primitives::time::Instant;
@@ -175,8 +286,26 @@ pub mod checker {
 
 /// An experiment: the cluster, the workload, the faults and the checks.
 ///
-/// Its JSON format is the one way to describe it, in files and in code.
-/// `docs/reference/scenarios.md` has the keys.
+/// Its JSON format is the one way to describe it, in files and in code. [The reference] has the
+/// keys.
+///
+/// ```
+/// let json = r#"{
+///   "elara": 1,
+///   "name": "isolated-leader",
+///   "system": { "kind": "raft-kv" },
+///   "cluster": { "nodes": 3 },
+///   "faults": [{ "at": "1s", "partition": { "isolate": "leader" }, "for": "1s" }],
+///   "duration": "3s"
+/// }"#;
+///
+/// let raft = elara::book::system("raft-kv");
+/// let scenario = elara::scenario::parse(raft, json)?;
+/// elara::testing::expect_ok_on(raft, &scenario, 1..=2);
+/// # Ok::<(), elara::scenario::ScenarioError>(())
+/// ```
+///
+/// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/scenarios.md
 pub mod scenario {
     pub use elara_scenario::{ErrorLocation, Scenario, ScenarioError};
 
@@ -192,7 +321,19 @@ pub mod scenario {
     }
 }
 
-/// One run of a scenario, and its report.
+/// **Unstable**: one run of a scenario, and its report.
+///
+/// ```
+/// use elara::run::{RunOptions, RunVerdict, run_on};
+///
+/// let raft = elara::book::system("raft-kv");
+/// let json = r#"{ "elara": 1, "system": { "kind": "raft-kv" }, "duration": "1s" }"#;
+/// let scenario = elara::scenario::parse(raft, json)?;
+///
+/// let report = run_on(raft, &scenario, &RunOptions::default())?;
+/// assert_eq!(report.verdict, RunVerdict::Ok);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub mod run {
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::metrics::FunctionMetrics;
@@ -204,7 +345,30 @@ pub mod run {
     pub use elara_run::{RunError, RunErrorKind, run_on};
 }
 
-/// Many runs: a sweep finds a failing seed, and shrinking reduces it to a counterexample.
+/// **Unstable**: sweeps, which find a failing seed, and shrinking, which reduces it to a
+/// counterexample.
+///
+/// ```
+/// use elara::explore::{Seeds, ShrinkOptions, SweepOptions, failure_scenario, shrink, sweep};
+///
+/// let raft = elara::book::system("raft-kv");
+/// let json = r#"{
+///   "elara": 1,
+///   "system": { "kind": "raft-kv" },
+///   "without": ["read-index"],
+///   "workload": { "clients": [{ "count": 3 }], "keys": 1 },
+///   "duration": "1s"
+/// }"#;
+/// let scenario = elara::scenario::parse(raft, json)?;
+///
+/// let options = SweepOptions { seeds: Seeds { from: 1, to: 3 }, ..SweepOptions::default() };
+/// let failed = sweep(raft, &scenario, &options)?.first_failure.expect("a stale read");
+///
+/// let failure = failure_scenario(&scenario, &failed).expect("the run has failed");
+/// let shrunk = shrink(raft, &failure, &ShrinkOptions::default())?;
+/// println!("{}", shrunk.explanation().join("\n"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub mod explore {
     pub use elara_checkers::metrics::named::MetricDistribution;
     pub use elara_explore::causes::CauseReport;
@@ -226,6 +390,28 @@ pub mod testing {
 }
 
 /// Crash-consistency tests: power fails at every step of a closure that uses real files.
+///
+/// Crash tests need Linux, and start their own test program again. So they must be in a `#[test]`
+/// or a `main`, and this example is only compiled:
+///
+/// ```no_run
+/// use std::fs::{self, File};
+/// use std::io::{self, Write};
+///
+/// fn save(text: &str) -> io::Result<()> {
+///     let mut file = File::create("state.new")?;
+///     file.write_all(text.as_bytes())?;
+///     file.sync_all()?;
+///     fs::rename("state.new", "state")?;
+///     File::open(".")?.sync_all()
+/// }
+///
+/// let check = |_: &[&str]| {
+///     let text = fs::read_to_string("state").expect("the file exists");
+///     assert!(text == "old" || text == "new", "the file is torn: {text:?}");
+/// };
+/// elara::crash_test::CrashTest::new(|| save("new"), check).setup(|| save("old")).expect_ok();
+/// ```
 #[cfg(feature = "programs")]
 pub mod crash_test {
     pub use elara_base::node::unsynced::FileSystem;

@@ -51,6 +51,32 @@ pub(crate) type ProcessFactory<M> =
 /// The other type parameters only carry requirements. `S` must implement `Debug`: it is the node
 /// itself, or the result of [`show`](Self::show). `H` must implement `Hash`: it is the message,
 /// unless there is a [`message_kind`](Self::message_kind).
+///
+/// ```
+/// use elara::prelude::*;
+///
+/// #[derive(Default)]
+/// struct Counter {
+///     total: u64,
+/// }
+///
+/// impl Node for Counter {
+///     type Message = ();
+///     type Timer = ();
+/// }
+///
+/// #[derive(Debug)]
+/// struct Add(u64);
+///
+/// let counters = Nodes::new("counter", 3..=5, |_| Counter::default())
+///     .may_lose(AtMost::Minority)
+///     .action(|random, _| Add(2 * random.below(5)), |node, Add(amount), _| node.total += amount)
+///     .show(|node| node.total);
+///
+/// Cluster::new("counters", counters)
+///     .always("even", |nodes| nodes.iter().all(|node| node.total % 2 == 0))
+///     .expect_ok(1..=10);
+/// ```
 #[must_use = "nodes do nothing until they are part of a `Cluster`"]
 pub struct Nodes<N: Node, S = N, H = <N as Node>::Message> {
     code: NodeCode<N>,

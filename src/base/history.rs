@@ -128,7 +128,7 @@ impl fmt::Display for Value {
 /// their logs with `serde`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Operation {
-    /// The function: one of [`functions`], or one that a workload or the system defines.
+    /// The function: a built-in one such as `read`, or one that a workload or system defines.
     pub function: FunctionName,
     /// The object: operations on different keys are independent. `Nil` if there is only one object.
     pub key: Value,
@@ -158,7 +158,7 @@ pub mod functions {
     pub const APPEND: &str = "append";
     /// Appends an event to a log, and returns its offset.
     pub const SEND: &str = "send";
-    /// Returns events of one log or of several, from an offset on: see [`logs`](super::logs).
+    /// Returns events of one log or of several, from an offset on.
     pub const POLL: &str = "poll";
     /// Reports the last offset that the client has polled, for several logs.
     pub const COMMIT_OFFSETS: &str = "commit-offsets";
@@ -168,6 +168,7 @@ pub mod functions {
     /// `append`. The value of a read is `Nil` in the request.
     pub const TRANSACTION: &str = "txn";
     /// In a workload: a transaction that writes registers instead of appending to lists.
+    #[doc(hidden)]
     pub const REGISTER_TRANSACTION: &str = "txn-rw";
     /// Moves an amount from one account to another: the value is `[from, to, amount]`. Each account
     /// starts with 0 and may be overdrawn, so the balances always add up to 0.
@@ -178,18 +179,22 @@ pub mod functions {
     pub const ITEMS: &str = "items";
     /// Opens a session. Clients send it first if the system requires sessions; it is not part of
     /// the history.
+    #[doc(hidden)]
     pub const OPEN_SESSION: &str = "open-session";
     /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends
     /// it.
     pub const RECONFIGURE: &str = "reconfigure";
     /// The whole work of a client that is one command, such as `pytest`. For an administrator, the
     /// value is the command.
+    #[doc(hidden)]
     pub const RUN: &str = "run";
 
     /// The functions that read or change the value of one key.
+    #[doc(hidden)]
     pub const OF_KEYS: [&str; 8] =
         [READ, READ_BOUNDED, READ_SESSION, WRITE, CAS, DELETE, INCREMENT, APPEND];
     /// The functions of [`OF_KEYS`], and the transactions.
+    #[doc(hidden)]
     pub const STANDARD: [&str; 10] = [
         READ,
         READ_BOUNDED,
@@ -212,6 +217,7 @@ pub mod functions {
     /// Whether the function reads or changes the value of one key. False for functions that a
     /// system defines.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_about_a_key(function: &str) -> bool {
         OF_KEYS.contains(&function)
     }

@@ -105,8 +105,8 @@ pub trait Node: Sized + 'static {
         let _ = (timer, ctx);
     }
 
-    /// The connection to a peer has changed. Called only if the network is ordered
-    /// (`NetworkOptions::ordered`).
+    /// The connection to a peer has changed. Called only if the links are ordered, as with
+    /// `Cluster::ordered_links`.
     fn on_link(&mut self, peer: NodeId, state: LinkState, ctx: &mut Context<'_, Self>) {
         let _ = (peer, state, ctx);
     }

@@ -156,7 +156,7 @@ pub struct OtherHost {
     pub is_script: bool,
 }
 
-/// A `Workload` in a [`Description`]. No other type implements it.
+/// A `Workload` in the description of a system. No other type implements it.
 pub trait OwnWorkload: Any + Sync {}
 
 /// The default description, for a custom system that has none.

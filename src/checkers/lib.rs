@@ -49,8 +49,8 @@ pub use property::{Category, Property, Severity, When};
 pub use recovery_phase::{Awaited, RecoveryPhase, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
 
-/// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is
-/// a [`Counterexample`](recorded::Counterexample).
+/// The verdict of a checker. In a run, `V` is a [`Violation`]. Checkers of recorded histories have
+/// their own type for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<V = Violation> {
     /// The property held, and there was something to check.

@@ -111,9 +111,7 @@ impl RunError {
 /// Runs a scenario once.
 ///
 /// # Errors
-/// If the scenario is not valid ([`Scenario::validate`]); if its system does not have a pattern
-/// that should be off; if its nemesis draws too many faults; if the run should stop at a checker
-/// that does not run; or if this machine cannot run its nodes.
+/// As [`run_on`].
 pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunError> {
     run_on(systems::shipped(&scenario.system)?, scenario, options)
 }
@@ -121,7 +119,9 @@ pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunEr
 /// Runs a scenario once, on the given system, such as one of your own nodes.
 ///
 /// # Errors
-/// As [`run`].
+/// If the scenario is not valid ([`Scenario::validate`]), or is for another system; if the system
+/// does not have a pattern that should be off; if the nemesis draws too many faults; if the run
+/// should stop at a checker that does not run; or if this machine cannot run the nodes.
 pub fn run_on(
     system: &dyn System,
     scenario: &Scenario,
@@ -134,7 +134,7 @@ pub fn run_on(
 /// thousand events.
 ///
 /// # Errors
-/// As [`run`].
+/// As [`run_on`].
 pub fn run_until(
     system: &dyn System,
     scenario: &Scenario,
@@ -158,7 +158,7 @@ pub fn run_until(
 /// a trace.
 ///
 /// # Errors
-/// As [`run`].
+/// As [`run_on`].
 pub fn run_explained(
     system: &dyn System,
     scenario: &Scenario,
@@ -176,7 +176,7 @@ pub fn run_explained(
 /// validating a long script takes as long as a run.
 ///
 /// # Errors
-/// As [`run`], except for those of [`Scenario::validate`].
+/// As [`run_on`], except for those of [`Scenario::validate`].
 ///
 /// # Panics
 /// May panic if the scenario is not valid.

@@ -69,6 +69,7 @@ pub trait System: Sync {
     }
 
     /// The properties of the system's own checkers and invariants.
+    #[doc(hidden)]
     fn properties(&self) -> Vec<Property> {
         let checkers = self.checkers(&SystemConfig::default_of(self.description()));
         let invariants = self.invariants().iter().map(|invariant| invariant.property);

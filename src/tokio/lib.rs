@@ -25,7 +25,9 @@
 //!     .expect_ok(1..=10);
 //! ```
 //!
-//! `docs/guides/tokio-services.md` adds faults, storage, invariants and membership changes.
+//! [The guide] adds faults, storage, invariants and membership changes.
+//!
+//! [The guide]: https://docs.rs/crate/elara/latest/source/docs/guides/tokio-services.md
 //!
 //! # Features
 //!

@@ -63,7 +63,7 @@ macro_rules! machine_methods {
             self.machine_ref().first_start
         }
 
-        /// The node's software version: [`INITIAL_VERSION`], until an `upgrade` fault restarts the
+        /// The node's software version: `"initial"`, until an `upgrade` fault restarts the
         /// node with another version. The value stays the same until the next start.
         #[must_use]
         pub fn version(&self) -> &'static str {
@@ -363,12 +363,14 @@ impl<'a> Machine<'a> {
 
     /// Borrows the machine with a shorter lifetime, to pass it by value and use it again
     /// afterwards.
+    #[doc(hidden)]
     pub fn reborrow(&mut self) -> Machine<'_> {
         self.for_group(self.group)
     }
 
     /// Declares a coverage point that the description of the system cannot know. Reports list it if
     /// no run reaches it.
+    #[doc(hidden)]
     pub fn declare_coverage_point(&mut self, name: &'static str) {
         self.effects.push(Effect::DeclareCoveragePoint(name));
     }

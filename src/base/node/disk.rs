@@ -107,7 +107,7 @@ pub enum OpenMode {
     /// The file is created if it does not exist (`O_CREAT`).
     Any,
     /// A file without a name is created, and the path is that of a directory (`O_TMPFILE`). It
-    /// needs a disk with [inodes](crate::node::inodes).
+    /// needs the disk of a simulated node.
     Unnamed,
 }
 

@@ -146,6 +146,7 @@ pub trait InodeDriver {
 
 /// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every
 /// simulated node has. They panic with another one.
+#[doc(hidden)]
 impl Disk<'_> {
     /// Gives an open file another name, even if it has none left. The name is durable after
     /// [`sync_directory`](Self::sync_directory).

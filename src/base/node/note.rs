@@ -28,7 +28,7 @@ pub struct Note {
     /// it.
     #[doc(hidden)]
     pub client: Option<ClientId>,
-    /// The state that a note of the kind [`NoteKind::State`] shows.
+    /// The state that the note shows in an animation, if any.
     pub state: Option<ShownState>,
 }
 
