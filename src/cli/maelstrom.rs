@@ -131,7 +131,7 @@ impl Test {
             "workload": self.workload_section(workload)?,
             "nemesis": self.nemesis(),
             // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
-            "tail": "all",
+            "recovery-heals": "all",
             "limits": { "pace": self.pace() },
             "duration": duration_text(self.time_limit),
         });

@@ -9,7 +9,7 @@ pub mod default_scenario;
 mod checker_selection;
 pub mod inputs;
 pub mod minimize;
-mod nemesis;
+mod experiment;
 mod notices;
 mod workload;
 pub mod options;
@@ -55,9 +55,9 @@ use elara_simulation::world::assumptions::{Assumptions, Budget};
 use elara_simulation::world::cluster::KindTolerance;
 
 pub use crate::checker_selection::broken_rules;
-use crate::nemesis::Experiment;
-pub use crate::nemesis::ruled_out::{faults_off, searches_off};
-pub use crate::nemesis::{expand, survives_steps};
+use crate::experiment::Experiment;
+pub use crate::experiment::search::{faults_off, searches_off};
+pub use crate::experiment::{expand, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
 use crate::programs::RunInputs;
@@ -348,7 +348,7 @@ fn simulate<T>(
     let commands = scenario.commands_of_faults();
     let Experiment { scenario, swarm, steps, lines, possible_kinds, searches } =
         Experiment::draw(scenario, seed)?;
-    let scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
+    let scenario = notices::with_unlimited_timeout(workload::with_unique_writes(scenario));
 
     let without = scenario.patterns_off_with(&options.without);
     let config = system_config(&scenario, &without)?;
@@ -502,7 +502,7 @@ fn simulation_options(
         recovery: scenario.recovery,
         repair: scenario.repair,
         sessions: description.sessions,
-        tail: scenario.tail.unwrap_or_default(),
+        heal_scope: scenario.heal_scope.unwrap_or_default(),
         recording,
         states_from,
         snapshots_skipped: options.snapshots_skipped.clone(),

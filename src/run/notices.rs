@@ -43,7 +43,7 @@ pub(crate) fn reports(outcome: &Outcome, overview: &Overview) -> Vec<NoticeRepor
 }
 
 /// Whether the scenario forbids killing a client that takes too long.
-pub(crate) fn has_patient_clients(scenario: &Scenario) -> bool {
+pub(crate) fn forbids_client_kills(scenario: &Scenario) -> bool {
     let servers = scenario.system.deployment.as_ref();
     servers.is_some_and(|servers| servers.forbid.contains(&NoticeKind::KilledClient))
 }
@@ -51,8 +51,8 @@ pub(crate) fn has_patient_clients(scenario: &Scenario) -> bool {
 /// Raises the clients' timeout to the length of the whole run, if the scenario counts a client that
 /// is killed at its timeout as a violation. A correct client may wait for as long as its server is
 /// down.
-pub(crate) fn with_patient_clients(mut scenario: Scenario) -> Scenario {
-    if has_patient_clients(&scenario) {
+pub(crate) fn with_unlimited_timeout(mut scenario: Scenario) -> Scenario {
+    if forbids_client_kills(&scenario) {
         let workload = &mut scenario.workload;
         workload.timeout = workload.timeout.max(scenario.duration + scenario.recovery);
         workload.retry = workload.retry.max(workload.timeout);

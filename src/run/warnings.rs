@@ -18,7 +18,7 @@ use elara_simulation::world::fault::{Fault, PartitionShape};
 use elara_simulation::world::nemesis::swarm::{MAELSTROM_KINDS, SwarmObstacle};
 use elara_simulation::world::nemesis::{Nemesis, SwarmEntry};
 
-use crate::nemesis::undrawn_kinds;
+use crate::experiment::undrawn_kinds;
 
 /// The limit `recovery` should be this many times as long as a timeout of the system, so that a few
 /// elections may fail.

@@ -174,7 +174,7 @@ pub struct Scenario {
     pub repair: Repair,
     /// The nodes that the recovery phase heals; `None` means all, unless a swarm chooses.
     #[doc(hidden)]
-    pub tail: Option<HealScope>,
+    pub heal_scope: Option<HealScope>,
     /// The budget of a run.
     #[doc(hidden)]
     pub limits: Limits,
@@ -242,7 +242,7 @@ impl Scenario {
             fixed: Vec::new(),
             budget: Budget::default(),
             repair: Repair::default(),
-            tail: None,
+            heal_scope: None,
             limits: Limits::default(),
             calm: calm_default(DURATION_DEFAULT),
             duration: DURATION_DEFAULT,
@@ -520,17 +520,18 @@ impl Scenario {
         Ok(())
     }
 
-    /// Rejects a `tail` that would leave nodes out which the system needs.
-    fn check_tail(&self, json: &Json) -> Decoded<()> {
-        if self.tail.unwrap_or_default() == HealScope::All
+    /// Rejects a `recovery-heals` that would leave nodes out which the system needs.
+    fn check_heal_scope(&self, json: &Json) -> Decoded<()> {
+        if self.heal_scope.unwrap_or_default() == HealScope::All
             || self.system.description.tolerates_losses()
         {
             return Ok(());
         }
 
         let problem = format!("{} may lose no node, so all must be healed", self.system.name());
-        let hint = "leave `tail` out, or state `may_lose` for a kind of node of your cluster";
-        Err(Problem::at_key(json, "tail", problem).hint(hint))
+        let hint =
+            "leave `recovery-heals` out, or state `may_lose` for a kind of node of your cluster";
+        Err(Problem::at_key(json, "recovery-heals", problem).hint(hint))
     }
 
     /// Lists the keys that say which faults happen: at stated times (`faults`), at random
@@ -552,12 +553,12 @@ impl Scenario {
         )
         .defaulted(&mut self.budget, word());
         keys.key(
-            "tail",
+            "recovery-heals",
             "the nodes that the recovery phase heals: `all`, the `majority` that the system needs, \
             or such a `core` around which all cuts last; default: all, or drawn by a swarm",
         )
-        .omit_none(&mut self.tail, word());
-        keys.check(|json, _| self.check_tail(json));
+        .omit_none(&mut self.heal_scope, word());
+        keys.check(|json, _| self.check_heal_scope(json));
     }
 
     /// Lists the keys that say how a run is judged, and those of lessons and recorded failures.

@@ -251,7 +251,7 @@ impl Named for Repair {
 }
 
 impl Named for HealScope {
-    const TYPE_NAME: &'static str = "tail";
+    const TYPE_NAME: &'static str = "scope";
     const NAMES: &'static [(&'static str, Self)] =
         &[("all", Self::All), ("majority", Self::Majority), ("core", Self::Core)];
 }

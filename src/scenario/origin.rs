@@ -19,8 +19,19 @@ use crate::{Scenario, ScenarioError, path_covers, schema};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
 const KEYS: [&str; 13] = [
-    "cluster", "roles", "network", "disk", "clock", "cpu", "workload", "faults", "nemesis", "calm",
-    "duration", "tail", "fixed",
+    "cluster",
+    "roles",
+    "network",
+    "disk",
+    "clock",
+    "cpu",
+    "workload",
+    "faults",
+    "nemesis",
+    "calm",
+    "duration",
+    "recovery-heals",
+    "fixed",
 ];
 
 pub(super) const ORIGIN: Codec<Value> = Codec::new(

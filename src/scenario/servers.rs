@@ -137,7 +137,7 @@ impl Scenario {
 
         self.recovery = description.host.default_recovery();
         // Each client keeps its server, so all of them must return.
-        self.tail = Some(HealScope::All);
+        self.heal_scope = Some(HealScope::All);
     }
 }
 

@@ -45,7 +45,7 @@ fn differing_field(left: &Scenario, right: &Scenario) -> Option<&'static str> {
 
     let fields = compare! {
         name about seed system cluster network disk clock cpu workload faults nemesis calm budget
-        duration recovery repair tail limits without checks watch service_level availability
+        duration recovery repair heal_scope limits without checks watch service_level availability
         coverage expect known lesson branches ablations failure inputs steps skips_impossible_steps
         fixed
     };

@@ -19,6 +19,7 @@ mod schedule;
 pub mod script;
 pub mod step;
 mod stepped;
+pub mod strategy;
 pub mod workload;
 
 use std::collections::VecDeque;

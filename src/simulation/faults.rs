@@ -13,7 +13,7 @@ mod rounds;
 mod script;
 mod shutdown;
 mod storage;
-mod tail;
+mod heal_scope;
 mod target;
 mod trigger;
 

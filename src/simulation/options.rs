@@ -67,7 +67,7 @@ pub struct SimulationOptions {
     /// The time until the recovery phase. No fault begins after it.
     pub duration: Duration,
     /// The nodes that the recovery phase heals.
-    pub tail: HealScope,
+    pub heal_scope: HealScope,
     /// The limit for each wait of a client or a checker in the recovery phase.
     pub recovery: Duration,
     /// The traffic that the nodes need to converge.
@@ -115,7 +115,7 @@ impl Default for SimulationOptions {
             steps: None,
             budget: None,
             tolerance: Vec::new(),
-            tail: HealScope::All,
+            heal_scope: HealScope::All,
             duration: Duration::from_secs(10),
             recovery: HostProfile::RUST_NODES.default_recovery(),
             repair: Repair::default(),

@@ -97,7 +97,7 @@ pub struct Outcome {
     /// When the limit `recovery` last passed for a client or a checker.
     pub limit_passed: Option<Instant>,
     /// The longest effect of a fault that the recovery phase could not end.
-    pub aftermath: Option<Aftermath>,
+    pub lingering_effect: Option<LingeringEffect>,
 
     /// The faults that were held back, in order.
     pub held_back: Vec<HeldBackFault>,
@@ -153,16 +153,16 @@ pub struct Outcome {
 impl Outcome {
     /// Notes an effect that outlasts its fault, such as a backlog of work. Only the longest is
     /// kept, because it may excuse a late recovery.
-    pub(super) fn add_aftermath(&mut self, aftermath: Aftermath) {
-        if self.aftermath.is_none_or(|longest| longest.lasts < aftermath.lasts) {
-            self.aftermath = Some(aftermath);
+    pub(super) fn add_lingering_effect(&mut self, lingering_effect: LingeringEffect) {
+        if self.lingering_effect.is_none_or(|longest| longest.lasts < lingering_effect.lasts) {
+            self.lingering_effect = Some(lingering_effect);
         }
     }
 }
 
 /// An effect of a fault that outlasts it.
 #[derive(Clone, Copy, Debug)]
-pub struct Aftermath {
+pub struct LingeringEffect {
     /// The node that has it.
     pub node: NodeId,
     /// The effect, as a noun.

@@ -48,7 +48,7 @@ impl Simulation {
         let mut stepper = Stepper::new(self, before_event);
         match steps {
             Steps::Listed(steps) => stepper.play_list(steps),
-            Steps::Scheduled(theme) => scheduler::play(&mut stepper, &theme),
+            Steps::Scheduled(strategy) => scheduler::play(&mut stepper, &strategy),
         }
         stepper.finish()
     }

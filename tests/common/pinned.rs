@@ -54,9 +54,9 @@ pub fn assert_digests_of_faults() {
 }
 
 /// Runs the cluster that the examples of the faults are written for.
-fn run_raft(faults: &str, tail: &str) -> RunReport {
+fn run_raft(faults: &str, heal_scope: &str) -> RunReport {
     let json = format!(
-        r#"{{ "elara": 1, "name": "pinned", "duration": "31s", "tail": "{tail}",
+        r#"{{ "elara": 1, "name": "pinned", "duration": "31s", "recovery-heals": "{heal_scope}",
             "checks": "safety",
             "system": {{ "kind": "raft-kv", "options": {{
                 "first-leader": "n1", "heartbeat": "200ms", "election-timeout": ["1s", "2s"] }} }},

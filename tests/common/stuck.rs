@@ -23,7 +23,7 @@ workload.backoff 5ms 200ms
 workload.once true
 network.loss 0.0001 0.01
 network.delay 100us 5ms
-tail all core"#;
+recovery-heals all core"#;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Symptom {

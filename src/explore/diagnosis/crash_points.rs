@@ -166,7 +166,7 @@ fn without_power_failures(
     base.service_level = None;
     base.availability = None;
 
-    base.tail = base.system.deployment.as_ref().map(|_| HealScope::All);
+    base.heal_scope = base.system.deployment.as_ref().map(|_| HealScope::All);
 
     let failures = base.faults.iter().filter_map(|scheduled| match &scheduled.fault {
         Fault::PowerFailure(failure) => Some((scheduled.at, failure)),

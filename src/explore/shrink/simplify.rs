@@ -76,7 +76,7 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
         edit(|scenario| scenario.clock.drift_ppm = (0, 0)),
         edit(|scenario| scenario.clock.offset = (0, 0)),
         edit(|scenario| scenario.cpu.handler = CpuOptions::default().handler),
-        edit(|scenario| scenario.tail = None),
+        edit(|scenario| scenario.heal_scope = None),
     ];
     for index in (0..regions).rev() {
         edits.push(edit(move |scenario| {

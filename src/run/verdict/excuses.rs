@@ -12,7 +12,7 @@
 
 use elara_base::words::format_duration;
 use elara_checkers::{DamagedNode, Property, Severity, Violation, ViolationKind};
-use elara_simulation::outcome::Aftermath;
+use elara_simulation::outcome::LingeringEffect;
 
 use crate::checker_selection::checks_liveness_of;
 use crate::verdict::Circumstances;
@@ -92,7 +92,7 @@ impl Circumstances<'_> {
         }
         self.unworkable_settings()
             .or_else(|| self.absent_server(found))
-            .or_else(|| self.long_aftermath())
+            .or_else(|| self.long_lingering_effect())
     }
 
     /// Excuses a missed deadline with a clause about another server that has exited for an accepted
@@ -127,8 +127,8 @@ impl Circumstances<'_> {
 
     /// Describes an effect that outlasts its fault, such as a backlog of disk work, if it may take
     /// half of the time limit `recovery` or more. Even a correct system may then miss that limit.
-    fn long_aftermath(&self) -> Option<String> {
-        let Aftermath { node, cause, lasts } = self.outcome.aftermath?;
+    fn long_lingering_effect(&self) -> Option<String> {
+        let LingeringEffect { node, cause, lasts } = self.outcome.lingering_effect?;
         (self.scenario.recovery / 2 <= lasts).then(|| {
             format!("at {node}, {cause} may last for {}; raise `recovery`", format_duration(lasts))
         })

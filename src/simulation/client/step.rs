@@ -7,7 +7,7 @@ use std::time::Duration;
 use elara_base::history::Operation;
 use elara_base::primitives::ids::NodeId;
 
-use crate::world::nemesis::swarm::theme::Theme;
+use crate::client::strategy::StepStrategy;
 
 /// The most virtual time that the scheduler lets pass for timers. Waiting costs nothing, but a node
 /// that backs off meanwhile may need as long again to recover.
@@ -28,7 +28,7 @@ pub enum Steps {
     /// These steps. Those that cannot happen are skipped.
     Listed(Vec<Step>),
     /// The scheduler chooses them during the run.
-    Scheduled(Box<Theme>),
+    Scheduled(Box<StepStrategy>),
 }
 
 /// One step of a run.
@@ -218,7 +218,7 @@ impl Steps {
             Self::Listed(steps) => {
                 steps.iter().any(|step| matches!(step, Step::Reconfigure { .. }))
             }
-            Self::Scheduled(theme) => theme.reconfigures(),
+            Self::Scheduled(strategy) => strategy.reconfigures(),
         }
     }
 }

@@ -10,7 +10,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 
 use crate::faults::FaultId;
-use crate::outcome::Aftermath;
+use crate::outcome::LingeringEffect;
 use crate::world::clock::Clocks;
 use crate::world::fault::{ClockEffect, Fault, MachineFault, ScheduledFault};
 use crate::{QueuedEvent, Simulation};
@@ -114,7 +114,7 @@ impl Simulation {
             if step < 0 {
                 let cause = "the leases of a clock that was set back";
                 let lasts = Duration::from_nanos(step.unsigned_abs());
-                self.observer.outcome.add_aftermath(Aftermath { node, cause, lasts });
+                self.observer.outcome.add_lingering_effect(LingeringEffect { node, cause, lasts });
             }
 
             let cause = self.faults.start_event(last as FaultId);

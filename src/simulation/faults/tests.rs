@@ -250,7 +250,7 @@ fn options(kind: FaultKind) -> impl Strategy<Value = SimulationOptions> {
                 may_lose: AtMost::Minority,
                 may_stop: AtMost::All,
             }],
-            tail: if core { HealScope::Core } else { HealScope::All },
+            heal_scope: if core { HealScope::Core } else { HealScope::All },
             ..SimulationOptions::default()
         };
         options.workload.clients.clear();

@@ -1,19 +1,19 @@
 //! The scheduler of stepped runs, with its two searches.
 //!
-//! - [`reigns`] plays one short leadership after another. It finds the bugs that need several
+//! - [`leader_churn`] runs one short term after another. It finds the bugs that need several
 //!   leaders in a row.
 //! - [`walk`] takes random steps, with weights that each seed draws. It finds the bugs that need
 //!   several features at once, such as a snapshot during a change of the members.
 //!
 //! Both make the same moves: `traffic` delivers messages, `time` fires timers, `inputs` sends
-//! requests, `restarts` stops nodes, and `stalls` delays their background work. The [`Theme`] of
-//! the seed says how much of each a run has.
+//! requests, `restarts` stops nodes, and `stalls` delays their background work. The
+//! [`StepStrategy`] of the seed says how much of each a run has.
 //!
 //! The scheduler knows no protocol. It sees the kinds of messages, the roles and the replies. If
 //! nodes claim no roles, it takes a node that broadcasts for the leader.
 
 mod inputs;
-mod reigns;
+mod leader_churn;
 mod restarts;
 mod stalls;
 mod time;
@@ -26,6 +26,7 @@ use elara_base::primitives::random::Stream;
 use elara_base::system::AtMost;
 
 use crate::client::step::Step;
+use crate::client::strategy::{Percent, StepStrategy};
 use crate::steps::messages::MessageId;
 use crate::steps::scheduler::restarts::HandlerCounts;
 use crate::steps::scheduler::time::FREE_TICKS;
@@ -33,11 +34,10 @@ use crate::steps::scheduler::traffic::Traffic;
 use crate::steps::stepper::Stepper;
 use crate::steps::timers::SILENT_TICKS_MAX;
 use crate::world::nemesis::swarm::stream_of;
-use crate::world::nemesis::swarm::theme::{Percent, Theme};
 
 /// While the first update is awaited: the chance of a request although a client still waits, and
 /// the chance that a request goes to the leader.
-const IMPATIENT_REQUEST: Percent = 10;
+const CONCURRENT_REQUEST: Percent = 10;
 const TO_LEADER: Percent = 50;
 
 /// The further steps that a system gets for its first update, if the search has not let it succeed.
@@ -45,18 +45,18 @@ const CALM_STEPS_MAX: u64 = 12_000;
 
 /// Chooses and plays all steps of a run. After the first third, the cluster may work undisturbed
 /// until an update succeeds.
-pub(super) fn play(stepper: &mut Stepper<'_>, theme: &Theme) {
-    let mut scheduler = Scheduler::new(stepper, theme);
+pub(super) fn play(stepper: &mut Stepper<'_>, strategy: &StepStrategy) {
+    let mut scheduler = Scheduler::new(stepper, strategy);
     scheduler.collect_sent();
 
     // A node may lead from the start, and its first messages may decide everything.
-    if scheduler.chance(theme.cut_at_victory) {
+    if scheduler.chance(strategy.cut_at_election) {
         scheduler.cut_around(scheduler.leader);
     }
 
-    scheduler.search(theme.steps / 3);
+    scheduler.search(strategy.steps / 3);
     scheduler.await_first_update();
-    scheduler.search(theme.steps * 2 / 3);
+    scheduler.search(strategy.steps * 2 / 3);
 
     // The nodes must recover without the messages that have been held back.
     if !stepper.simulation.options.network.ordered {
@@ -66,7 +66,7 @@ pub(super) fn play(stepper: &mut Stepper<'_>, theme: &Theme) {
 
 struct Scheduler<'a, 'b> {
     stepper: &'a mut Stepper<'b>,
-    theme: Theme,
+    strategy: StepStrategy,
     random: Stream,
     /// The budget of the current part of the run.
     steps_left: u64,
@@ -75,14 +75,14 @@ struct Scheduler<'a, 'b> {
     /// The silent ticks that still cost no step.
     free_ticks: u32,
     /// The nodes that take part.
-    cast: Vec<NodeId>,
+    participants: Vec<NodeId>,
     /// Those of them that have actions.
     actors: Vec<NodeId>,
     /// The nodes that hear each other now.
     group: Vec<NodeId>,
     leader: NodeId,
     former_leader: NodeId,
-    /// A node whose restart has ended the reign. It stands next.
+    /// A node whose restart has ended the term. It stands next.
     restarted: Option<NodeId>,
     elections_won: u64,
     /// Whether any node has claimed a role.
@@ -117,39 +117,39 @@ enum Reaction {
 }
 
 impl<'a, 'b> Scheduler<'a, 'b> {
-    fn new(stepper: &'a mut Stepper<'b>, theme: &Theme) -> Self {
+    fn new(stepper: &'a mut Stepper<'b>, strategy: &StepStrategy) -> Self {
         let options = &stepper.simulation.options;
-        let mut cast: Vec<NodeId> = options.cluster.nodes().collect();
+        let mut participants: Vec<NodeId> = options.cluster.nodes().collect();
         // Only with an even number of members can two changes of one node have disjoint majorities.
-        let is_odd = cast.len() > 3 && cast.len() % 2 == 1;
-        if theme.has_even_members && is_odd && options.cluster.is_uniform() {
-            cast.pop();
+        let is_odd = participants.len() > 3 && participants.len() % 2 == 1;
+        if strategy.has_even_members && is_odd && options.cluster.is_uniform() {
+            participants.pop();
         }
 
         let view = NodeView {
             heard_leader: 0,
             changed_role: 0,
-            members: cast.clone(),
+            members: participants.clone(),
             ticks_max: SILENT_TICKS_MAX,
         };
-        let mut actors = cast.clone();
+        let mut actors = participants.clone();
         actors.retain(|node| stepper.simulation.has_action(*node, None));
 
-        let leader = stepper.simulation.leader().unwrap_or(cast[0]);
+        let leader = stepper.simulation.leader().unwrap_or(participants[0]);
         Self {
-            theme: *theme,
+            strategy: *strategy,
             random: stream_of(options.seed, "the reigns"),
             steps_left: 0,
             longest_silence: 0,
             free_ticks: FREE_TICKS,
             actors,
-            group: cast.clone(),
+            group: participants.clone(),
             leader,
             former_leader: leader,
             restarted: None,
             elections_won: 0,
-            sees_roles: cast.iter().any(|&node| stepper.role(node).is_some()),
-            cast,
+            sees_roles: participants.iter().any(|&node| stepper.role(node).is_some()),
+            participants,
             views: vec![view; options.cluster.size()],
             traffic: Traffic::new(options.cluster.size()),
             handlers: HandlerCounts::new(),
@@ -160,9 +160,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     /// Spends this many steps on the search of the seed.
     fn search(&mut self, steps: u64) {
         self.steps_left = steps;
-        match self.theme.walk {
+        match self.strategy.walk {
             Some(weights) => self.walk(&weights),
-            None => self.play_reigns(),
+            None => self.churn_leaders(),
         }
     }
 
@@ -233,7 +233,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
 
         self.sees_roles |= has_new_role;
-        let has_broadcast = self.messages_sent() - sent_before >= self.cast.len() - 1;
+        let has_broadcast = self.messages_sent() - sent_before >= self.participants.len() - 1;
         if has_new_role || (has_broadcast && !self.sees_roles) {
             self.views[node.index()].changed_role = sent_before;
         }
@@ -245,13 +245,17 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         };
         let chance_of_cut = if has_won {
             self.elections_won += 1;
-            self.crown(node);
+            self.set_leader(node);
             // Without roles, several phases of a protocol look like a victory.
-            if self.sees_roles { self.theme.cut_at_victory } else { self.theme.cut_at_victory / 2 }
+            if self.sees_roles {
+                self.strategy.cut_at_election
+            } else {
+                self.strategy.cut_at_election / 2
+            }
         } else if has_served {
-            self.theme.cut_at_commit
+            self.strategy.cut_at_commit
         } else {
-            self.theme.cut_at_any_step
+            self.strategy.cut_at_any_step
         };
 
         if self.chance(chance_of_cut) {
@@ -263,7 +267,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// Takes this node for the leader from now on.
-    fn crown(&mut self, node: NodeId) {
+    fn set_leader(&mut self, node: NodeId) {
         if node != self.leader {
             self.former_leader = std::mem::replace(&mut self.leader, node);
         }
@@ -273,17 +277,17 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     /// Partitions the network anew: only this node and some random others, often a minority, still
     /// reach each other.
     fn cut_around(&mut self, node: NodeId) {
-        let quorum = self.quorum_sizes(&self.cast);
+        let quorum = self.quorum_sizes(&self.participants);
         let quorum_size = quorum.iter().sum::<usize>().max(2);
-        let size = if self.chance(self.theme.minority) {
+        let size = if self.chance(self.strategy.minority) {
             Some(1 + self.random.below(quorum_size as u64 - 1) as usize)
-        } else if self.chance(self.theme.everybody) {
-            Some(self.cast.len())
+        } else if self.chance(self.strategy.everybody) {
+            Some(self.participants.len())
         } else {
             None
         };
 
-        let mut group = self.cast.clone();
+        let mut group = self.participants.clone();
         self.random.shuffle(&mut group);
         group.sort_by_key(|&other| other != node);
         match size {
@@ -295,8 +299,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
     /// Lets the whole cluster work until an update succeeds. Faults on empty logs test little.
     fn await_first_update(&mut self) {
-        let calm = self.theme.calm();
-        let theme = std::mem::replace(&mut self.theme, calm);
+        let undisturbed = self.strategy.undisturbed();
+        let strategy = std::mem::replace(&mut self.strategy, undisturbed);
         self.steps_left = CALM_STEPS_MAX;
 
         while self.lacks_update() && self.spend_step() {
@@ -306,7 +310,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             // Each new request makes a client give up, unless it has had its answer.
             let clients = &self.stepper.simulation.clients;
             if clients.iter().all(|slot| !slot.client.awaits_reply())
-                || self.chance(IMPATIENT_REQUEST)
+                || self.chance(CONCURRENT_REQUEST)
             {
                 let node = if self.chance(TO_LEADER) { self.leader } else { self.any_of_group() };
                 self.request(node);
@@ -318,7 +322,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
                 self.deliver_within_group();
             }
         }
-        self.theme = theme;
+        self.strategy = strategy;
     }
 
     /// Whether the workload has updates, and none has succeeded yet.
@@ -353,8 +357,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// A random one of the nodes that take part in the run, reachable or not.
-    fn any_of_cast(&mut self) -> NodeId {
-        *self.random.pick(&self.cast).expect("a cluster has nodes")
+    fn any_participant(&mut self) -> NodeId {
+        *self.random.pick(&self.participants).expect("a cluster has nodes")
     }
 
     /// A random one of the nodes that can reach each other now.

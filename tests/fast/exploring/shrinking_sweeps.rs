@@ -116,7 +116,7 @@ impl Node for Pinging {
 fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_need() {
     let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
-        "workload": { "clients": [] }, "duration": "100ms", "tail": "majority" }"#;
+        "workload": { "clients": [] }, "duration": "100ms", "recovery-heals": "majority" }"#;
     let only_group = |holds: fn(&Pinging) -> bool| {
         let system = with_state("own", |_| Pinging::default())
             .always("content", move |nodes| nodes.iter().all(holds));
@@ -143,7 +143,7 @@ fn a_shrunk_run_has_no_fault_that_its_seed_lacks() {
     let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
         "faults": [{ "at": "90ms", "crash": "n1" }],
-        "workload": { "clients": [] }, "duration": "100ms", "tail": "majority" }"#;
+        "workload": { "clients": [] }, "duration": "100ms", "recovery-heals": "majority" }"#;
     let system = with_state("own", |_| Pinging::default())
         .always("content", |nodes| nodes.iter().all(|node| !node.misses_a_peer));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");

@@ -279,7 +279,7 @@ fn the_end_of_a_background_sync_is_a_disk_operation_after_which_power_may_fail()
 }
 
 #[test]
-fn a_fault_that_looks_for_its_target_gives_up_when_the_quiet_tail_begins() {
+fn a_fault_that_looks_for_its_target_gives_up_when_the_recovery_begins() {
     // Nobody ever leads, and from 198 ms on the fault looks for a leader; at 200 ms everything is
     // to be healed.
     let outcome = steps()

@@ -126,7 +126,7 @@ fn a_cluster_that_makes_no_sense_is_refused_before_any_run() {
         failure_of(|| drop(depositors().limit("batch", 0))),
         failure_of(|| drop(depositors().limit("batch", 4).switch("batch"))),
         failure_of(|| drop(depositors().safeguard("fsync", "No fsync.").without("fsnc"))),
-        failure_of(|| drop(depositors().set("tail=majority").scenario())),
+        failure_of(|| drop(depositors().set("recovery-heals=majority").scenario())),
         failure_of(|| drop(depositors().ordered_links().set("network.ordered=false").scenario())),
         failure_of(|| {
             drop(depositors().nodes(auditors("auditor")).set("cluster.nodes=4").scenario());

@@ -64,7 +64,7 @@ fn no_line_is_suggested_if_traffic_does_not_help() {
 
 #[test]
 fn a_node_may_lag_behind_a_lasting_cut_but_must_catch_up_when_that_is_healed() {
-    let set = [r#"faults=[{"at": "0s", "partition": [["n1"], ["n3"]]}]"#, "tail=core"];
+    let set = [r#"faults=[{"at": "0s", "partition": [["n1"], ["n3"]]}]"#, "recovery-heals=core"];
     for observer in OBSERVERS {
         let correct = run(Repair::ThroughFirstNode, observer, &set);
         assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
@@ -78,7 +78,7 @@ fn a_node_may_lag_behind_a_lasting_cut_but_must_catch_up_when_that_is_healed() {
 fn a_violation_under_a_lasting_isolation_names_the_nodes_and_the_cut() {
     let faults = r#"faults=[{"at": "0s", "partition": {"isolate": "n3"}}]"#;
     let system = system(Repair::AntiEntropy, Observer::Invariant).eventually("never", |_| false);
-    let set = [faults.to_owned(), "tail=core".to_owned()];
+    let set = [faults.to_owned(), "recovery-heals=core".to_owned()];
     let run = run_on(&system, &scenario(&system, &set), &RunOptions::default()).unwrap();
 
     let [found] = &run.violations[..] else { panic!("{run}") };

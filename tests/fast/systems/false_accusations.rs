@@ -151,7 +151,8 @@ fn a_change_that_waits_for_an_administrator_is_reported_when_it_is_sent() {
 fn the_recovery_phase_heals_the_only_node_of_a_client() {
     let crash = r#"faults=[{"at":"0.5s","crash":"n1"}]"#;
     for seed in ["seed=1", "seed=2", "seed=3", "seed=4", "seed=5", "seed=6"] {
-        let (_, run) = run("quorum-kv", &["workload.routing=fixed", "tail=core", crash, seed]);
+        let (_, run) =
+            run("quorum-kv", &["workload.routing=fixed", "recovery-heals=core", crash, seed]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
     }
 }

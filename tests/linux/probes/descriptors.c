@@ -173,7 +173,7 @@ static void probe_timerfd_interval(void) {
     MUST(read(fd, &count, sizeof count));
     say_whether("ten or more", count >= 10);
     struct epoll_event event;
-    say_result("the next one", epoll_wait(epoll, &event, 1, PATIENCE_MS));
+    say_result("the next one", epoll_wait(epoll, &event, 1, TIMEOUT_MS));
 }
 
 // A terminal edits and echoes lines, unless it is raw. pty(7), termios(3)

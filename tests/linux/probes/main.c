@@ -77,7 +77,7 @@ void sleep_ms(long duration_ms) {
 
 void say_timing(long start_ms, long duration_ms) {
     // Some timeouts of Linux count ticks of up to 10 ms. Load delays only a real machine, so virtual time must be more exact.
-    const long early_ms = 20, late_ms = is_simulated ? 200 : PATIENCE_MS;
+    const long early_ms = 20, late_ms = is_simulated ? 200 : TIMEOUT_MS;
     const long excess_ms = now_ms() - start_ms - duration_ms;
     say("%s", excess_ms < -early_ms ? "early" : excess_ms > late_ms ? "late" : "on time");
 }
@@ -120,7 +120,7 @@ long drain(int fd) {
 
 int await(int fd, short events) {
     struct pollfd entry = {.fd = fd, .events = events};
-    MUST(poll(&entry, 1, PATIENCE_MS));
+    MUST(poll(&entry, 1, TIMEOUT_MS));
     return entry.revents;
 }
 

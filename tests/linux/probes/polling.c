@@ -103,10 +103,10 @@ static void probe_epoll_edge(void) {
     await(fd, POLLIN);
     let_others_block();
     watch(epoll, EPOLL_CTL_ADD, fd, EPOLLIN | EPOLLET);
-    say_result("with data", count_events(epoll, PATIENCE_MS));
+    say_result("with data", count_events(epoll, TIMEOUT_MS));
     say_result("with the same data", count_events(epoll, 50));
     send_number(0);
-    say_result("with more data", count_events(epoll, PATIENCE_MS));
+    say_result("with more data", count_events(epoll, TIMEOUT_MS));
     receive_number();
 }
 
@@ -119,12 +119,12 @@ static void probe_epoll_oneshot(void) {
     }
     const int epoll = MUST(epoll_create1(0));
     watch(epoll, EPOLL_CTL_ADD, fd, EPOLLIN | EPOLLONESHOT);
-    say_result("with data", count_events(epoll, PATIENCE_MS));
+    say_result("with data", count_events(epoll, TIMEOUT_MS));
     send_number(0);
     receive_number();
     say_result("with more data", count_events(epoll, 100));
     watch(epoll, EPOLL_CTL_MOD, fd, EPOLLIN | EPOLLONESHOT);
-    say_result("armed again", count_events(epoll, PATIENCE_MS));
+    say_result("armed again", count_events(epoll, TIMEOUT_MS));
 }
 
 // Standard output is a pipe, as under Maelstrom, so epoll takes it. asyncio relies on that. epoll_ctl(2)

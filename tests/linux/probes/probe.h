@@ -58,7 +58,7 @@ long must(const char *call, long result);
 // ---- Time, in milliseconds.
 
 // Even a very busy machine does at once what takes less than this.
-enum { PATIENCE_MS = 10000 };
+enum { TIMEOUT_MS = 10000 };
 
 long now_ms(void);
 void sleep_ms(long duration_ms);

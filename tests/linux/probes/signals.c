@@ -86,7 +86,7 @@ static void probe_setitimer(void) {
 }
 
 static void wait_in_sleep(void) {
-    sleep_ms(2 * PATIENCE_MS);
+    sleep_ms(2 * TIMEOUT_MS);
 }
 
 static void wait_in_read(void) {
@@ -147,7 +147,7 @@ static atomic_bool has_polled;
 
 static void *poll_nothing(void *unused) {
     const long start_ms = now_ms();
-    say_result("poll", poll(NULL, 0, 2 * PATIENCE_MS));
+    say_result("poll", poll(NULL, 0, 2 * TIMEOUT_MS));
     say_timing(start_ms, 100);
     has_polled = true;
     return unused;
@@ -163,7 +163,7 @@ static void probe_signal_wakes_poll(void) {
 
 // The end of a child ends a poll. The signal is blocked until the poll begins. ppoll(2)
 static void probe_sigchld_poll(void) {
-    const struct timespec timeout = {.tv_sec = 2 * PATIENCE_MS / 1000};
+    const struct timespec timeout = {.tv_sec = 2 * TIMEOUT_MS / 1000};
     sigset_t none;
     sigemptyset(&none);
     handle(SIGCHLD);

@@ -120,7 +120,7 @@ static void probe_tcp_edges(void) {
     for (int round = 0; round < 2; round++) {
         char byte;
         put(ends[1], "abc");
-        say_result("after data", epoll_wait(epoll, &event, 1, PATIENCE_MS));
+        say_result("after data", epoll_wait(epoll, &event, 1, TIMEOUT_MS));
         MUST(read(ends[0], &byte, 1));
         put(ends[0], "abc");
         say_result("after its own calls", epoll_wait(epoll, &event, 1, 50));

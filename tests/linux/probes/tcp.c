@@ -281,7 +281,7 @@ static void probe_tcp_backlog(void) {
     MUST(listen(listener, backlog));
     for (int index = 0; index < 6; index++) {
         struct pollfd client = {.fd = non_blocking_socket(), .events = POLLOUT};
-        if (connect(client.fd, ADDRESS(address)) < 0) MUST(poll(&client, 1, index <= backlog ? PATIENCE_MS : 50));
+        if (connect(client.fd, ADDRESS(address)) < 0) MUST(poll(&client, 1, index <= backlog ? TIMEOUT_MS : 50));
         else client.revents = POLLOUT;
         say_whether("connected", client.revents != 0);
         // The listener's end of the handshake comes after the client's.

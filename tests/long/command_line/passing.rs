@@ -180,13 +180,13 @@ fn a_leader_that_hears_nobody_must_resign() {
         "system": { "kind": "raft-kv", "options": { "first-leader": "n1" } },
         "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 } },
         "faults": [{ "at": "2s", "partition": deafness }],
-        "tail": "core",
+        "recovery-heals": "core",
     });
     let place = folder("raft-kv", &keys);
 
     expect(&place, "sweep s.json --seeds 30 --no-remember", 0, "");
     expect_violation(&place, "run s.json --without check-quorum", "progress");
-    expect_ok(&place, "run s.json --without check-quorum --set tail=all");
+    expect_ok(&place, "run s.json --without check-quorum --set recovery-heals=all");
 }
 
 #[test]

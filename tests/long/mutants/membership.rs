@@ -348,14 +348,14 @@ fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFau
     scenario
 }
 
-fn explain(mistake: Mistake, tail: HealScope, seed: u64) -> RunReport {
+fn explain(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
     let restart = Some(Distribution::Constant(Duration::from_millis(10)));
     let crash = Fault::Crash { target: Target::Node(NodeId(3)), restart };
-    let detects = tail == HealScope::Majority;
+    let detects = heal_scope == HealScope::Majority;
     // Records that overwrite each other at random become equal in the end, by chance. So the limit
     // is what gossip needs.
     let scenario = Scenario {
-        tail: Some(tail),
+        heal_scope: Some(heal_scope),
         recovery: 30 * ROUND,
         ..scenario(&TELLERS, 16, vec![at(7_900, crash)])
     };
@@ -400,8 +400,8 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
 #[test]
 fn without_a_mistake_all_know_the_same_and_follow_one_leader() {
     for seed in 1..=effort::sample_size(3, 10) {
-        for tail in [HealScope::All, HealScope::Majority] {
-            let report = explain(Mistake::None, tail, seed);
+        for heal_scope in [HealScope::All, HealScope::Majority] {
+            let report = explain(Mistake::None, heal_scope, seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
         }
         let report = greet(Mistake::None, seed);
@@ -428,8 +428,8 @@ fn each_mistake_is_found() {
     let finds = |report: &RunReport, judge: &str| {
         report.violations.iter().any(|found| *found.checker == *judge)
     };
-    for (mistake, tail) in mistakes {
-        let found = (1..=10).any(|seed| finds(&explain(mistake, tail, seed), "convergence"));
+    for (mistake, heal_scope) in mistakes {
+        let found = (1..=10).any(|seed| finds(&explain(mistake, heal_scope, seed), "convergence"));
         assert!(found, "convergence does not find {mistake:?}");
     }
     for (mistake, judge) in greeted {

@@ -549,7 +549,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 calm: span,
                 budget: if seed % 2 == 0 { Budget::Assumptions } else { Budget::Unlimited },
                 repair: [Repair::Background, Repair::OnRead, Repair::OnWrite][seed as usize % 3],
-                tail: [None, Some(HealScope::All), Some(HealScope::Core)][seed as usize % 3],
+                heal_scope: [None, Some(HealScope::All), Some(HealScope::Core)][seed as usize % 3],
                 duration: Duration::from_secs(3_600),
                 recovery: span + Duration::from_nanos(1),
                 without,

@@ -1,5 +1,5 @@
 //! Random faults: drawn into a schedule before the run, and the run of the schedule is the same
-//! run; what is held back; and the tail that heals a core only.
+//! run; what is held back; and the recovery phase that heals a core only.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -200,11 +200,11 @@ fn a_node_that_is_cut_from_itself_leaves_a_doubt() {
     assert!(reasons[0].contains("there is no link between the nodes that it named"), "{reasons:?}");
 }
 
-/// All nodes but the first lose power and stay down until the tail.
-fn dark(tail: HealScope) -> Scenario {
+/// All nodes but the first lose power and stay down until the recovery phase.
+fn dark(heal_scope: HealScope) -> Scenario {
     let mut scenario = swarming();
     scenario.nemesis = Nemesis::default();
-    scenario.tail = Some(tail);
+    scenario.heal_scope = Some(heal_scope);
     let target = Target::List((1..5).map(|node| Target::Node(NodeId(node))).collect());
     let at = Instant::ZERO + Duration::from_secs(5);
     scenario.faults.push(ScheduledFault::new(at, Fault::Crash { target, restart: None }));
@@ -212,7 +212,7 @@ fn dark(tail: HealScope) -> Scenario {
 }
 
 #[test]
-fn a_tail_heals_a_random_majority_and_the_system_goes_on() {
+fn the_recovery_phase_heals_a_random_majority_and_the_system_goes_on() {
     let mut cores = BTreeSet::new();
     for seed in 1..=12 {
         let report = common::run(&dark(HealScope::Majority), seed, &[]);
@@ -239,7 +239,7 @@ fn a_tail_heals_a_random_majority_and_the_system_goes_on() {
 }
 
 #[test]
-fn a_tail_heals_everybody_if_a_disk_was_damaged() {
+fn the_recovery_phase_heals_everybody_if_a_disk_was_damaged() {
     let mut scenario = dark(HealScope::Majority);
     scenario.faults.extend(rotting(true).faults);
     assert_eq!(common::run(&scenario, 1, &[]).overview.health.core(), None);
@@ -252,7 +252,7 @@ fn nodes_that_stay_cut_off_in_the_recovery_phase_need_not_be_trusted() {
       "elara": 1, "name": "alone", "about": "One node is cut off, and nobody heals it.",
       "system": { "kind": "gossip-membership" }, "cluster": { "nodes": 5 },
       "faults": [{ "at": "3s", "partition": { "isolate": "n2" } }],
-      "duration": "10s", "tail": "majority"
+      "duration": "10s", "recovery-heals": "majority"
     }"#;
     let scenario = Scenario::parse("alone", text, &[]).expect("it is valid");
     let mut left = 0;

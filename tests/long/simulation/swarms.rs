@@ -100,7 +100,7 @@ fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
             assert_eq!(kinds, [kind].into(), "seed {seed}");
             let stops_nodes = ["crash", "power-failure"].contains(&kind);
             assert!(
-                stops_nodes || drawn.tail.unwrap_or_default() == HealScope::All,
+                stops_nodes || drawn.heal_scope.unwrap_or_default() == HealScope::All,
                 "{kind}, seed {seed}"
             );
         }

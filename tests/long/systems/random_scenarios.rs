@@ -42,7 +42,7 @@ clock.offset 0s {"uniform":["-100ms","100ms"]}
 clock.drift-ppm 0 {"uniform":[-1000,1000]}
 clock.reset-on-boot true
 cpu.handler 10us 300us
-tail all majority core
+recovery-heals all majority core
 calm 0s 500ms
 nemesis [] {"swarm":["clog","slow-link"]} {"swarm":["pause","slower","slow-cpu"]}"#,
     r#" [{"crash":"any","restart":"2s","every":"700ms"}]
@@ -83,7 +83,8 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
         |(system, set, seed)| Some((swarm(system, &set).ok()?, command(system, &set, seed), seed)),
     );
     let valid = valid.filter(|(scenario, ..)| {
-        scenario.tail != Some(HealScope::Core) || scenario.system.description.survives_lasting_cuts
+        scenario.heal_scope != Some(HealScope::Core)
+            || scenario.system.description.survives_lasting_cuts
     });
 
     for (scenario, command, seed) in valid.take(size) {

@@ -48,7 +48,7 @@ workload.clients [{"count":1}] [{"count":4}]
 workload.keys 3 12
 workload.think 5ms 200ms
 network.loss 0.0001 0.01
-tail all majority core"#;
+recovery-heals all majority core"#;
 
 /// A sweep of a swarm that ends at its first failure.
 fn sweep_replicas(repair: Repair, observer: Observer, set: &[String], seeds: Seeds) -> SweepReport {

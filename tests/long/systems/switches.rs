@@ -36,7 +36,9 @@ fn trial(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
         ("partition-log", "generation-clock") => (isolated_leader(), LATE_DEPOSED_LEADER),
         ("partition-log", _) => (isolated_leader(), &[]),
         ("lsm-store", _) => (lesson("segmented-log"), SMALL_MEMTABLE),
-        ("gossip-membership", _) => (lesson("emergent-leader"), &["faults=[]", "tail=majority"]),
+        ("gossip-membership", _) => {
+            (lesson("emergent-leader"), &["faults=[]", "recovery-heals=majority"])
+        }
         ("consistent-core", "singular-update-queue") => (
             lesson("consistent-core"),
             &[r#"workload.operations={"increment":1}"#, "faults=[]", "duration=2s"],

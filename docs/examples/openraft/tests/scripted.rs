@@ -17,7 +17,7 @@ const PORT: u16 = 7000;
 /// Longer than any election timeout.
 const A_WHILE: Duration = Duration::from_secs(1);
 /// Longer than several elections, and than TCP's retransmissions after a partition.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_healthy_cluster_keeps_its_leader() {
@@ -238,7 +238,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
             sleep(Duration::from_millis(1)).await;
         }
     };
-    assert!(timeout(PATIENCE, wait).await.is_ok(), "timed out waiting until {what}");
+    assert!(timeout(TIMEOUT, wait).await.is_ok(), "timed out waiting until {what}");
 }
 
 /// Waits until one of these nodes leads, and returns the one with the latest term.

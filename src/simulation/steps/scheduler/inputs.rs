@@ -3,12 +3,12 @@
 use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
+use crate::client::strategy::Percent;
 use crate::panics::run_node_code;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
-use crate::world::nemesis::swarm::theme::Percent;
 
-/// The chance that a reign ends with the return of all members.
+/// The chance that a term ends with the return of all members.
 const RESTORE_MEMBERS: Percent = 25;
 
 /// The chance that an action goes to any node that has some, and not to the chosen one.
@@ -27,12 +27,12 @@ impl Scheduler<'_, '_> {
     /// Sends this node a membership change, an action, a client's new operation or a retry, and
     /// follows one redirection. A client that is bound to a node sends to that one instead.
     pub(super) fn request(&mut self, node: NodeId) {
-        if self.chance(self.theme.reconfigure) {
+        if self.chance(self.strategy.reconfigure) {
             return self.reconfigure(node);
         }
 
         let count = self.stepper.simulation.clients.of_workload().len() as u32;
-        if !self.actors.is_empty() && (count == 0 || self.chance(self.theme.action)) {
+        if !self.actors.is_empty() && (count == 0 || self.chance(self.strategy.action)) {
             return self.act(node);
         }
         if count == 0 {
@@ -66,7 +66,7 @@ impl Scheduler<'_, '_> {
     /// The nodes that serve clients, and can be members.
     fn servers(&self) -> Vec<NodeId> {
         let served = self.stepper.simulation.options.cluster.served();
-        served.filter(|node| self.cast.contains(node)).collect()
+        served.filter(|node| self.participants.contains(node)).collect()
     }
 
     /// Lets a node take a random action: mostly this one, if it has any.
@@ -83,24 +83,24 @@ impl Scheduler<'_, '_> {
     /// Now and then takes all nodes back as members, so that the next leaders have a choice. Faults
     /// are suspended for that change. Then the leader works on under a new partition.
     pub(super) fn maybe_restore_members(&mut self) {
-        if self.theme.reconfigure == 0 || !self.chance(RESTORE_MEMBERS) {
+        if self.strategy.reconfigure == 0 || !self.chance(RESTORE_MEMBERS) {
             return;
         }
 
-        let calm = self.theme.calm();
-        let theme = std::mem::replace(&mut self.theme, calm);
-        self.regroup(self.cast.clone());
+        let undisturbed = self.strategy.undisturbed();
+        let strategy = std::mem::replace(&mut self.strategy, undisturbed);
+        self.regroup(self.participants.clone());
         let to = self.server_for(self.leader);
         self.step(to, Step::Reconfigure { to, members: self.servers() });
         self.advance(self.leader, Advance::ToNextTimer);
         self.deliver_within_group();
-        self.theme = theme;
+        self.strategy = strategy;
 
         for view in &mut self.views {
-            view.members.clone_from(&self.cast);
+            view.members.clone_from(&self.participants);
         }
         self.cut_around(self.leader);
-        self.reign();
+        self.run_term();
     }
 
     /// Sends the node `to` a membership change. Like an operator, it mostly removes the nodes that
@@ -113,7 +113,7 @@ impl Scheduler<'_, '_> {
             members.sort_by_key(|node| !self.group.contains(node));
         }
 
-        let may_be_few = self.chance(self.theme.few_members);
+        let may_be_few = self.chance(self.strategy.few_members);
         let fewest = if may_be_few { 1 } else { self.quorum_sizes(&members)[0] };
         if members.len() > fewest && self.chance(REMOVE_MEMBERS) {
             let spare = (members.len() - fewest) as u64;
@@ -126,7 +126,7 @@ impl Scheduler<'_, '_> {
         if self.messages_sent() > sent_before {
             // Other kinds of nodes, and twins, are not affected.
             let servers = self.servers();
-            members.extend(self.cast.iter().filter(|node| !servers.contains(node)));
+            members.extend(self.participants.iter().filter(|node| !servers.contains(node)));
             self.views[to.index()].members = members;
         }
     }

@@ -7,8 +7,9 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::client::step::Step;
+use crate::client::strategy::Percent;
 use crate::steps::scheduler::Scheduler;
-use crate::world::nemesis::swarm::theme::{AllowedFaults, Percent};
+use crate::world::nemesis::swarm::StepFaults;
 
 /// How often each handler has run, by the kind of its message and its number of waits for the disk.
 pub(super) type HandlerCounts = SortedMap<(Option<&'static str>, u32), u64>;
@@ -26,7 +27,7 @@ impl Scheduler<'_, '_> {
     /// Perhaps restarts a node in the middle of its current handler. Returns whether it did. `kind`
     /// is the type of the message being handled, if any. Rare handlers are interrupted more often.
     pub(super) fn maybe_interrupt(&mut self, node: NodeId, kind: Option<&'static str>) -> bool {
-        if self.theme.interrupt == 0 {
+        if self.strategy.interrupt == 0 {
             return false;
         }
         let waits = self.stepper.disk_waits_left(node);
@@ -37,7 +38,7 @@ impl Scheduler<'_, '_> {
         let runs = self.handlers.entry((kind, waits)).or_default();
         *runs += 1;
         let rare_runs = if waits > WAITS_OF_ONE_WRITE { RARE_RUNS } else { 1 };
-        if self.random.below(*runs) >= rare_runs || !self.chance(self.theme.interrupt) {
+        if self.random.below(*runs) >= rare_runs || !self.chance(self.strategy.interrupt) {
             return false;
         }
 
@@ -49,8 +50,8 @@ impl Scheduler<'_, '_> {
     /// probability, because the node has then just promised something, such as a vote, that it must
     /// not forget.
     pub(super) fn maybe_restart(&mut self, node: NodeId, has_new_role: bool) {
-        let theme = &self.theme;
-        if self.chance(if has_new_role { theme.restart_at_new_role } else { theme.restart }) {
+        let strategy = &self.strategy;
+        if self.chance(if has_new_role { strategy.restart_at_new_role } else { strategy.restart }) {
             self.restart(node, None);
         }
     }
@@ -64,8 +65,8 @@ impl Scheduler<'_, '_> {
             return false;
         }
 
-        let AllowedFaults { crashes, power_failures, .. } = self.theme.allowed;
-        assert!(crashes || power_failures, "the theme has restarts only if they are allowed");
+        let StepFaults { crashes, power_failures, .. } = self.strategy.allowed;
+        assert!(crashes || power_failures, "the strategy has restarts only if they are allowed");
         let loses_power = power_failures && (!crashes || self.chance(POWER_FAILURE));
         self.views[node.index()].changed_role = self.messages_sent();
         self.stepper.begin(Step::Restart { node, loses_power, after_disk_waits });
@@ -73,7 +74,7 @@ impl Scheduler<'_, '_> {
 
         // The leader would repair what the node has lost. So it hears the node's last words, but
         // nobody hears the leader any more.
-        if self.chance(self.theme.restart_ends_reign) {
+        if self.chance(self.strategy.restart_ends_term) {
             self.restarted = Some(node);
             self.regroup(vec![node, self.leader]);
             self.group = vec![self.leader];

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
+use crate::client::strategy::Percent;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::work::WorkKind;
-use crate::world::nemesis::swarm::theme::Percent;
 
 /// The chance that only the oldest piece of stalled work ends.
 const ONCE: Percent = 30;
@@ -24,9 +24,9 @@ impl Scheduler<'_, '_> {
         }
 
         let factor = if has_new_role { NEW_ROLE_FACTOR } else { 1 };
-        if self.chance(self.theme.stall * factor) {
+        if self.chance(self.strategy.stall * factor) {
             self.stall_work_of(node);
-        } else if self.chance(self.theme.stall) {
+        } else if self.chance(self.strategy.stall) {
             self.resume_any_work();
         }
     }

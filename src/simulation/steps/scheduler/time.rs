@@ -35,7 +35,7 @@ impl Scheduler<'_, '_> {
         if self.timers_of(node).next().is_none() {
             // In a protocol without a leader, it is a request that starts a ballot.
             self.request(node);
-        } else if self.theme.skips_time {
+        } else if self.strategy.skips_time {
             self.advance(node, Advance::ToAnyTimer);
         } else {
             self.advance(node, Advance::ToNextTimer);
@@ -98,7 +98,7 @@ impl Scheduler<'_, '_> {
 
     /// Like [`fire_earliest_timer`](Self::fire_earliest_timer), on both sides of a partition.
     pub(super) fn fire_earliest_timer_of_all(&mut self) {
-        let timers = self.cast.iter().flat_map(|&node| self.timers_of(node));
+        let timers = self.participants.iter().flat_map(|&node| self.timers_of(node));
         if let Some(earliest) = timers.min_by_key(|timer| timer.deadline) {
             self.fire(earliest);
         }

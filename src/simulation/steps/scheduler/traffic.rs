@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use elara_base::primitives::ids::NodeId;
 
 use crate::client::step::Step;
+use crate::client::strategy::Percent;
 use crate::steps::messages::{HeldMessage, MessageId};
 use crate::steps::scheduler::Scheduler;
-use crate::world::nemesis::swarm::theme::Percent;
 
 /// The deliveries for each node after which the scheduler moves on, if a group keeps talking.
 const EXCHANGE_MAX: usize = 40;
@@ -32,7 +32,7 @@ const KIND_WINDOWS: [usize; 6] = [1, 2, 4, 16, 64, 256];
 const UNDELIVERED_ONLY: Percent = 50;
 
 /// On an unordered link, a message waits until each node has sent about this many more.
-const PATIENCE: usize = 12;
+const WAIT_MESSAGES_MAX: usize = 12;
 
 #[derive(Default)]
 pub(super) struct Traffic {
@@ -84,8 +84,8 @@ impl Scheduler<'_, '_> {
 
         let mut waiting = std::mem::take(&mut self.traffic.stalled);
         if !self.is_ordered() {
-            waiting.retain(|&id| !self.is_within_group(id) || self.chance(self.theme.resume));
-        } else if !self.chance(self.theme.resume) {
+            waiting.retain(|&id| !self.is_within_group(id) || self.chance(self.strategy.resume));
+        } else if !self.chance(self.strategy.resume) {
             // A connection loses messages only when it breaks.
             for &id in &waiting {
                 let &HeldMessage { from, to, .. } = self.message(id);
@@ -106,15 +106,15 @@ impl Scheduler<'_, '_> {
     /// Delivers the messages between the nodes that reach each other, and their answers, until
     /// there are no more or a limit is reached. At random, it adds duplicates and stale messages.
     pub(super) fn deliver_within_group(&mut self) {
-        for _ in 0..EXCHANGE_MAX * self.cast.len() {
+        for _ in 0..EXCHANGE_MAX * self.participants.len() {
             let Some(id) = self.take_ready() else { return };
             self.deliver(id);
 
-            if self.chance(self.theme.duplicate) {
+            if self.chance(self.strategy.duplicate) {
                 self.deliver(id);
             }
-            if self.chance(self.theme.ghosts) {
-                self.deliver_ghosts_of(id);
+            if self.chance(self.strategy.stale_messages) {
+                self.deliver_stale_like(id);
             }
             self.maybe_deliver_old(self.message(id).to);
         }
@@ -168,7 +168,7 @@ impl Scheduler<'_, '_> {
     /// Perhaps delivers one of the latest messages to this node late or again, even across the
     /// partition. Ordered links allow neither.
     pub(super) fn maybe_deliver_old(&mut self, to: NodeId) {
-        if self.is_ordered() || !self.chance(self.theme.old_message) {
+        if self.is_ordered() || !self.chance(self.strategy.old_message) {
             return;
         }
 
@@ -185,7 +185,7 @@ impl Scheduler<'_, '_> {
     /// Follows a message with a stale one of the same kind from each unreachable node, sent before
     /// the receiver last changed its role or term. A node that counts votes or acknowledgements
     /// must ignore these.
-    fn deliver_ghosts_of(&mut self, id: MessageId) {
+    fn deliver_stale_like(&mut self, id: MessageId) {
         if self.is_ordered() {
             return;
         }
@@ -194,9 +194,9 @@ impl Scheduler<'_, '_> {
         let changed_role = self.views[to.index()].changed_role;
         let mut senders = self.group.clone();
         for old in self.latest_to(to).collect::<Vec<_>>() {
-            let ghost = self.message(old);
-            if old < changed_role && ghost.kind == kind && !senders.contains(&ghost.from) {
-                senders.push(ghost.from);
+            let stale = self.message(old);
+            if old < changed_role && stale.kind == kind && !senders.contains(&stale.from) {
+                senders.push(stale.from);
                 self.deliver(old);
             }
         }
@@ -208,7 +208,7 @@ impl Scheduler<'_, '_> {
         if self.traffic.ready.is_empty() || !self.has_budget() {
             return None;
         }
-        if !self.chance(self.theme.reorder) {
+        if !self.chance(self.strategy.reorder) {
             return self.traffic.ready.pop_front();
         }
 
@@ -225,7 +225,7 @@ impl Scheduler<'_, '_> {
     /// nodes hear from the leader, so that an election can prefer the others.
     pub(super) fn deliver(&mut self, id: MessageId) {
         let message = self.message(id);
-        if !message.can_arrive() || (message.has_arrived && !self.theme.allowed.duplicates) {
+        if !message.can_arrive() || (message.has_arrived && !self.strategy.allowed.duplicates) {
             return;
         }
 
@@ -247,7 +247,9 @@ impl Scheduler<'_, '_> {
 
         if self.is_within_group(id) {
             self.traffic.ready.push_back(id);
-        } else if self.is_ordered() || id + PATIENCE * self.cast.len() > self.messages_sent() {
+        } else if self.is_ordered()
+            || id + WAIT_MESSAGES_MAX * self.participants.len() > self.messages_sent()
+        {
             self.traffic.stalled.push(id);
         }
     }
@@ -265,7 +267,7 @@ impl Scheduler<'_, '_> {
         let is_inside = |node| self.group.contains(&node) || spared.contains(&node);
         let is_outside = |node| !self.group.contains(&node) || spared.contains(&node);
         (is_inside(from) && is_inside(to))
-            || (self.theme.walk.is_some() && is_outside(from) && is_outside(to))
+            || (self.strategy.walk.is_some() && is_outside(from) && is_outside(to))
     }
 
     pub(super) fn message(&self, id: MessageId) -> &HeldMessage {

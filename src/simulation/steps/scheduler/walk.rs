@@ -9,10 +9,10 @@
 
 use elara_base::primitives::ids::NodeId;
 
+use crate::client::strategy::{Disturbance, Move, MoveWeights};
 use crate::steps::messages::MessageId;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
-use crate::world::nemesis::swarm::theme::{Disturbance, Move, MoveWeights};
 
 /// The most timers that fire in a row on one node. Tick-based nodes time out after ten or more.
 const BURST_MAX: u64 = 12;
@@ -45,7 +45,7 @@ impl Scheduler<'_, '_> {
             return self.deliver_or_disturb(id);
         }
 
-        let node = self.any_of_cast();
+        let node = self.any_participant();
         match chosen {
             Move::Deliver => self.end_silence(node),
             Move::Burst => {
@@ -67,7 +67,7 @@ impl Scheduler<'_, '_> {
                 }
             }
             Move::Partition => self.partition_at_random(),
-            Move::Heal => self.regroup(self.cast.clone()),
+            Move::Heal => self.regroup(self.participants.clone()),
             Move::Restart => _ = self.restart(node, None),
             Move::Stall => self.stall_work_of(node),
             Move::Resume => self.resume_any_work(),
@@ -78,9 +78,9 @@ impl Scheduler<'_, '_> {
     /// test little.
     fn end_silence(&mut self, node: NodeId) {
         let leader = self.leader_from(node);
-        if (self.leads(leader) || !self.sees_roles) && self.chance(self.theme.load) {
+        if (self.leads(leader) || !self.sees_roles) && self.chance(self.strategy.load) {
             self.request(leader);
-        } else if self.chance(self.theme.uneven_time) {
+        } else if self.chance(self.strategy.uneven_time) {
             self.fire_next_timer(node);
         } else {
             self.fire_earliest_timer_of_all();
@@ -91,15 +91,15 @@ impl Scheduler<'_, '_> {
     /// any other, so a snapshot is hit far more often than a heartbeat.
     fn deliver_or_disturb(&mut self, id: MessageId) {
         let draw = self.random.below(PER_MILLE);
-        if self.theme.disturb == 0
+        if self.strategy.disturb == 0
             || draw >= DISTURB_MAX
-            || draw >= self.theme.disturb * self.rarity(id) / 100
+            || draw >= self.strategy.disturb * self.rarity(id) / 100
         {
             return self.deliver(id);
         }
 
         let receiver = self.message(id).to;
-        match self.random.one_of(&self.theme.disturbances) {
+        match self.random.one_of(&self.strategy.disturbances) {
             Disturbance::Delay => self.delay(id),
             Disturbance::Stall => {
                 self.stall_work_of(receiver);
@@ -118,13 +118,13 @@ impl Scheduler<'_, '_> {
 
     /// The first node from this one on that believes that it leads. That may be a deposed leader.
     fn leader_from(&self, first: NodeId) -> NodeId {
-        let later = self.cast.iter().skip_while(|node| **node != first);
-        let mut nodes = later.chain(&self.cast).copied();
+        let later = self.participants.iter().skip_while(|node| **node != first);
+        let mut nodes = later.chain(&self.participants).copied();
         nodes.find(|&node| self.leads(node)).unwrap_or(self.leader)
     }
 
     fn partition_at_random(&mut self) {
-        let mut side = self.cast.clone();
+        let mut side = self.participants.clone();
         self.random.shuffle(&mut side);
         side.truncate(1 + self.random.below(side.len() as u64 - 1) as usize);
         self.regroup(side);

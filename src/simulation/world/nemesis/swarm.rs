@@ -26,8 +26,8 @@
 //!                     scheduler.rs appends each step's faults to the schedule
 //! ```
 //!
-//! Some seeds also make the whole network bad (`weather.rs`). And for nodes in Rust, most
-//! seeds have no rounds at all, but are stepped (`theme.rs`).
+//! Some seeds also make the whole network bad (`bad_network.rs`). Whether a seed gets rounds at
+//! all, or a stepped run, is decided in `src/run/experiment.rs`.
 //!
 //! **Invariant:** the scheduler affects a run only through the fault schedule and the lengths of
 //! the phases. A scenario that lists those, and has no nemesis, gives the same run and shrinks like
@@ -36,12 +36,12 @@
 //! The weights in these modules are heuristics. Changing a weight, the name of a random stream or
 //! the order of two draws changes what each seed does, and with it the pinned digests.
 
+mod allowed;
 mod choice;
 mod sampler;
 mod kinds;
 mod lag;
-pub mod theme;
-mod weather;
+mod bad_network;
 mod overtime;
 mod scheduler;
 mod round;
@@ -55,19 +55,19 @@ use elara_base::primitives::role::Role;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
 use elara_base::system::deployment::Deployment;
-use elara_base::trace::FaultKind;
 
 use crate::world::cluster::{Cluster, Region};
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target, Trigger};
-use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
+pub use crate::world::nemesis::swarm::allowed::{AllowedFaults, StepFaults};
+use crate::world::nemesis::swarm::bad_network::BadNetwork;
+use crate::world::nemesis::swarm::choice::FaultChoice;
 pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
-use crate::world::nemesis::swarm::sampler::{FaultSampler, choose, millis};
+pub(crate) use crate::world::nemesis::swarm::sampler::choose;
+use crate::world::nemesis::swarm::sampler::{FaultSampler, millis};
 pub(crate) use crate::world::nemesis::swarm::scheduler::{ClusterView, RoundScheduler};
-use crate::world::nemesis::swarm::theme::{AllowedFaults, Theme};
-use crate::world::nemesis::swarm::weather::Weather;
 use crate::world::nemesis::{FaultWindow, HealScope, STREAM_IDS_PER_GENERATOR};
 
 /// The kinds that `--nemesis swarm` names for a Maelstrom program: those of real servers, except
@@ -108,13 +108,6 @@ const PERMANENT_SLOWDOWN_ONE_IN: u64 = 6;
 /// The largest factor by which a disk is slower throughout the fault window.
 const PERMANENT_SLOWDOWN_MAX: u32 = 16;
 
-/// In a larger cluster, a few elections would use up all steps of a run.
-const STEPPED_NODES_MAX: usize = 9;
-
-/// Half of the seeds have reigns, a quarter walk, and a quarter are timed. If the nodes have
-/// actions, that holds for one seed in this many, and all others walk.
-const USUAL_SHARES_ONE_IN: u64 = 3;
-
 /// The first key of the swarm's random streams. It cannot collide with the index of a generator.
 const SWARM_STREAMS: u64 = 1 << 40;
 
@@ -138,15 +131,27 @@ pub struct SwarmScope {
     pub servers: Option<Deployment>,
     /// The time in which random faults may begin.
     pub window: FaultWindow,
-    /// Whether the run may outlast its window, to wait for a failover.
-    pub allows_overtime: bool,
-    /// Whether the run must keep the scenario's settings, because its faults, goals or coverage
-    /// points depend on them. The swarm then adds only ordinary rounds.
-    pub keeps_settings: bool,
     /// Whether the messages of each link arrive once and in order.
     pub has_ordered_links: bool,
     /// The faults that the scenario states in full, such as commands.
     pub stated: Vec<Fault>,
+}
+
+/// The limits that the experiment of one seed sets to its swarm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct SwarmOptions {
+    /// The nodes that the recovery phase heals; `None`: the swarm draws them.
+    pub heal_scope: Option<HealScope>,
+    /// Whether the fault window grows by the length of a long outage. Otherwise an outage that does
+    /// not fit is cut to half of the window.
+    pub extends_window: bool,
+    /// Whether the run may outlast its window, to wait for a failover.
+    pub allows_overtime: bool,
+    /// Whether the seed may have a new partition for each new leader, in place of its rounds.
+    pub allows_leader_churn: bool,
+    /// Whether the seed may add loss, duplication and delay to all links between nodes.
+    pub allows_bad_network: bool,
 }
 
 impl SwarmScope {
@@ -225,9 +230,9 @@ impl SwarmScope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     /// The clients are served again.
-    Patient,
+    AfterRecovery,
     /// The faults of the last round have ended.
-    Hasty,
+    AfterFaults,
     /// Nothing: most rounds are single faults at random times. So faults overlap, and logs drift
     /// further apart than any one round would let them.
     Independent,
@@ -238,9 +243,9 @@ impl Pace {
     /// that are slow to simulate nearly always get to recover first.
     fn draw(scope: &SwarmScope, stream: &mut Stream) -> Self {
         let weights = if scope.system.host.has_slow_events() {
-            [(Self::Patient, 14), (Self::Hasty, 1), (Self::Independent, 1)]
+            [(Self::AfterRecovery, 14), (Self::AfterFaults, 1), (Self::Independent, 1)]
         } else {
-            [(Self::Patient, 5), (Self::Hasty, 7), (Self::Independent, 4)]
+            [(Self::AfterRecovery, 5), (Self::AfterFaults, 7), (Self::Independent, 4)]
         };
         choose(stream, &weights)
     }
@@ -250,7 +255,7 @@ impl Pace {
     fn draw_rest(self, stream: &mut Stream) -> u32 {
         stream.one_of(match self {
             Self::Independent => &[2, 4, 8, 16],
-            Self::Patient | Self::Hasty => &[1, 1, 2, 2, 4, 4, 12],
+            Self::AfterRecovery | Self::AfterFaults => &[1, 1, 2, 2, 4, 4, 12],
         })
     }
 }
@@ -263,7 +268,7 @@ pub struct Swarm {
     /// The kinds of faults that any seed may draw.
     choices: Vec<FaultChoice>,
     rounds: Vec<RoundPlan>,
-    weather: Option<Weather>,
+    bad_network: Option<BadNetwork>,
     /// A long outage of one kind of server, and its length. This round runs only once.
     outage: Option<(RoundPlan, Duration)>,
     /// The candidates for victims: all nodes that are not spared, or all servers of one kind.
@@ -271,8 +276,10 @@ pub struct Swarm {
     pace: Pace,
     /// The longest rest after a round, in quarters of the cluster's reaction time.
     rest_quarters_max: u32,
-    /// The nodes that the recovery phase heals.
-    pub tail: HealScope,
+    heal_scope: HealScope,
+    /// The time by which the fault window has grown, to make room for the outage.
+    extension: Duration,
+    allows_overtime: bool,
 }
 
 /// The random stream for one of a swarm's choices. `name` is hashed into the stream's key, so
@@ -289,27 +296,12 @@ pub fn kinds() -> impl Iterator<Item = &'static str> {
 
 impl Swarm {
     /// Plans the random faults of one seed, mainly as *rounds*: short sequences of faults that the
-    /// run repeats. They use the kinds in `named`, such as `crash`, and the faults that the
-    /// scenario spells out. `None` if none of them can happen.
+    /// run repeats.
     #[must_use]
-    pub fn draw(seed: u64, scope: SwarmScope, named: &[&str]) -> Option<Self> {
-        let choices = choices(&scope, named);
-        if choices.is_empty() {
-            return None;
-        }
-
+    pub fn draw(seed: u64, allowed: AllowedFaults, options: SwarmOptions) -> Self {
         let stream = &mut stream_of(seed, "the pace");
-        // The recovery phase may heal only the nodes that the system needs, and switch the others
-        // off for good. A swarm with its own list of faults does so only if these stop nodes.
-        let stops_nodes =
-            choices.iter().any(|choice| choice.kind == SwarmKind::Crash || choice.cuts_power());
-        let may_lose_nodes =
-            scope.system.tolerates_losses() && (stops_nodes || named.contains(&DEFAULT_KINDS));
-        let tail = match stream.one_in(2) && may_lose_nodes {
-            false => HealScope::All,
-            true if scope.system.survives_lasting_cuts => HealScope::Core,
-            true => HealScope::Majority,
-        };
+        let drawn_scope = if stream.one_in(2) { allowed.partial_heal() } else { HealScope::All };
+        let AllowedFaults { mut scope, choices, .. } = allowed;
 
         let server_kinds = scope.weighted_server_kinds();
         let mut server_kind = stream.pick(&server_kinds);
@@ -338,118 +330,57 @@ impl Swarm {
 
         let pace = Pace::draw(&scope, stream);
         let mut rounds = round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds"));
-        let mut weather = Weather::draw(&scope, &usable, &mut stream_of(seed, "the network"));
-        if let Some(reigns) = round::reigns(&scope, &usable, &mut stream_of(seed, "timed reigns")) {
-            rounds = vec![reigns];
-            // This round heals all faults at each new leader, which would end the bad network too.
-            weather = None;
-        }
 
+        let mut bad_network = None;
+        if options.allows_leader_churn
+            && let Some(churn) =
+                round::leader_churn(&scope, &usable, &mut stream_of(seed, "timed reigns"))
+        {
+            // This round heals all faults at each new leader, which would end a bad network too.
+            rounds = vec![churn];
+        } else if options.allows_bad_network {
+            bad_network = BadNetwork::draw(&usable, &mut stream_of(seed, "the network"));
+        }
         assert!(!rounds.is_empty(), "a swarm has a round to run");
-        Some(Self {
+
+        let extension = match &outage {
+            Some((_, length)) if options.extends_window => *length,
+            _ => Duration::ZERO,
+        };
+        scope.window.to = scope.window.to + extension;
+
+        Self {
             seed,
             rounds,
-            weather,
+            bad_network,
             outage,
             pool: scope.pool_of(server_kind),
             pace,
             rest_quarters_max: pace.draw_rest(stream),
-            tail,
+            heal_scope: options.heal_scope.unwrap_or(drawn_scope),
+            extension,
+            allows_overtime: options.allows_overtime,
             scope,
             choices,
-        })
-    }
-
-    /// Whether the system must survive a *stepped* run, in which a scheduler picks any order of
-    /// messages and timers.
-    #[must_use]
-    pub fn allows_steps(&self) -> bool {
-        self.could_step() && self.obstacle_to_steps().is_none()
-    }
-
-    /// Whether other settings could allow stepped runs of these nodes.
-    #[must_use]
-    pub fn could_step(&self) -> bool {
-        self.scope.system.host.can_be_stepped() && self.scope.cluster.size() > 1
-    }
-
-    /// The setting that rules out stepped runs, as a clause. They lose messages as a partition
-    /// does, and make timers late as a pause does, so both faults must be allowed.
-    #[must_use]
-    pub fn obstacle_to_steps(&self) -> Option<String> {
-        if self.scope.cluster.size() > STEPPED_NODES_MAX {
-            Some(format!("the cluster has more than {STEPPED_NODES_MAX} nodes"))
-        } else if !self.allows(SwarmKind::Sides) || !self.allows(SwarmKind::Pause) {
-            Some("the swarm's faults do not include both `partition` and `pause`".to_owned())
-        } else {
-            None
         }
     }
 
-    /// Whether the nodes and the kinds of faults allow a new partition for each new leader.
+    /// The nodes that the recovery phase heals.
     #[must_use]
-    pub fn allows_partitions_at_elections(&self) -> bool {
-        self.allows(SwarmKind::Sides) && self.scope.can_isolate_leaders()
+    pub const fn heal_scope(&self) -> HealScope {
+        self.heal_scope
     }
 
-    /// Whether the nodes and the kinds of faults allow loss, duplication and delay on all links.
+    /// The time by which the fault window has grown, to make room for a long outage.
     #[must_use]
-    pub fn allows_bad_network(&self) -> bool {
-        Weather::is_allowed(&self.choices)
-    }
-
-    /// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.
-    /// Returns the probabilities of that scheduler's choices, or `None` for a run with timed
-    /// faults.
-    #[must_use]
-    pub fn theme(&self) -> Option<Theme> {
-        if self.scope.keeps_settings || !self.allows_steps() {
-            return None;
-        }
-
-        let allowed = AllowedFaults {
-            reordering: !self.scope.has_ordered_links,
-            duplicates: self.allows(SwarmKind::Link),
-            crashes: self.allows(SwarmKind::Crash),
-            power_failures: self.allows(SwarmKind::PowerFailureOfOne),
-            reconfigurations: self.allows(SwarmKind::Reconfigure),
-        };
-
-        // Actions are features that only a walk combines, so it then takes most of the seeds.
-        let prefers_walk = self.scope.system.has_actions()
-            && !stream_of(self.seed, "more walks").one_in(USUAL_SHARES_ONE_IN);
-        let stream = &mut stream_of(self.seed, "steps or times");
-        if !prefers_walk && stream.one_in(2) {
-            return Some(Theme::of_reigns(self.seed, allowed));
-        }
-
-        let is_timed = !prefers_walk && stream.one_in(2);
-        (!is_timed).then(|| Theme::of_walk(self.seed, allowed))
+    pub const fn extension(&self) -> Duration {
+        self.extension
     }
 
     /// Whether this seed adds loss, duplication and delay to all links between nodes.
     #[must_use]
     pub const fn has_bad_network(&self) -> bool {
-        self.weather.is_some()
-    }
-
-    /// Removes the *weather*: the loss, duplication and delay that some seeds add to all links
-    /// between nodes. The other network faults stay.
-    pub const fn clear_weather(&mut self) {
-        self.weather = None;
-    }
-
-    fn allows(&self, kind: SwarmKind) -> bool {
-        self.choices.iter().any(|choice| choice.kind == kind)
-    }
-
-    /// Lengthens the period of random faults by this seed's long outage of one kind of server, and
-    /// returns the added time: zero if there is no outage. Without this call, an outage that does
-    /// not fit is cut to half of the period.
-    pub fn make_room_for_outage(&mut self) -> Duration {
-        let length = self.outage.as_ref().map_or(Duration::ZERO, |(_, length)| *length);
-        self.scope.window.to = self.scope.window.to + length;
-        length
+        self.bad_network.is_some()
     }
 
     /// The faults that are scheduled before the run: the kinds that require it, the actions, and in
@@ -495,7 +426,7 @@ impl Swarm {
         // Few rounds happen to leave a one-way or a partial cut, so one begins just before the end.
         let mut cuts = self.choices.clone();
         cuts.retain(|choice| matches!(choice.kind, SwarmKind::OneWay | SwarmKind::Bridge));
-        if self.tail == HealScope::Core
+        if self.heal_scope == HealScope::Core
             && let Some(cut) = round::pick(&cuts, |choice| choice.weight, stream)
         {
             let mut sampler = FaultSampler::new(scope, stream.word(), &victim, millis(1));
@@ -529,7 +460,7 @@ impl Swarm {
             group.is_some() && others.any(|other| scope.group_of(other) == group)
         };
 
-        scope.allows_overtime
+        self.allows_overtime
             && self.pool.iter().any(has_rival)
             && self.choices.iter().any(|choice| round::weight_as_probe(choice) > 0)
     }
@@ -543,11 +474,6 @@ impl Swarm {
         self.steps().filter_map(|step| step.trigger)
     }
 
-    /// The [kinds](Fault::kind) that this or another seed may have in its schedule.
-    pub fn possible_kinds(&self) -> impl Iterator<Item = FaultKind> {
-        self.choices.iter().map(|choice| choice.family)
-    }
-
     /// Describes this seed's plan for the user. Each round (a sequence of faults) gets a line such
     /// as `a round: crash (the leader, short); meanwhile pause (a follower, long)`.
     #[must_use]
@@ -557,7 +483,7 @@ impl Swarm {
         if self.pace == Pace::Independent {
             lines.push("the rounds come in any order, and overlap".to_owned());
         }
-        lines.extend(self.weather.map(|weather| format!("all links: {weather}")));
+        lines.extend(self.bad_network.map(|network| format!("all links: {network}")));
         lines.extend(self.outage.iter().map(|(round, _)| format!("once: {round}")));
 
         if self.pool != self.scope.cluster.exposed() {

@@ -49,7 +49,8 @@ fn seven_validators_lose_two_and_never_three() {
 
 #[test]
 fn a_scenario_cannot_lose_a_node_that_must_return() {
-    let error = kafka::subject().swarm.set("tail=majority").expect_err("Kafka needs all nodes");
+    let error =
+        kafka::subject().swarm.set("recovery-heals=majority").expect_err("Kafka needs all nodes");
     assert!(error.to_string().contains("may_lose"), "{error}");
 }
 

@@ -18,10 +18,10 @@ use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
-/// One seed in this many plays [`reigns`].
-const REIGNS_ONE_IN: u64 = 4;
-/// The cluster may recover after this many reigns.
-const REIGNS_PER_ROUND: usize = 16;
+/// One seed in this many plays [`leader_churn`].
+const CHURN_ONE_IN: u64 = 4;
+/// The cluster may recover after this many terms.
+const TERMS_PER_ROUND: usize = 16;
 
 /// One seed in this many adds rounds around a failover.
 const FAILOVER_ONE_IN: u64 = 3;
@@ -77,8 +77,8 @@ pub enum Victims {
     /// The node on which the trigger fires.
     TriggerNode,
     Minority,
-    /// A minority that takes the place of the previous victims: see [`reigns`].
-    NextReign,
+    /// A minority that takes the place of the previous victims: see [`leader_churn`].
+    NextMinority,
     Majority,
     All,
     /// All, each at its own trigger: replicas often take the same step at about the same time.
@@ -164,25 +164,24 @@ pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> 
     Some(RoundPlan { steps: vec![step] })
 }
 
-/// Plans one short *reign* (a leader's time in office) after another: whenever a node becomes the
-/// leader, the partition changes, and mostly leaves that node in the minority. This replaces the
-/// seed's other sequences of faults. `None` for most seeds, and if the scenario rules it out.
+/// Plans one short term after another: whenever a node becomes the leader, the partition changes,
+/// and mostly leaves that node in the minority. This replaces the seed's other sequences of faults.
+/// `None` for most seeds, and if the scenario rules it out.
 ///
 /// Runs in which a scheduler orders all messages have the same idea, but need nodes in Rust.
-pub fn reigns(
+pub fn leader_churn(
     scope: &SwarmScope,
     choices: &[FaultChoice],
     stream: &mut Stream,
 ) -> Option<RoundPlan> {
     let cut = choices.iter().find(|choice| choice.kind == SwarmKind::Sides)?;
-    let is_possible = scope.can_isolate_leaders() && !scope.keeps_settings;
-    if !is_possible || !stream.one_in(REIGNS_ONE_IN) {
+    if !scope.can_isolate_leaders() || !stream.one_in(CHURN_ONE_IN) {
         return None;
     }
 
-    let step = RoundStep::plain(*cut, Victims::NextReign, StepLength::Long, stream.word());
+    let step = RoundStep::plain(*cut, Victims::NextMinority, StepLength::Long, stream.word());
     let step = RoundStep { trigger: Some(Trigger::Leadership), ..step };
-    Some(RoundPlan { steps: vec![step; REIGNS_PER_ROUND] })
+    Some(RoundPlan { steps: vec![step; TERMS_PER_ROUND] })
 }
 
 /// Plans one fault that waits for no event, for a run whose random faults have had no effect so
@@ -519,7 +518,7 @@ impl fmt::Display for RoundStep {
             Victims::Next => "the next node",
             Victims::TriggerNode => "the node of the trigger",
             Victims::Minority => "a minority",
-            Victims::NextReign => "another minority",
+            Victims::NextMinority => "another minority",
             Victims::Majority => "a majority",
             Victims::All => "all",
             Victims::Each => "each node",

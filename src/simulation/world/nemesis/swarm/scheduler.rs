@@ -160,7 +160,7 @@ impl RoundScheduler {
         }
 
         let mut faults = match self.wait {
-            _ if self.swarm.weather.is_some() => self.begin_weather(view),
+            _ if self.swarm.bad_network.is_some() => self.begin_bad_network(view),
             wait if view.now < wait.due() => Vec::new(),
             Wait::Recovery(since) => self.await_recovery(since, view),
             Wait::Step(due) => self.run_step(due, view),
@@ -209,17 +209,17 @@ impl RoundScheduler {
         self.swarm.scope.window.to
     }
 
-    /// Schedules this seed's *weather*, at the first poll: loss, duplication and delay on all links
+    /// Schedules this seed's bad network, at the first poll: loss, duplication and delay on all links
     /// between nodes. The delays scale with the nodes' timeout, which is guessed from their timers.
-    fn begin_weather(&mut self, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
-        let weather = self.swarm.weather.take().expect("the seed has drawn it");
+    fn begin_bad_network(&mut self, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
+        let bad_network = self.swarm.bad_network.take().expect("the seed has drawn it");
         // The longest timer may be one of housekeeping.
         let timeout = view.longest_timer.unwrap_or(self.reaction);
         let timeout = timeout.clamp(self.reaction / 4, self.reaction * 4);
 
         let scope = &self.swarm.scope;
         let start = Instant::ZERO + scope.window.from.since(view.now);
-        vec![ScheduledFault::new(start, weather.fault(scope, timeout))]
+        vec![ScheduledFault::new(start, bad_network.fault(scope, timeout))]
     }
 
     /// Updates the estimated reaction time. A cluster has reacted when it has a new leader or, if
@@ -251,7 +251,7 @@ impl RoundScheduler {
     }
 
     /// Queues the next round of faults when clients are served again after `since`, or when that
-    /// wait times out. After the first round, only a `Patient` pace waits for them. It returns no
+    /// wait times out. After the first round, only `AfterRecovery` waits for them. It returns no
     /// fault, except a restart of the nodes that a disk error may have stopped.
     fn await_recovery(&mut self, since: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         if std::mem::take(&mut self.needs_repair) {
@@ -264,7 +264,7 @@ impl RoundScheduler {
         let span = self.swarm.scope.span();
         let waited = view.now.since(since);
         let timeout = match view.served {
-            _ if self.rounds_begun > 0 && self.swarm.pace != Pace::Patient => Duration::ZERO,
+            _ if self.rounds_begun > 0 && self.swarm.pace != Pace::AfterRecovery => Duration::ZERO,
             Some(served) if since <= served => Duration::ZERO,
             Some(_) => self.reaction * RECOVERY_TIMEOUT_REACTIONS,
             None => self.reaction / 2,
@@ -295,7 +295,7 @@ impl RoundScheduler {
 
         let turn = match self.swarm.pace {
             Pace::Independent => self.stream.below(rounds.len() as u64) as usize,
-            Pace::Patient | Pace::Hasty => self.rounds_begun as usize % rounds.len(),
+            Pace::AfterRecovery | Pace::AfterFaults => self.rounds_begun as usize % rounds.len(),
         };
         self.steps = special.unwrap_or_else(|| rounds[turn].clone()).steps.into();
         assert!(!self.steps.is_empty(), "a round has a step");
@@ -326,7 +326,7 @@ impl RoundScheduler {
 
         // Nobody replaces a leader that has a majority, so it is cut off without a wait.
         let is_cut_off = |leader| self.victims.contains(&leader) && view.now < self.busy_until;
-        if step.victims == Victims::NextReign
+        if step.victims == Victims::NextMinority
             && view.leader.is_some_and(|leader| !is_cut_off(leader))
         {
             step.trigger = None;
@@ -437,7 +437,7 @@ impl RoundScheduler {
             lag::surround(&mut faults, kind, &sampler, trigger.is_some());
         }
 
-        if step.victims == Victims::NextReign {
+        if step.victims == Victims::NextMinority {
             // The old partition ends first.
             faults[0].at = faults[0].at + Duration::from_nanos(1);
             faults.push(ScheduledFault::new(Instant::ZERO, Fault::Heal { target: Target::All }));
@@ -480,15 +480,15 @@ impl RoundScheduler {
             Victims::Next => node == next,
             Victims::Minority if includes_leader => is_leader(node),
             // The next leader comes from the other side of the current partition.
-            Victims::NextReign if step.trigger.is_some() => !self.victims.contains(&node),
-            Victims::Leader | Victims::NextReign => is_leader(node),
+            Victims::NextMinority if step.trigger.is_some() => !self.victims.contains(&node),
+            Victims::Leader | Victims::NextMinority => is_leader(node),
             _ => true,
         };
         nodes.sort_by_key(|&node| !is_preferred(node));
 
         nodes.truncate(match victims {
             Victims::TriggerNode if step.trigger.is_some() => 0,
-            Victims::Minority | Victims::NextReign => ((nodes.len() - 1) / 2).max(1),
+            Victims::Minority | Victims::NextMinority => ((nodes.len() - 1) / 2).max(1),
             Victims::Majority => nodes.len() / 2 + 1,
             Victims::All | Victims::Each => nodes.len(),
             _ => 1,

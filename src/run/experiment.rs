@@ -1,9 +1,17 @@
-//! Makes the random choices that a scenario leaves to the seed. After the run, [`expand`] turns
-//! those choices into an explicit scenario.
+//! Decides the experiment of a seed: all random choices that are made before its run begins.
+//!
+//! ```text
+//!   scenario -> allowed faults -> kind of search -> size and settings -> plan of faults
+//!                                 search.rs         size.rs              `Swarm`, or a
+//!                                                   environment.rs       `StepStrategy`
+//! ```
+//!
+//! Each stage reads only the earlier ones. The simulation then follows the plan. After the run,
+//! [`expand`] turns all choices into an explicit scenario.
 
 mod size;
 mod environment;
-pub mod ruled_out;
+pub mod search;
 
 use std::time::Duration;
 
@@ -13,23 +21,17 @@ use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::step::Steps;
-use elara_simulation::world::nemesis::swarm::theme::Theme;
+use elara_simulation::client::strategy::StepStrategy;
 use elara_simulation::world::nemesis::swarm::{
-    DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmScope, obstacle, stream_of,
+    AllowedFaults, DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmOptions, SwarmScope, obstacle,
+    stream_of,
 };
 use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry};
 
 use crate::RunError;
 use crate::exposure::Search;
-use crate::notices::has_patient_clients;
+use crate::notices::forbids_client_kills;
 use crate::report::RunReport;
-
-/// The scenario keys that bad weather and stepped runs override.
-const LINK_KEYS: [&str; 5] =
-    ["network.delay", "network.loss", "network.duplication", "network.corruption", "network.links"];
-/// The other keys that have no effect in a stepped run.
-const TIMED_KEYS: [&str; 4] =
-    ["workload.think", "workload.eager", "workload.timeout", "network.client-delay"];
 
 /// The choices that a seed makes before its run begins.
 pub(super) struct Experiment {
@@ -54,10 +56,6 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         system: scenario.system.description,
         servers: scenario.system.deployment.clone(),
         window: scenario.fault_window(),
-        // The timeout of patient clients depends on the duration.
-        allows_overtime: environment::may_randomize(scenario, "duration")
-            && !has_patient_clients(scenario),
-        keeps_settings: true,
         has_ordered_links: scenario.network.ordered,
         stated: Vec::new(),
     }
@@ -122,73 +120,113 @@ impl Experiment {
         Ok(())
     }
 
-    /// Chooses the seed's settings and its kind of run. A timed run gets a random mix of faults. A
-    /// stepped run, in which a scheduler picks each message and timer, gets a theme instead: the
-    /// probabilities of that scheduler's choices.
-    fn draw_swarm(&mut self, kinds: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
-        check_assumptions(&self.scenario, kinds)?;
-
-        let mut swarm = swarm_of(&self.scenario, kinds, seed)?;
-        let is_fixed = |keys: &[&str]| keys.iter().any(|key| self.scenario.is_fixed(key));
-        let has_fixed_links = is_fixed(&LINK_KEYS);
-        let theme = if has_fixed_links || is_fixed(&TIMED_KEYS) { None } else { swarm.theme() };
-
-        let mut scenario = self.scenario.clone();
-        let mut changes = match scenario.system.deployment {
-            Some(_) => environment::draw(&mut scenario, seed),
-            None => size::draw(&mut scenario, seed, theme.as_ref()),
-        };
-
-        // A smaller cluster may have room for none of the kinds.
-        match swarm_of(&scenario, kinds, seed) {
-            Ok(fitting) if fitting.theme().is_some() || theme.is_none() => {
-                swarm = fitting;
-                self.scenario = scenario;
-            }
-            _ => changes.clear(),
-        }
-        if has_fixed_links {
-            swarm.clear_weather();
-        }
+    /// Chooses the seed's kind of search and its settings. A timed run then gets a random mix of
+    /// faults. In a stepped run, a scheduler picks each message and timer instead.
+    fn draw_swarm(&mut self, entries: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
+        check_assumptions(&self.scenario, entries)?;
+        let allowed = allowed_faults(&self.scenario, entries)?;
+        let strategy = search::draw(&self.scenario, &allowed, seed);
 
         let scenario = &mut self.scenario;
+        let mut changes = draw_settings(scenario, entries, strategy.as_ref(), seed);
         changes.extend(draw_choices(scenario, seed));
-        if environment::may_randomize(scenario, "duration") {
-            scenario.duration += swarm.make_room_for_outage();
+
+        let allowed = allowed_faults(scenario, entries)?;
+        self.possible_kinds = allowed.kinds().collect();
+        let options = swarm_options(scenario, seed);
+        let swarm = Swarm::draw(seed, allowed, options);
+
+        if options.heal_scope.is_none() {
+            scenario.heal_scope = Some(swarm.heal_scope());
+        }
+        if options.extends_window {
+            scenario.duration += swarm.extension();
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
         }
 
-        // Only liveness checkers need a recovery phase that leaves nodes faulty.
-        if scenario.tail.is_none() && scenario.checks != Checks::Safety {
-            scenario.tail = Some(swarm.tail);
-        }
-        swarm.tail = scenario.tail.unwrap_or_default();
-
-        self.possible_kinds = swarm.possible_kinds().collect();
-        if let Some(theme) = theme {
-            prepare_for_steps(scenario, &theme);
+        if let Some(strategy) = strategy {
             changes.push("no delays or losses but those of the steps".to_owned());
-            self.lines = vec![theme.to_string()];
-            self.steps = Some(Steps::Scheduled(Box::new(theme)));
-            self.searches.push(Search::Stepped);
-            self.searches.extend(theme.is_walk().then_some(Search::Walk));
+            self.use_steps(&strategy);
         } else {
-            scenario.faults.extend(swarm.fixed_faults());
-            self.lines = swarm.describe();
-            self.searches.push(Search::Timed);
-            self.searches.extend(swarm.has_bad_network().then_some(Search::BadNetwork));
-            self.swarm = Some(swarm);
+            self.use_swarm(swarm);
         }
 
-        match scenario.tail {
-            Some(HealScope::Majority) => self.lines.push("\"tail\": \"majority\"".into()),
-            Some(HealScope::Core) => self.lines.push("\"tail\": \"core\"".into()),
+        match self.scenario.heal_scope {
+            Some(HealScope::Majority) => self.lines.push(r#""recovery-heals": "majority""#.into()),
+            Some(HealScope::Core) => self.lines.push(r#""recovery-heals": "core""#.into()),
             Some(HealScope::All) | None => {}
         }
         if !changes.is_empty() {
             self.lines.push(format!("the settings: {}", changes.join(", ")));
         }
         Ok(())
+    }
+
+    fn use_steps(&mut self, strategy: &StepStrategy) {
+        prepare_for_steps(&mut self.scenario, strategy);
+        self.lines = vec![strategy.to_string()];
+        self.steps = Some(Steps::Scheduled(Box::new(*strategy)));
+
+        self.searches.push(Search::Stepped);
+        if strategy.is_walk() {
+            self.searches.push(Search::Walk);
+        }
+    }
+
+    fn use_swarm(&mut self, swarm: Swarm) {
+        self.scenario.faults.extend(swarm.fixed_faults());
+        self.lines = swarm.describe();
+
+        self.searches.push(Search::Timed);
+        if swarm.has_bad_network() {
+            self.searches.push(Search::BadNetwork);
+        }
+        self.swarm = Some(swarm);
+    }
+}
+
+/// Randomizes the size of the scenario, or the environment of its real servers. Returns a phrase
+/// for each change. `strategy` is set for a stepped run.
+fn draw_settings(
+    scenario: &mut Scenario,
+    entries: &[SwarmEntry],
+    strategy: Option<&StepStrategy>,
+    seed: u64,
+) -> Vec<String> {
+    let mut drawn = scenario.clone();
+    let changes = match drawn.system.deployment {
+        Some(_) => environment::draw(&mut drawn, seed),
+        None => size::draw(&mut drawn, seed, strategy),
+    };
+
+    // A smaller cluster may have room for none of the faults, or be unfit for steps.
+    let Ok(allowed) = allowed_faults(&drawn, entries) else { return Vec::new() };
+    if strategy.is_some() && search::draw(&drawn, &allowed, seed).is_none() {
+        return Vec::new();
+    }
+
+    *scenario = drawn;
+    changes
+}
+
+/// The limits that a scenario, with the settings of this seed, sets to its swarm.
+fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
+    let may_change_duration = environment::may_randomize(scenario, "duration");
+    let keeps_settings = size::is_whole(scenario, seed);
+
+    // Only liveness checkers need a recovery phase that leaves nodes faulty.
+    let heal_scope = match scenario.heal_scope {
+        None if scenario.checks == Checks::Safety => Some(HealScope::All),
+        stated => stated,
+    };
+
+    SwarmOptions {
+        heal_scope,
+        extends_window: may_change_duration,
+        // If clients must not be killed, their timeout depends on the duration.
+        allows_overtime: may_change_duration && !forbids_client_kills(scenario),
+        allows_leader_churn: !keeps_settings,
+        allows_bad_network: !keeps_settings && !search::has_fixed_links(scenario),
     }
 }
 
@@ -212,12 +250,13 @@ fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
 /// that a run may dictate that order step by step.
 #[must_use]
 pub fn survives_steps(scenario: &Scenario) -> bool {
-    Swarm::draw(0, scope_of(scenario), &[DEFAULT_KINDS]).is_some_and(|swarm| swarm.allows_steps())
+    allowed_faults(scenario, &[])
+        .is_ok_and(|allowed| search::step_faults(scenario, &allowed).is_ok())
 }
 
 /// Adapts a scenario to a stepped run, in which a scheduler picks each message and timer. The
 /// network loses its own randomness.
-fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
+fn prepare_for_steps(scenario: &mut Scenario, strategy: &StepStrategy) {
     let delay = scenario.network.link.delay.tenth_percentile();
     scenario.network = scenario.network.without_randomness(delay);
 
@@ -227,7 +266,7 @@ fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
     let times =
         [(is_access_fixed, &mut scenario.disk.access), (is_sync_fixed, &mut scenario.disk.sync)];
     for (is_fixed, time) in times {
-        if theme.interrupts_handlers() && !is_fixed && time.upper_bound().is_zero() {
+        if strategy.interrupts_handlers() && !is_fixed && time.upper_bound().is_zero() {
             *time = Distribution::Constant(Duration::from_micros(10));
         }
     }
@@ -267,13 +306,13 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
     Ok(())
 }
 
-/// Chooses this seed's random mix of faults from `entries`, or from the default kinds if there are
-/// none. Fails if none of them can happen, because such runs would test nothing.
-fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
+/// The faults of `entries` that can happen in this scenario, or the default kinds if there are no
+/// entries. Fails if none can happen, because such runs would test nothing.
+fn allowed_faults(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<AllowedFaults, RunError> {
     let system = scenario.system.description;
     let name = system.name;
     let mut scope = scope_of(scenario);
-    scope.keeps_settings = size::is_whole(scenario, seed);
+
     let mut kinds = if entries.is_empty() { vec![DEFAULT_KINDS] } else { Vec::new() };
     for entry in entries {
         match entry {
@@ -282,7 +321,7 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
         }
     }
 
-    Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
+    AllowedFaults::of(scope, &kinds).ok_or_else(|| {
         if entries.is_empty() && system.is_built_by_user() && system.survives.is_empty() {
             return RunError::new(format!(
                 "{name} survives no fault, so a swarm has nothing to inject; leave one kind out of \

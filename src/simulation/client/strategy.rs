@@ -1,41 +1,28 @@
-//! The *theme* of a stepped run: the probabilities with which its scheduler makes each choice.
+//! The strategy of a stepped run: the probabilities with which its scheduler makes each choice.
 //!
-//! A run with one theme finds more than a run with a little of everything: a restart wipes out the
-//! stale state that one bug needs, and an old message repairs the log that another needs. So each
-//! seed adds few twists to its reigns, and draws its own chances (Groce et al. 2012, *Swarm
-//! Testing*). The values for reigns were chosen with the benchmark in `tests/benchmarks/consensus`,
-//! and those for walks with the one in `tests/benchmarks/production`.
+//! A run with few kinds of faults finds more than a run with a little of everything: a restart
+//! removes the stale state that one bug needs, and an old message repairs the log that another
+//! needs. So each seed adds few kinds, and draws its own chances (Groce et al. 2012, *Swarm
+//! Testing*). The values for leader churn were chosen with the benchmark in
+//! `tests/benchmarks/consensus`, and those for walks with the one in `tests/benchmarks/production`.
 
 use std::fmt;
 
 use elara_base::primitives::random::Stream;
 
-use crate::world::nemesis::swarm::sampler::choose;
-use crate::world::nemesis::swarm::stream_of;
+use crate::world::nemesis::swarm::{StepFaults, choose, stream_of};
 
-/// Each twist (old messages, cuts at any moment, restarts) is in one of this many runs.
-const TWIST_ONE_IN: u64 = 3;
+/// Each extra (old messages, cuts at any moment, restarts) is in one of this many runs.
+const EXTRA_ONE_IN: u64 = 3;
 
-/// The steps of a run of reigns: some dozens of them.
-const REIGN_STEPS: u64 = 1_200;
+/// The steps of a run with leader churn. They suffice for some dozens of terms.
+const CHURN_STEPS: u64 = 1_200;
 
-/// The share of actions among the inputs of reigns.
+/// The share of actions among the inputs of a run with leader churn.
 const ACTION: Percent = 30;
 
 /// A chance, from 0 to 100.
 pub(crate) type Percent = u64;
-
-/// The faults that a system must survive, besides partitions and pauses.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub(crate) struct AllowedFaults {
-    /// Whether messages may overtake each other, which they do not on connections.
-    pub reordering: bool,
-    pub duplicates: bool,
-    pub crashes: bool,
-    pub power_failures: bool,
-    pub reconfigurations: bool,
-}
 
 /// One move of a random walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +68,7 @@ pub(crate) struct MoveWeights([(Move, u64); 12]);
 
 impl MoveWeights {
     /// The moves that keep a cluster going are in each walk. Any other is missing from a third.
-    fn of_seed(allowed: AllowedFaults, random: &mut Stream) -> Self {
+    fn of_seed(allowed: StepFaults, random: &mut Stream) -> Self {
         let mut always = |weight: u64| weight * random.one_of(&[1, 2, 4]);
         let burst = always(4);
         let ask_leader = always(16);
@@ -117,20 +104,14 @@ impl MoveWeights {
     }
 }
 
-impl AllowedFaults {
-    const fn has_restarts(self) -> bool {
-        self.crashes || self.power_failures
-    }
-}
-
 /// The chances with which the scheduler makes its choices. Each percentage is the chance of the
 /// event that its comment describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Theme {
-    pub(crate) allowed: AllowedFaults,
+pub struct StepStrategy {
+    pub(crate) allowed: StepFaults,
     /// The budget of the run.
     pub(crate) steps: u64,
-    /// The weights of the moves, if the run is a random walk. Otherwise it has reigns.
+    /// The weights of the moves, if the run is a random walk. Otherwise it has leader churn.
     pub(crate) walk: Option<MoveWeights>,
     /// When a walk has no message to deliver, a leader gets a request.
     pub(crate) load: Percent,
@@ -141,13 +122,13 @@ pub struct Theme {
     pub(crate) disturbances: [Disturbance; 3],
 
     /// The candidate is the last leader but one.
-    pub(crate) comeback: Percent,
+    pub(crate) reelect_former: Percent,
     /// The candidate's voters are the nodes that have not heard a leader for the longest time.
     pub(crate) stale_voters: Percent,
     /// Whether time jumps ahead in elections, as after a pause, so that leases expire.
     pub(crate) skips_time: bool,
     /// A new group is drawn when a node begins to lead.
-    pub(crate) cut_at_victory: Percent,
+    pub(crate) cut_at_election: Percent,
     /// A new group is drawn when a client gets a result.
     pub(crate) cut_at_commit: Percent,
     /// Such a group is a minority.
@@ -155,8 +136,8 @@ pub struct Theme {
     /// A majority has all nodes.
     pub(crate) everybody: Percent,
 
-    /// The mean number of requests and heartbeats in a reign.
-    pub(crate) reign_length: u64,
+    /// The mean number of requests and heartbeats in a term.
+    pub(crate) term_inputs: u64,
     /// The next request or heartbeat follows before any message has arrived.
     pub(crate) pipeline: Percent,
     /// The next message is any within the group, and not the oldest.
@@ -167,7 +148,7 @@ pub struct Theme {
     /// A message arrives twice in a row.
     pub(crate) duplicate: Percent,
     /// A message is followed by stale ones of its kind.
-    pub(crate) ghosts: Percent,
+    pub(crate) stale_messages: Percent,
     /// A step is followed by any old message to its node.
     pub(crate) old_message: Percent,
 
@@ -185,7 +166,7 @@ pub struct Theme {
     /// A node restarts after any other handler.
     pub(crate) restart: Percent,
     /// A restarted node stands for election at once.
-    pub(crate) restart_ends_reign: Percent,
+    pub(crate) restart_ends_term: Percent,
 
     /// A step is followed by a stall of background work; or by the end of one.
     pub(crate) stall: Percent,
@@ -200,25 +181,26 @@ pub struct Theme {
     pub(crate) has_even_members: bool,
 }
 
-impl Theme {
-    /// Picks this seed's *theme*: the chances, in percent, with which a scheduler elects leaders,
-    /// partitions the nodes and orders their messages. A value that is listed twice is twice as
-    /// likely. Only some seeds get each *twist*: old messages, cuts at any moment, or restarts.
-    pub(crate) fn of_reigns(seed: u64, allowed: AllowedFaults) -> Self {
+impl StepStrategy {
+    /// Picks this seed's strategy for *leader churn*: the chances with which the scheduler elects
+    /// leaders, partitions the nodes and orders their messages. A value that is listed twice is
+    /// twice as likely. Only some seeds get old messages, cuts at any moment, or restarts.
+    #[must_use]
+    pub fn leader_churn(seed: u64, allowed: StepFaults) -> Self {
         let random = &mut stream_of(seed, "the theme");
-        let mut theme = Self {
+        let mut strategy = Self {
             allowed,
-            steps: REIGN_STEPS,
+            steps: CHURN_STEPS,
             action: ACTION,
             stall: stream_of(seed, "the stalls").one_of(&[0, 1, 3]),
-            comeback: random.one_of(&[30, 90, 90]),
+            reelect_former: random.one_of(&[30, 90, 90]),
             stale_voters: random.one_of(&[50, 100, 100]),
             skips_time: random.one_in(2),
-            cut_at_victory: random.one_of(&[50, 100, 100]),
+            cut_at_election: random.one_of(&[50, 100, 100]),
             cut_at_commit: random.one_of(&[0, 50]),
             minority: random.one_of(&[50, 80, 90]),
             everybody: random.one_of(&[5, 5, 20, 20, 50]),
-            reign_length: random.one_of(&[1, 2, 2, 4, 4, 12]),
+            term_inputs: random.one_of(&[1, 2, 2, 4, 4, 12]),
             pipeline: random.one_of(&[0, 0, 50]),
             reorder: random.one_of(&[0, 30, 100]),
             resume: random.one_of(&[0, 0, 25, 50]),
@@ -226,49 +208,50 @@ impl Theme {
         };
 
         if allowed.reconfigurations && !random.one_in(3) {
-            theme.reconfigure = random.one_of(&[50, 90]);
-            theme.has_even_members = !random.one_in(4);
+            strategy.reconfigure = random.one_of(&[50, 90]);
+            strategy.has_even_members = !random.one_in(4);
 
             // Changes compete only while they are uncommitted.
-            theme.comeback = 90;
-            theme.stale_voters = 100;
-            theme.cut_at_victory = 100;
-            theme.minority = 90;
-            theme.everybody = 5;
-            theme.cut_at_commit = 0;
-            theme.reign_length = 4;
+            strategy.reelect_former = 90;
+            strategy.stale_voters = 100;
+            strategy.cut_at_election = 100;
+            strategy.minority = 90;
+            strategy.everybody = 5;
+            strategy.cut_at_commit = 0;
+            strategy.term_inputs = 4;
 
-            let allows_twists = random.one_in(3);
-            if !allows_twists {
-                return theme;
+            let allows_extras = random.one_in(3);
+            if !allows_extras {
+                return strategy;
             }
         }
 
-        if random.one_in(TWIST_ONE_IN) {
-            theme.duplicate = random.one_of(&[0, 30]);
-            theme.ghosts = random.one_of(&[0, 50, 100]);
-            theme.old_message = random.one_of(&[3, 10, 30]);
+        if random.one_in(EXTRA_ONE_IN) {
+            strategy.duplicate = random.one_of(&[0, 30]);
+            strategy.stale_messages = random.one_of(&[0, 50, 100]);
+            strategy.old_message = random.one_of(&[3, 10, 30]);
         }
-        if random.one_in(TWIST_ONE_IN) {
-            theme.cut_at_any_step = random.one_of(&[2, 5, 15]);
-            theme.bypass_leader = random.one_of(&[5, 20, 50]);
-            theme.rival = random.one_of(&[0, 40]);
+        if random.one_in(EXTRA_ONE_IN) {
+            strategy.cut_at_any_step = random.one_of(&[2, 5, 15]);
+            strategy.bypass_leader = random.one_of(&[5, 20, 50]);
+            strategy.rival = random.one_of(&[0, 40]);
         }
-        if allowed.has_restarts() && random.one_in(TWIST_ONE_IN) {
-            theme.interrupt = random.one_of(&[0, 30, 60, 90]);
-            theme.restart_at_new_role = random.one_of(&[0, 10, 30]);
-            theme.restart = random.one_of(&[0, 1, 3]);
-            theme.restart_ends_reign = random.one_of(&[0, 50, 100]);
+        if allowed.has_restarts() && random.one_in(EXTRA_ONE_IN) {
+            strategy.interrupt = random.one_of(&[0, 30, 60, 90]);
+            strategy.restart_at_new_role = random.one_of(&[0, 10, 30]);
+            strategy.restart = random.one_of(&[0, 1, 3]);
+            strategy.restart_ends_term = random.one_of(&[0, 50, 100]);
             // Followers must get far enough to write something.
-            theme.cut_at_victory = random.one_of(&[0, 50, 100]);
+            strategy.cut_at_election = random.one_of(&[0, 50, 100]);
         }
-        theme
+        strategy
     }
 
     /// Picks the weights and the chances of this seed's random walk.
-    pub(crate) fn of_walk(seed: u64, allowed: AllowedFaults) -> Self {
+    #[must_use]
+    pub fn walk(seed: u64, allowed: StepFaults) -> Self {
         let random = &mut stream_of(seed, "the walk");
-        let mut theme = Self {
+        let mut strategy = Self {
             allowed,
             steps: random.one_of(&[400, 1_200, 3_000]),
             walk: Some(MoveWeights::of_seed(allowed, random)),
@@ -277,7 +260,7 @@ impl Theme {
             reorder: random.one_of(&[0, 30, 100]),
             resume: random.one_of(&[0, 50, 100]),
             action: random.one_of(&[10, 30, 60]),
-            cut_at_victory: random.one_of(&[0, 0, 50]),
+            cut_at_election: random.one_of(&[0, 0, 50]),
             disturb: random.one_of(&[0, 10, 20, 40]),
             minority: 50,
             everybody: 30,
@@ -285,19 +268,19 @@ impl Theme {
         };
 
         if allowed.reconfigurations {
-            theme.reconfigure = random.one_of(&[0, 15, 40]);
-            theme.few_members = random.one_of(&[0, 0, 60]);
+            strategy.reconfigure = random.one_of(&[0, 15, 40]);
+            strategy.few_members = random.one_of(&[0, 0, 60]);
         }
 
         let mut disturbances = [Disturbance::Delay, Disturbance::Stall].repeat(2);
         disturbances.push(Disturbance::Cut);
         if allowed.has_restarts() {
             disturbances.push(Disturbance::Restart);
-            theme.restart_at_new_role = random.one_of(&[0, 0, 10]);
-            theme.interrupt = random.one_of(&[0, 0, 30]);
+            strategy.restart_at_new_role = random.one_of(&[0, 0, 10]);
+            strategy.interrupt = random.one_of(&[0, 0, 30]);
         }
-        theme.disturbances = std::array::from_fn(|_| random.one_of(&disturbances));
-        theme
+        strategy.disturbances = std::array::from_fn(|_| random.one_of(&disturbances));
+        strategy
     }
 
     /// Whether the run is a random walk.
@@ -308,7 +291,7 @@ impl Theme {
 
     /// The scheduler's settings for a healthy cluster: all chances of a disturbance are 0, so each
     /// message arrives, once and in order.
-    pub(crate) fn calm(&self) -> Self {
+    pub(crate) fn undisturbed(&self) -> Self {
         Self { allowed: self.allowed, action: ACTION, ..Self::default() }
     }
 
@@ -325,22 +308,21 @@ impl Theme {
     }
 }
 
-impl fmt::Display for Theme {
-    /// For example: `a stepped run: one short reign after another, with old messages, restarts`. A
-    /// scheduler orders all events of such a run, and a reign is one leader's time in office.
+impl fmt::Display for StepStrategy {
+    /// For example: `a stepped run: leader churn, with old messages, restarts`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let has_move = |wanted| self.walk.is_some_and(|weights| weights.has(wanted));
         let has_restarts = self.interrupt + self.restart_at_new_role + self.restart > 0;
-        let twists = [
+        let extras = [
             ("changes of members", self.reconfigures()),
             ("old messages", self.old_message > 0 || has_move(Move::OldMessage)),
             ("cuts at any moment", self.cut_at_any_step > 0 || has_move(Move::Partition)),
             ("restarts", has_restarts || has_move(Move::Restart)),
         ];
-        let drawn = twists.iter().filter(|(_, is_drawn)| *is_drawn);
+        let drawn = extras.iter().filter(|(_, is_drawn)| *is_drawn);
         let drawn: Vec<&str> = drawn.map(|(name, _)| *name).collect();
 
-        let search = if self.is_walk() { "a random walk" } else { "one short reign after another" };
+        let search = if self.is_walk() { "a random walk" } else { "leader churn" };
         write!(f, "a stepped run: {search}")?;
         if drawn.is_empty() { Ok(()) } else { write!(f, ", with {}", drawn.join(", ")) }
     }

@@ -1,4 +1,4 @@
-//! A search of stepped runs: one short reign after another.
+//! A search of stepped runs: leader churn, or one short term after another.
 //!
 //! # The problem
 //!
@@ -12,7 +12,7 @@
 //! majority, and **takes it away at the moment of victory**:
 //!
 //! ```text
-//!                election      reign      election      reign      election
+//!                election      term       election      term       election
 //!   n1            stands     leads, + x                             stands
 //!   n2            votes           + x                               votes
 //!   n3            votes                    votes                    votes
@@ -29,15 +29,15 @@
 
 use elara_base::primitives::ids::NodeId;
 
+use crate::client::strategy::Percent;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
-use crate::world::nemesis::swarm::theme::Percent;
 
 /// The timeouts of the candidate in one election, and then those of any node of the group.
 const CANDIDATE_TIMEOUTS: u32 = 2;
 const OTHER_TIMEOUTS: u32 = 6;
 
-/// The share of requests among the inputs of a reign. The others are heartbeats.
+/// The share of requests among the inputs of a term. The others are heartbeats.
 const REQUEST: Percent = 65;
 
 /// The chance that an input which bypasses the leader goes to the former leader.
@@ -49,19 +49,19 @@ const CHANGED_MEMBERS: Percent = 75;
 impl Scheduler<'_, '_> {
     /// Lets a leader work briefly and then forces an election, over and over, until the budget is
     /// spent.
-    pub(super) fn play_reigns(&mut self) {
+    pub(super) fn churn_leaders(&mut self) {
         // A turn counts as a step, because nodes may have nothing left to do.
         while self.spend_step() {
-            self.reign();
+            self.run_term();
             self.maybe_restore_members();
             self.election();
         }
     }
 
-    /// Plays one short leadership: a random number of requests and heartbeats, mostly at the
+    /// Runs one short term: a random number of requests and heartbeats, mostly at the
     /// leader. Their messages are delivered among the nodes that can reach each other.
-    pub(super) fn reign(&mut self) {
-        while self.restarted.is_none() && self.random.below(self.theme.reign_length + 1) > 0 {
+    pub(super) fn run_term(&mut self) {
+        while self.restarted.is_none() && self.random.below(self.strategy.term_inputs + 1) > 0 {
             let node = self.choose_input_node();
             if self.chance(REQUEST) {
                 self.request(node);
@@ -70,7 +70,7 @@ impl Scheduler<'_, '_> {
             }
 
             self.maybe_deliver_old(node);
-            if !self.chance(self.theme.pipeline) {
+            if !self.chance(self.strategy.pipeline) {
                 self.deliver_within_group();
             }
         }
@@ -81,8 +81,8 @@ impl Scheduler<'_, '_> {
     /// at times the former leader or any node, which tests those that wrongly believe that they
     /// lead.
     fn choose_input_node(&mut self) -> NodeId {
-        if self.chance(self.theme.bypass_leader) {
-            if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_of_cast() }
+        if self.chance(self.strategy.bypass_leader) {
+            if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_participant() }
         } else if self.group.contains(&self.leader) {
             self.leader
         } else {
@@ -98,9 +98,9 @@ impl Scheduler<'_, '_> {
         self.regroup(voters);
 
         if !self.sees_roles {
-            self.crown(candidate);
+            self.set_leader(candidate);
         }
-        if self.theme.skips_time {
+        if self.strategy.skips_time {
             self.skip_time();
         }
         self.deliver_within_group();
@@ -113,7 +113,7 @@ impl Scheduler<'_, '_> {
             // In many protocols, a node votes only if it has given up on the leader too.
             let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
             self.time_out(node);
-            if !self.chance(self.theme.rival) {
+            if !self.chance(self.strategy.rival) {
                 self.deliver_within_group();
             }
         }
@@ -124,29 +124,30 @@ impl Scheduler<'_, '_> {
     fn choose_candidate(&mut self) -> NodeId {
         if let Some(restarted) = self.restarted.take() {
             restarted
-        } else if self.former_leader != self.leader && self.chance(self.theme.comeback) {
+        } else if self.former_leader != self.leader && self.chance(self.strategy.reelect_former) {
             self.former_leader
         } else {
-            self.any_of_cast()
+            self.any_participant()
         }
     }
 
     /// The nodes that reach each other in an election: all, or a bare quorum with the candidate.
     /// It often prefers those that have heard no leader for longest, whose logs are likely stale.
     fn choose_voters(&mut self, candidate: NodeId) -> Vec<NodeId> {
-        if self.chance(self.theme.everybody) {
-            return self.cast.clone();
+        if self.chance(self.strategy.everybody) {
+            return self.participants.clone();
         }
 
         // Another leader may have undone the change of members that the candidate began.
         let is_changed = self.chance(CHANGED_MEMBERS);
-        let members = if is_changed { &self.views[candidate.index()].members } else { &self.cast };
+        let members =
+            if is_changed { &self.views[candidate.index()].members } else { &self.participants };
         let mut voters = members.clone();
         let quorum = self.quorum_sizes(&voters);
 
         voters.retain(|&node| node != candidate);
         self.random.shuffle(&mut voters);
-        if self.chance(self.theme.stale_voters) {
+        if self.chance(self.strategy.stale_voters) {
             voters.sort_by_key(|node| self.views[node.index()].heard_leader);
         }
         voters.insert(0, candidate);

@@ -15,7 +15,7 @@ use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
 
-/// One seed in this many has bad weather.
+/// One seed in this many has a bad network.
 const BAD_ONE_IN: u64 = 4;
 
 /// The spread of delays, in thousandths: one in twenty is over ten times the median.
@@ -23,19 +23,18 @@ const DELAY_SIGMA: u32 = 1_500;
 
 /// The loss, duplication and delay on all links between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weather {
+pub struct BadNetwork {
     loss_percent: u64,
     duplication_percent: u64,
     /// The median delay is the nodes' timeout, divided by this.
     delay_divisor: u32,
 }
 
-impl Weather {
+impl BadNetwork {
     /// Picks a random loss, duplication and delay for all links between nodes. `None` if this seed
     /// leaves the network as the scenario states it, as most do.
-    pub fn draw(scope: &SwarmScope, choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
-        let is_legal = !scope.keeps_settings && Self::is_allowed(choices);
-        if !is_legal || !stream.one_in(BAD_ONE_IN) {
+    pub fn draw(choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
+        if !Self::is_allowed(choices) || !stream.one_in(BAD_ONE_IN) {
             return None;
         }
 
@@ -69,7 +68,7 @@ impl Weather {
     }
 }
 
-impl fmt::Display for Weather {
+impl fmt::Display for BadNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { loss_percent, duplication_percent, delay_divisor } = self;
         write!(

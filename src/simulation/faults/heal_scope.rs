@@ -1,4 +1,4 @@
-//! The start of the recovery phase: which nodes are healed, and which stay unavailable (`tail` in a
+//! The start of the recovery phase: which nodes are healed, and which stay unavailable (`recovery-heals` in a
 //! scenario).
 //!
 //! A system states how many nodes of each kind it may lose, so the rest is enough to check
@@ -7,7 +7,7 @@
 //! only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may
 //! wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
-//! With `tail: core`, the faults that remain outlast the probes, and include each cut that spares
+//! With `"recovery-heals": "core"`, the faults that remain outlast the probes, and include each cut that spares
 //! the links within the core. That finds the leader that can send but not hear (Howard and
 //! Abraham, *Raft does not guarantee liveness in the face of network faults*, 2020).
 //!
@@ -24,7 +24,7 @@ use elara_base::trace::{Endpoint, Fact, LinkSet};
 use elara_checkers::STEADY;
 
 use crate::faults::{FaultState, ScheduleIndex};
-use crate::outcome::{Aftermath, FaultOrigin, FaultSpan};
+use crate::outcome::{FaultOrigin, FaultSpan, LingeringEffect};
 use crate::world::cluster::KindTolerance;
 use crate::world::fault::{
     Fault, FaultEnd, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target,
@@ -41,7 +41,7 @@ const CORE_STREAM: u64 = u64::MAX;
 const SWITCH_OFF: Probability = Probability::per_million(500_000);
 
 impl Simulation {
-    /// Heals the cluster for the recovery phase. Depending on the scenario's `tail`, it heals only
+    /// Heals the cluster for the recovery phase. Depending on the scenario's `recovery-heals`, it heals only
     /// the core, which must then make progress alone, and switches some other nodes off.
     pub(crate) fn end_faults(&mut self) {
         self.faults.armed.clear();
@@ -63,7 +63,7 @@ impl Simulation {
 
         let mut outside = self.options.cluster.exposed();
         outside.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
-        if self.options.tail == HealScope::Core {
+        if self.options.heal_scope == HealScope::Core {
             // A node behind a cut disturbs the others only while it runs.
             outside.retain(|node| !self.observer.outcome.health.is_cut_off_from_core(*node));
         }
@@ -128,15 +128,15 @@ impl Simulation {
             if machine.is_up {
                 let lasts = machine.busy_until.max(machine.disk.free_at()).since(self.now);
                 let cause = "the work that a fault has slowed down";
-                self.observer.outcome.add_aftermath(Aftermath { node, cause, lasts });
+                self.observer.outcome.add_lingering_effect(LingeringEffect { node, cause, lasts });
             }
         }
     }
 
     /// Whether the faults that are still active stay so, whatever their schedule says. That holds
-    /// in the recovery phase with `tail: core`, which tests that a majority works in spite of them.
+    /// in the recovery phase with `"recovery-heals": "core"`, which tests that a majority works in spite of them.
     pub(crate) fn are_faults_permanent(&self) -> bool {
-        self.lifecycle.is_in_recovery() && self.options.tail == HealScope::Core
+        self.lifecycle.is_in_recovery() && self.options.heal_scope == HealScope::Core
     }
 
     /// Chooses the nodes that the recovery phase heals: as few of each kind as the system needs, a
@@ -148,7 +148,7 @@ impl Simulation {
             let traits = span.fault.traits();
             traits.threatens_majority() || traits.has_lying_sync
         };
-        if self.options.tail == HealScope::All || spans.iter().any(needs_all_nodes) {
+        if self.options.heal_scope == HealScope::All || spans.iter().any(needs_all_nodes) {
             return None;
         }
 
@@ -193,7 +193,7 @@ impl Simulation {
         nodes.sort_by_key(is_byzantine);
         nodes.truncate(nodes.partition_point(|node| !is_byzantine(node)).max(needed));
 
-        if self.options.tail == HealScope::Core
+        if self.options.heal_scope == HealScope::Core
             && let Some(connected) = connected(&nodes, needed, &self.network.severed())
         {
             return connected;
@@ -223,7 +223,7 @@ impl Simulation {
             let makes_unavailable = traits.halts_nodes() || traits.links == LinkHarm::Isolated;
             let is_outside = !affects_core && !fault.nodes.is_empty() && makes_unavailable;
 
-            let is_lasting_cut = self.options.tail == HealScope::Core
+            let is_lasting_cut = self.options.heal_scope == HealScope::Core
                 && fault.state == FaultState::On
                 && fault.effect.as_ref().is_some_and(|effect| {
                     effect.impairment.severs()

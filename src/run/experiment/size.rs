@@ -11,11 +11,11 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
 use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::{Scenario, duration_text};
+use elara_simulation::client::strategy::StepStrategy;
 use elara_simulation::client::workload::Routing;
 use elara_simulation::world::nemesis::swarm::stream_of;
-use elara_simulation::world::nemesis::swarm::theme::Theme;
 
-use crate::nemesis::environment::{eager_clients, mix};
+use crate::experiment::environment::{eager_clients, mix};
 
 /// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
 /// These take about a quarter of a sweep's time.
@@ -77,17 +77,21 @@ const WALK_REDUCTIONS: [Reduction; 6] =
     [NODES, CLIENTS, KEYS, MIX, LIMITS, ("losses", &["disk.survival"], total_losses)];
 
 /// Reduces the scenario at random, to fewer nodes, clients, keys and so on. Returns a phrase for
-/// each change, such as `3 of 5 nodes`. `theme` is set if a scheduler will pick each step of the
+/// each change, such as `3 of 5 nodes`. `strategy` is set if a scheduler will pick each step of the
 /// run.
-pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) -> Vec<String> {
+pub(super) fn draw(
+    scenario: &mut Scenario,
+    seed: u64,
+    strategy: Option<&StepStrategy>,
+) -> Vec<String> {
     if is_whole(scenario, seed) {
         return Vec::new();
     }
 
-    let reductions: &[_] = match theme {
-        Some(theme) if theme.is_walk() => &WALK_REDUCTIONS,
+    let reductions: &[_] = match strategy {
+        Some(strategy) if strategy.is_walk() => &WALK_REDUCTIONS,
         // Changes of members make the cluster smaller by themselves.
-        Some(theme) if theme.reconfigures() => &STEPPED_REDUCTIONS[1..],
+        Some(strategy) if strategy.reconfigures() => &STEPPED_REDUCTIONS[1..],
         Some(_) => &STEPPED_REDUCTIONS,
         None => &REDUCTIONS,
     };
@@ -98,7 +102,7 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) ->
         }
     }
 
-    let is_changed = theme.is_some() || !changes.is_empty();
+    let is_changed = strategy.is_some() || !changes.is_empty();
     if is_changed && !scenario.coverage.is_empty() {
         scenario.coverage.clear();
         changes.push("no required coverage".to_owned());
@@ -236,7 +240,8 @@ fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
     let min = min.as_secs().max(window / spare_operations(scenario));
 
-    scenario.duration = scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
+    scenario.duration =
+        scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
     Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))
 }
 

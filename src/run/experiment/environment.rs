@@ -14,7 +14,7 @@ use elara_simulation::world::nemesis::swarm::stream_of;
 use elara_workloads::bank::BANK;
 use elara_workloads::commands::COMMANDS;
 
-use crate::nemesis::size::{Change, depends_on_its_size};
+use crate::experiment::size::{Change, depends_on_its_size};
 
 /// Clients are fast enough for about this many operations within `duration`.
 const OPERATIONS_MIN: u32 = 40;
@@ -32,7 +32,7 @@ const LONG_TAIL_SIGMA: u32 = 1_500;
 const UNSYNCED_SETUP_ONE_IN: u64 = 8;
 /// One seed in this many has no [`eager_clients`].
 const STEADY_CLIENTS_ONE_IN: u64 = 8;
-/// One seed in this many has no [`patient_clients`].
+/// One seed in this many has no [`longer_timeout`].
 const SHORT_TIMEOUT_ONE_IN: u64 = 4;
 
 /// The changes to the machines, each with the scenario key that it sets.
@@ -50,7 +50,7 @@ const WORKLOAD_CHANGES: [(&str, Change); 7] = [
     ("duration", longer),
     ("workload.keys", keys),
     ("workload.operations", mix),
-    ("workload.timeout", patient_clients),
+    ("workload.timeout", longer_timeout),
 ];
 
 /// Whether each seed may choose its own value for this scenario key, such as `disk.sync`. That
@@ -218,7 +218,7 @@ pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
 
 /// Lengthens the client timeout in most seeds. A client that times out must be restarted, and its
 /// late answer is never checked.
-fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn longer_timeout(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if stream.one_in(SHORT_TIMEOUT_ONE_IN) {
         return None;
     }

@@ -1,0 +1,185 @@
+//! The kind of search that a seed gets, and the kinds that a scenario's settings rule out.
+//!
+//! Some bugs show in only one kind of search. A sweep or a test that lacks it passes like any
+//! other, so it must say what it has left out.
+
+use elara_base::trace::FaultKind;
+use elara_base::words::join_list;
+use elara_scenario::Scenario;
+use elara_simulation::client::strategy::StepStrategy;
+use elara_simulation::world::nemesis::Nemesis;
+use elara_simulation::world::nemesis::swarm::{AllowedFaults, StepFaults, stream_of};
+
+use crate::experiment::allowed_faults;
+use crate::experiment::size::{is_whole, key_that_needs_full_size};
+
+/// The scenario keys that a bad network and stepped runs override.
+const LINK_KEYS: [&str; 5] =
+    ["network.delay", "network.loss", "network.duplication", "network.corruption", "network.links"];
+/// The other keys that have no effect in a stepped run.
+const TIMED_KEYS: [&str; 4] =
+    ["workload.think", "workload.eager", "workload.timeout", "network.client-delay"];
+
+/// In a larger cluster, a few elections would use up all steps of a run.
+const STEPPED_NODES_MAX: usize = 9;
+
+/// Half of the seeds have leader churn, a quarter walk, and a quarter are timed. If the nodes have
+/// actions, that holds for one seed in this many, and all others walk.
+const USUAL_SHARES_ONE_IN: u64 = 3;
+
+/// Why a scenario has no stepped runs.
+pub(super) enum StepObstacle {
+    /// Its nodes cannot be stepped, whatever the settings are.
+    Nodes,
+    /// A setting, as a clause.
+    Setting(String),
+}
+
+/// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.
+/// Returns the strategy of that scheduler, or `None` for a run with timed faults.
+pub(super) fn draw(
+    scenario: &Scenario,
+    allowed: &AllowedFaults,
+    seed: u64,
+) -> Option<StepStrategy> {
+    let has_fixed_times = TIMED_KEYS.iter().any(|key| scenario.is_fixed(key));
+    if has_fixed_links(scenario) || has_fixed_times || is_whole(scenario, seed) {
+        return None;
+    }
+    let faults = step_faults(scenario, allowed).ok()?;
+
+    // Actions are features that only a walk combines, so it then takes most of the seeds.
+    if scenario.system.description.has_actions()
+        && !stream_of(seed, "more walks").one_in(USUAL_SHARES_ONE_IN)
+    {
+        return Some(StepStrategy::walk(seed, faults));
+    }
+
+    let stream = &mut stream_of(seed, "steps or times");
+    if stream.one_in(2) {
+        return Some(StepStrategy::leader_churn(seed, faults));
+    }
+    let is_timed = stream.one_in(2);
+    if is_timed { None } else { Some(StepStrategy::walk(seed, faults)) }
+}
+
+/// The faults of a stepped run, if the system must survive any order of messages and timers.
+pub(super) fn step_faults(
+    scenario: &Scenario,
+    allowed: &AllowedFaults,
+) -> Result<StepFaults, StepObstacle> {
+    let nodes = scenario.cluster.size();
+    if !scenario.host().can_be_stepped() || nodes <= 1 {
+        return Err(StepObstacle::Nodes);
+    }
+    if nodes > STEPPED_NODES_MAX {
+        let clause = format!("the cluster has more than {STEPPED_NODES_MAX} nodes");
+        return Err(StepObstacle::Setting(clause));
+    }
+
+    allowed.in_steps().ok_or_else(|| {
+        let clause = "the swarm's faults do not include both `partition` and `pause`";
+        StepObstacle::Setting(clause.to_owned())
+    })
+}
+
+/// Whether seeds must keep the delay, loss or duplication of the links.
+pub(super) fn has_fixed_links(scenario: &Scenario) -> bool {
+    LINK_KEYS.iter().any(|key| scenario.is_fixed(key))
+}
+
+/// A sentence for each setting that keeps the swarm from a kind of search, such as `stepped runs
+/// are off, because the cluster has more than 9 nodes`. Empty if the scenario has no swarm.
+#[must_use]
+pub fn searches_off(scenario: &Scenario) -> Vec<String> {
+    let Nemesis::Swarm(entries) = &scenario.nemesis else { return Vec::new() };
+    let Ok(allowed) = allowed_faults(scenario, entries) else { return Vec::new() };
+
+    let mut by_reason: Vec<(String, Vec<String>)> = Vec::new();
+    for (search, reason) in obstacles(scenario, &allowed) {
+        let Some(reason) = reason else { continue };
+        match by_reason.iter_mut().find(|(known, _)| *known == reason) {
+            Some((_, searches)) => searches.push(search.to_owned()),
+            None => by_reason.push((reason, vec![search.to_owned()])),
+        }
+    }
+
+    let sentence =
+        |(reason, searches)| format!("{} are off, because {reason}", join_list(searches));
+    by_reason.into_iter().map(sentence).collect()
+}
+
+/// The searches that suit these nodes, each with the reason why it is off, if it is.
+fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str, Option<String>)> {
+    let own_timing =
+        key_that_needs_full_size(scenario).map(|key| format!("the scenario has `{key}`"));
+    let own_network = own_timing.clone().or_else(|| fixed(scenario, &LINK_KEYS));
+
+    let mut searches = Vec::new();
+    match step_faults(scenario, allowed) {
+        Err(StepObstacle::Nodes) => {}
+        Err(StepObstacle::Setting(clause)) => searches.push(("stepped runs", Some(clause))),
+        Ok(_) => {
+            let obstacle = own_network.clone().or(fixed(scenario, &TIMED_KEYS));
+            let is_restart = |kind| matches!(kind, FaultKind::Crash | FaultKind::PowerFailure);
+            let has_restarts = obstacle.is_none() && allowed.kinds().any(is_restart);
+
+            if has_restarts && scenario.disk.access.upper_bound().is_zero() {
+                searches.push(("restarts between two writes", fixed(scenario, &["disk.access"])));
+            }
+            if has_restarts && scenario.disk.sync.upper_bound().is_zero() {
+                searches.push(("restarts during an fsync", fixed(scenario, &["disk.sync"])));
+            }
+            searches.push(("stepped runs", obstacle));
+        }
+    }
+
+    if allowed.allows_leader_churn() {
+        searches.push(("partitions at each election", own_timing));
+    }
+    if allowed.allows_bad_network() {
+        searches.push(("runs on a bad network", own_network));
+    }
+    searches
+}
+
+/// Names the first of these keys that seeds may not change, and says how to let them.
+fn fixed(scenario: &Scenario, keys: &[&str]) -> Option<String> {
+    let key = keys.iter().find(|key| scenario.is_fixed(key))?;
+    Some(format!(
+        "`{key}` is fixed for all seeds; state its value only in the scenario file, and not with \
+         `set`, `--vary` or `fixed`"
+    ))
+}
+
+/// A sentence for each common kind of fault that the swarm of a user's cluster lacks because the
+/// cluster does not claim to survive it, with the call that adds it.
+#[must_use]
+pub fn faults_off(scenario: &Scenario) -> Vec<String> {
+    const COMMON: [(&str, &str, &str); 7] = [
+        ("partition", "partitions", "Partition"),
+        ("link", "bad links", "Link"),
+        ("pause", "pauses", "Pause"),
+        ("crash", "crashes", "Crash"),
+        ("power-failure", "power failures", "PowerFailure"),
+        ("clock-step", "clock skew", "ClockSkew"),
+        ("sync-failure", "disk errors", "DiskError"),
+    ];
+
+    let system = scenario.system.description;
+    if !system.is_built_by_user() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
+        return Vec::new();
+    }
+
+    let mut sentences = Vec::new();
+    let missing = COMMON.iter().filter(|(kind, ..)| !system.survives.contains(kind));
+    let (nouns, variants): (Vec<_>, Vec<_>) =
+        missing.map(|(_, noun, variant)| ((*noun).to_owned(), format!("Fault::{variant}"))).unzip();
+    if !nouns.is_empty() {
+        sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
+    }
+    if !system.tolerates_losses() && scenario.cluster.members().len() > 1 {
+        sentences.push("nodes that are lost for good: add `.may_lose(..)`".to_owned());
+    }
+    sentences
+}
