@@ -199,11 +199,12 @@ impl<C: Command> Raft<C> {
     /// committed. It may be the only node that can win (dissertation §4.2.2). After a restart it
     /// does not know the commit index, so it may campaign again; nodes that have a leader refuse.
     fn may_campaign(&self) -> bool {
-        let (members, configured_at) = (self.members.current(), self.members.current_index());
-        let may_win = members.contains(self.me.id) || configured_at > self.commit.get();
-        self.voting() == Voting::Voter && may_win
+        let is_member = self.members.current().contains(self.me.id);
+        let is_configuration_uncommitted = self.members.current_index() > self.commit.get();
+        self.voting() == Voting::Voter && (is_member || is_configuration_uncommitted)
     }
 
+    /// Whether this node may vote. A learner has lost its state, and awaits its readmission.
     fn voting(&self) -> Voting {
         match self.me.role() {
             Role::Learner => Voting::NonVoter { incarnation: self.me.incarnation },
@@ -211,6 +212,7 @@ impl<C: Command> Raft<C> {
         }
     }
 
+    /// The nodes that this node believes to be reachable.
     fn reachable(&self, ctx: &Ctx<'_, C>) -> Reachable<'_> {
         Reachable { me: self.me.id, monitor: &self.monitor, now: ctx.now() }
     }
@@ -224,6 +226,7 @@ impl<C: Command> Raft<C> {
     /// reads.
     fn change_role(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.me.change_role(event);
+
         if self.me.role() != Role::Leader
             && let Some(mut leader) = self.leader.take()
         {
@@ -250,8 +253,9 @@ impl<C: Command> Raft<C> {
             Voting::Voter => VotingRights::Full,
             Voting::NonVoter { .. } => VotingRights::Rejoining,
         };
-        let (generation, voted_for) = (self.generation.current(), self.voted_for);
-        self.log.save_hard_state(HardState { generation, voted_for, voting_rights }, ctx.machine())
+        let generation = self.generation.current();
+        let hard_state = HardState { generation, voted_for: self.voted_for, voting_rights };
+        self.log.save_hard_state(hard_state, ctx.machine())
     }
 }
 
@@ -279,6 +283,7 @@ impl<C: Command> Engine for Raft<C> {
         if self.leader.is_none() || matches!(message, RaftMessage::AppendResponse(_)) {
             self.monitor.stop(from);
         }
+
         match message {
             RaftMessage::PreVote(request) => {
                 self.on_pre_vote_request(from, request, ctx);
@@ -323,6 +328,8 @@ impl<C: Command> Engine for Raft<C> {
         if self.leader.is_none() {
             return Ok(());
         }
+
+        // The leader's own copy counts now. Entries that it appended meanwhile need the next sync.
         self.log.start_sync(ctx.machine())?;
         self.advance_commit(ctx)
     }
@@ -360,7 +367,8 @@ impl<C: Command> Engine for Raft<C> {
     }
 
     fn wants_snapshot(&self) -> bool {
-        self.delivered.0 - self.snapshot_index().0 >= self.me.options.snapshot_every.max(1)
+        let entries_since_snapshot = self.delivered.0 - self.snapshot_index().0;
+        entries_since_snapshot >= self.me.options.snapshot_every.max(1)
     }
 
     fn save_snapshot(&mut self, state: &[u8], ctx: &mut Ctx<'_, C>) -> DiskResult {
@@ -378,6 +386,7 @@ impl<C: Command> Engine for Raft<C> {
         let log = (last.saturating_sub(ENTRIES_SHOWN) + 1..=last).filter_map(|index| {
             Some(format!("#{index} (term {})", self.log.get(LogIndex(index))?.generation.0).into())
         });
+
         let name = |node: Option<NodeId>| -> Text {
             node.map_or_else(|| "nobody".into(), |node| node.to_string().into())
         };
@@ -395,9 +404,11 @@ impl<C: Command> Engine for Raft<C> {
     }
 
     fn waits_for(&self) -> String {
-        let (last, commit) = (self.log.last_index(), self.commit.get());
-        let state =
-            format!("{}; its log ends at {last}, committed {commit}", self.generation.current());
+        let generation = self.generation.current();
+        let last = self.log.last_index();
+        let commit = self.commit.get();
+        let state = format!("{generation}; its log ends at {last}, committed {commit}");
+
         match (self.me.role(), self.me.leader()) {
             (Role::Leader, _) if last == commit => format!("requests ({state})"),
             (Role::Leader, _) => format!("a majority that has its log ({state})"),

@@ -28,15 +28,18 @@ use crate::components::raft::options::{ElectionStart, OnLeaderTimeout};
 use crate::components::raft::{Ctx, Raft};
 
 impl<C: Command> Raft<C> {
+    /// No leader was heard in time: starts a pre-vote or an election (§5.2).
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         if (self.rules.on_leader_timeout)(self.log.last()) == OnLeaderTimeout::Wait {
             return Ok(());
         }
+
         self.change_role(RoleEvent::TimedOut, ctx);
         self.announce(ctx);
         if !self.may_campaign() {
             return Ok(());
         }
+
         self.update_back_off(ctx);
         match self.rules.election_start {
             ElectionStart::PreVote => self.start_pre_vote(ctx)?,
@@ -48,21 +51,25 @@ impl<C: Command> Raft<C> {
 
     /// Increases the election timeout if no majority responded to the last election.
     fn update_back_off(&mut self, ctx: &Ctx<'_, C>) {
-        let votes = &self.votes;
+        if self.votes.is_empty() {
+            return; // no earlier election is open
+        }
+
+        // A refusal is a response too.
         let responded = |node| {
-            if votes.contains_key(&node) { VoteReply::Granted } else { VoteReply::Missing }
+            if self.votes.contains_key(&node) { VoteReply::Granted } else { VoteReply::Missing }
         };
         let majority_responded = self.quorum(ctx).tally(responded) == VoteResult::Won;
-        if !self.votes.is_empty() {
-            self.me.back_off(majority_responded);
-        }
+        self.me.back_off(majority_responded);
     }
 
+    /// Whether a majority has granted the last request for votes or pre-votes.
     fn has_won_vote(&self, ctx: &Ctx<'_, C>) -> bool {
         let vote = |node| self.votes.get(&node).copied().unwrap_or(VoteReply::Missing);
         self.quorum(ctx).tally(vote) == VoteResult::Won
     }
 
+    /// Asks whether this node would get the votes of the next generation, without entering it.
     fn start_pre_vote(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.request_votes(self.generation.current().next(), RaftMessage::PreVote, ctx);
         self.count_pre_votes(ctx)
@@ -77,11 +84,13 @@ impl<C: Command> Raft<C> {
             Role::Candidate,
             "only a follower without a leader starts an election"
         );
+
         let generation = self.generation.advance();
         self.voted_for = Some(self.me.id);
         self.save_hard_state(ctx)?;
         self.announce(ctx);
         ctx.claim(Claim::Vote { generation, candidate: self.me.id });
+
         self.request_votes(generation, RaftMessage::Vote, ctx);
         self.count_votes(ctx)
     }
@@ -95,6 +104,7 @@ impl<C: Command> Raft<C> {
     ) {
         self.votes.clear();
         self.votes.insert(self.me.id, VoteReply::Granted);
+
         let request = VoteRequest { generation, last: self.log.last() };
         for peer in self.members.current().members().filter(|&node| node != self.me.id) {
             self.monitor.expect(peer, ctx.now());
@@ -102,6 +112,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
+    /// `PreVote`, receiver (dissertation §9.6): grants it if this node has no leader, and could
+    /// vote for the sender in the requested generation.
     pub(super) fn on_pre_vote_request(
         &mut self,
         from: NodeId,
@@ -111,6 +123,7 @@ impl<C: Command> Raft<C> {
         if self.me.role() == Role::Learner {
             return; // a learner has forgotten its earlier votes, so it must not vote
         }
+
         let grants = request.generation > self.generation.current()
             && !self.me.has_leader(ctx.now())
             && (self.rules.up_to_date)(request.last, self.log.last());
@@ -123,6 +136,7 @@ impl<C: Command> Raft<C> {
         ctx.send(from, RaftMessage::PreVoteResponse(response));
     }
 
+    /// Counts a pre-vote, or adopts the higher generation of a node that refuses it.
     pub(super) fn on_pre_vote_response(
         &mut self,
         from: NodeId,
@@ -133,14 +147,18 @@ impl<C: Command> Raft<C> {
         if response.vote == Vote::Refused && response.generation >= requested {
             return self.adopt_generation(response.generation, ctx);
         }
+
+        // Only a grant repeats the requested generation, so only a grant can be seen to be stale.
         let is_current = response.vote == Vote::Refused || response.generation == requested;
-        if self.me.awaits_leader() && is_current && !self.votes.is_empty() {
+        let is_pre_vote_open = self.me.awaits_leader() && !self.votes.is_empty();
+        if is_pre_vote_open && is_current {
             self.votes.insert(from, response.vote.into());
             self.count_pre_votes(ctx)?;
         }
         Ok(())
     }
 
+    /// Starts the real election if a majority has granted the pre-vote.
     fn count_pre_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         if self.has_won_vote(ctx) {
             self.start_election(ctx)?;
@@ -157,15 +175,18 @@ impl<C: Command> Raft<C> {
         request: VoteRequest,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
+        // A learner must not vote. A node with a live leader ignores higher generations.
         let is_newer = request.generation > self.generation.current();
         let protects_leader =
             self.rules.election_start == ElectionStart::PreVote && self.me.has_leader(ctx.now());
         if self.me.role() == Role::Learner || (protects_leader && is_newer) {
             return Ok(());
         }
+
         if is_newer {
             self.enter_generation(request.generation, ctx);
         }
+
         let generation = self.generation.current();
         let grants = request.generation == generation
             && self.voted_for.is_none_or(|candidate| candidate == from)
@@ -176,15 +197,17 @@ impl<C: Command> Raft<C> {
         }
         self.save_hard_state(ctx)?;
         self.announce(ctx);
-        let vote = if grants { Vote::Granted } else { Vote::Refused };
+
         if grants {
             ctx.claim(Claim::Vote { generation, candidate: from });
             self.me.reset_election_timer(ctx);
         }
+        let vote = if grants { Vote::Granted } else { Vote::Refused };
         ctx.send(from, RaftMessage::VoteResponse(VoteResponse { generation, vote }));
         Ok(())
     }
 
+    /// Counts a vote of the current election, or adopts the voter's higher generation.
     pub(super) fn on_vote_response(
         &mut self,
         from: NodeId,
@@ -195,6 +218,7 @@ impl<C: Command> Raft<C> {
         if response.generation > generation {
             return self.adopt_generation(response.generation, ctx);
         }
+
         if self.me.role() == Role::Candidate && response.generation == generation {
             self.votes.insert(from, response.vote.into());
             self.count_votes(ctx)?;
@@ -202,6 +226,7 @@ impl<C: Command> Raft<C> {
         Ok(())
     }
 
+    /// Becomes the leader if a majority has granted its vote (§5.2).
     fn count_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         if self.has_won_vote(ctx) {
             self.become_leader(ctx)?;

@@ -16,20 +16,21 @@ use crate::components::raft::messages::{AppendRequest, AppendResponse, AppendRes
 use crate::components::raft::{Ctx, Raft};
 
 impl<C: Command> Raft<C> {
-    /// `AppendEntries`, receiver: rejects a stale leader (1), and entries after a previous entry
-    /// that this log does not have (2); truncates conflicting entries (3), appends new ones (4) and
-    /// syncs them; advances the commit index (5).
+    /// `AppendEntries`, receiver. The numbers are the steps of figure 2.
     pub(super) fn on_append_request(
         &mut self,
         from: NodeId,
         request: &AppendRequest<C>,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
+        // 1. Reject a leader of an older generation.
         if self.is_stale(request.generation) {
             self.reject_stale(from, ctx);
             return Ok(());
         }
-        self.follow(from, request.generation, ctx)?;
+        self.follow_leader(from, request.generation, ctx)?;
+
+        // 2. Reject the entries if this log does not have the entry before them.
         let previous = request.previous;
         let check = self.log.check(previous);
         let is_mismatch = check.is_err();
@@ -41,6 +42,8 @@ impl<C: Command> Raft<C> {
                 return Ok(());
             }
         };
+
+        // Only an ablation breaks that rule. Point it out in the trace.
         if append_after.index != previous.index && !request.entries.is_empty() {
             ctx.note(|| {
                 Note::from(format!("appends the entries of {from} after {}", append_after.index))
@@ -52,10 +55,14 @@ impl<C: Command> Raft<C> {
                     .contradicted_by("its own log does not match there")
             });
         }
-        self.accept(append_after, &request.entries, ctx)?;
-        // This log matches the leader's through this index.
+
+        // 3. Truncate conflicting entries, and 4. append the new ones. This log then matches the
+        // leader's through `verified`, on disk.
+        self.append_from_leader(append_after, &request.entries, ctx)?;
         let verified = LogIndex(previous.index.0 + request.entries.len() as u64);
         self.respond(from, request.round, AppendResult::Matched(verified), ctx);
+
+        // 5. Adopt the leader's commit index, as far as the logs are known to match.
         let commit = (self.rules.follower_commit)(request.commit, verified);
         if let Some(index) = self.commit.learn(commit, verified) {
             if index > request.commit {
@@ -65,6 +72,8 @@ impl<C: Command> Raft<C> {
             ctx.claim(Claim::Commit { index });
             self.deliver_committed(ctx)?;
         }
+
+        // For `read-bounded`: a follower that has caught up is as fresh as the leader.
         if let Some(since) = request.fresh_since
             && since.incarnation == self.me.incarnation
             && self.delivered >= request.commit
@@ -76,18 +85,21 @@ impl<C: Command> Raft<C> {
 
     /// Whether the leader of this generation is stale.
     pub(super) fn is_stale(&self, generation: Generation) -> bool {
-        let (role, current) = (self.me.role(), self.generation.current());
-        (self.rules.leader_generation)(role, current, generation) == GenerationCheck::Stale
+        let current = self.generation.current();
+        (self.rules.leader_generation)(self.me.role(), current, generation)
+            == GenerationCheck::Stale
     }
 
     /// Appends the leader's entries after `previous`, and syncs them.
-    fn accept(
+    fn append_from_leader(
         &mut self,
         previous: Position,
         entries: &[LogEntry<Payload<C>>],
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         let accepted = self.log.accept(previous, entries, ctx.machine())?;
+
+        // A configuration is in use exactly as long as its entry is in the log (§6).
         if let Some(from) = accepted.truncated_from {
             self.members.truncate_from(from);
         }
@@ -100,11 +112,12 @@ impl<C: Command> Raft<C> {
                 self.members.add(index, members.clone());
             }
         }
+
         self.log.make_durable(accepted.verified, ctx.machine())
     }
 
     /// Follows the leader of this generation, and writes the generation to disk.
-    pub(super) fn follow(
+    pub(super) fn follow_leader(
         &mut self,
         leader: NodeId,
         generation: Generation,
@@ -113,21 +126,24 @@ impl<C: Command> Raft<C> {
         if generation > self.generation.current() {
             self.enter_generation(generation, ctx);
         }
+
         // A leader never receives a message from another leader of its generation: election safety.
         self.change_role(RoleEvent::HeardLeader(leader), ctx);
         self.save_hard_state(ctx)?;
         self.announce(ctx);
+
         self.votes.clear();
         self.me.on_leader_contact(ctx);
         Ok(())
     }
 
-    /// Tells a deposed leader the current generation. The response acknowledges no round: that node
-    /// may lead the current generation by now, and would take the round for one of its new ones.
+    /// Sends the current generation to a deposed leader. The response acknowledges no round: that
+    /// node may lead the current generation by now, and would mistake the round for a new one.
     pub(super) fn reject_stale(&self, leader: NodeId, ctx: &mut Ctx<'_, C>) {
         self.respond(leader, Round(0), AppendResult::Stale, ctx);
     }
 
+    /// Responds to an `AppendEntries` or an `InstallSnapshot` of this heartbeat round.
     pub(super) fn respond(
         &self,
         leader: NodeId,
@@ -135,9 +151,13 @@ impl<C: Command> Raft<C> {
         result: AppendResult,
         ctx: &mut Ctx<'_, C>,
     ) {
-        let (generation, voting, sent) =
-            (self.generation.current(), self.voting(), self.me.time(ctx.now()));
-        let response = AppendResponse { generation, round, result, voting, sent };
+        let response = AppendResponse {
+            generation: self.generation.current(),
+            round,
+            result,
+            voting: self.voting(),
+            sent: self.me.time(ctx.now()),
+        };
         ctx.send(leader, RaftMessage::AppendResponse(response));
     }
 }

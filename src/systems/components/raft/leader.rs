@@ -10,11 +10,11 @@ use elara_patterns::replicated_log::Position;
 use crate::components::engine::{Command, EngineTimer, EntryContent, Payload};
 use crate::components::leadership_proof::LeadershipProof;
 use crate::components::raft::members::PendingChange;
-use crate::components::raft::messages::Voting;
 use crate::components::raft::options::{OnElection, OnQuorumLoss};
 use crate::components::raft::progress::Progress;
 use crate::components::raft::{Ctx, Raft};
 
+/// The volatile state of a leader. Each election starts it anew.
 #[derive(Debug)]
 pub(super) struct LeaderState {
     /// The progress of the other members, and of nodes that are to become members.
@@ -37,6 +37,7 @@ impl<C: Command> Raft<C> {
         self.note_voters(ctx);
         self.change_role(RoleEvent::ElectionWon, ctx);
         assert_eq!(self.me.role(), Role::Leader, "only a candidate wins an election");
+
         let next = self.log.last_index().next();
         let others = self.members.current().members().filter(|&node| node != self.me.id);
         let progress =
@@ -52,6 +53,7 @@ impl<C: Command> Raft<C> {
         });
         self.announce(ctx);
         ctx.cover("raft.elected");
+
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         self.monitor.stop_all();
@@ -68,7 +70,9 @@ impl<C: Command> Raft<C> {
         if self.leader.is_none() {
             return Ok(None);
         }
-        let (generation, index) = (self.generation.current(), self.log.last_index().next());
+
+        let generation = self.generation.current();
+        let index = self.log.last_index().next();
         self.append(commands.into_iter().map(EntryContent::Command), ctx)?;
         Ok(Some(Position { generation, index }))
     }
@@ -81,6 +85,7 @@ impl<C: Command> Raft<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         assert!(self.leader.is_some(), "only a leader appends entries of its own");
+
         let mut index = self.log.last_index();
         let mut payloads = Vec::new();
         for content in contents {
@@ -90,6 +95,7 @@ impl<C: Command> Raft<C> {
             }
             payloads.push(Payload::new(content));
         }
+
         self.log.append(self.generation.current(), payloads, ctx.machine())?;
         self.log.start_sync(ctx.machine())?;
         self.replicate(ctx);
@@ -101,11 +107,13 @@ impl<C: Command> Raft<C> {
         if self.leader.is_none() {
             return Ok(());
         }
+
         if self.rules.on_quorum_loss == OnQuorumLoss::StepDown && !self.is_quorum_active(ctx) {
             ctx.cover("raft.check-quorum-stepped-down");
             self.step_down(RoleEvent::QuorumLost, ctx);
             return Ok(());
         }
+
         self.expire_change(ctx);
         self.retry_unanswered(ctx);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
@@ -115,11 +123,11 @@ impl<C: Command> Raft<C> {
     /// Check quorum (dissertation §6.2): whether a majority responded within the maximum election
     /// timeout.
     fn is_quorum_active(&self, ctx: &Ctx<'_, C>) -> bool {
-        let reachable = self.reachable(ctx);
         let Some(leader) = &self.leader else { return false };
-        let is_voter = |node| {
-            leader.progress.get(&node).is_none_or(|progress| progress.voting == Voting::Voter)
-        };
+
+        // The leader itself has no progress entry, and counts as a voter.
+        let reachable = self.reachable(ctx);
+        let is_voter = |node| leader.progress.get(&node).is_none_or(Progress::is_voter);
         let is_active = |node| {
             if reachable.contains(node) && is_voter(node) {
                 VoteReply::Granted
@@ -130,6 +138,7 @@ impl<C: Command> Raft<C> {
         self.quorum(ctx).tally(is_active) == VoteResult::Won
     }
 
+    /// Gives up the leadership, and stays in the same generation.
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.change_role(event, ctx);
         self.votes.clear();

@@ -17,6 +17,7 @@ use elara_patterns::replicated_log::{AcceptedEntries, LogEntry, Position, Replic
 use crate::components::engine::{Command, Payload};
 use crate::components::storage::{HardState, LogRecord, Snapshot, Storage};
 
+/// The kind of the storage records that hold log entries.
 const ENTRY: u8 = 1;
 
 /// The log of one node. Reads use the copy in memory; changes are also written to disk.
@@ -28,9 +29,15 @@ pub(crate) struct LogStore<C> {
     log: ReplicatedLog<Payload<C>>,
     storage: Storage,
     durable: LogIndex,
-    /// The background sync in progress, and the last index that it makes durable; `None` if the log
-    /// was truncated meanwhile.
-    syncing: Option<(DiskTicket, Option<LogIndex>)>,
+    syncing: Option<PendingSync>,
+}
+
+/// A sync of the log that is in progress.
+#[derive(Debug)]
+struct PendingSync {
+    ticket: DiskTicket,
+    /// The last index that it makes durable; `None` if the log was truncated meanwhile.
+    through: Option<LogIndex>,
 }
 
 impl<C> Deref for LogStore<C> {
@@ -92,12 +99,18 @@ impl<C: Command> LogStore<C> {
         self.truncate_storage(from, machine)
     }
 
+    /// Truncates the log on disk. The log in memory is truncated already.
     fn truncate_storage(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
         self.durable = self.durable.min(from.previous());
-        if let Some((_, covered)) = &mut self.syncing {
-            *covered = None;
-        }
+        self.invalidate_sync();
         self.storage.truncate_from(&mut machine.disk(), from)
+    }
+
+    /// Ignores the result of the sync in progress, because the entries that it covers are replaced.
+    fn invalidate_sync(&mut self) {
+        if let Some(sync) = &mut self.syncing {
+            sync.through = None;
+        }
     }
 
     /// Appends a leader's entries after a position that this log has. They are not durable yet, but
@@ -114,17 +127,21 @@ impl<C: Command> LogStore<C> {
             machine.cover("raft.conflict-truncated");
             self.truncate_storage(from, machine)?;
         }
+
         self.write_from(accepted.new_from, machine)?;
         Ok(accepted)
     }
 
+    /// Writes the entries from `from` on to the disk, without a sync.
     fn write_from(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
         let mut records = Vec::new();
         for (index, entry) in self.log.entries_from(from, usize::MAX) {
-            let (generation, payload) = (entry.generation, Rc::clone(entry.command.bytes()));
+            let generation = entry.generation;
+            let payload = Rc::clone(entry.command.bytes());
             machine.claim(Claim::Append { index, generation, digest: entry.command.digest() });
             records.push(LogRecord { kind: ENTRY, generation, index, payload });
         }
+
         if records.is_empty() {
             return Ok(());
         }
@@ -140,6 +157,7 @@ impl<C: Command> LogStore<C> {
         if self.durable >= through {
             return Ok(());
         }
+
         self.storage.sync(&mut machine.disk())?;
         self.advance_durable(self.log.last_index(), machine);
         Ok(())
@@ -151,8 +169,9 @@ impl<C: Command> LogStore<C> {
         if self.syncing.is_some() || self.durable >= last {
             return Ok(());
         }
+
         match self.storage.start_sync(&mut machine.disk())? {
-            Some(ticket) => self.syncing = Some((ticket, Some(last))),
+            Some(ticket) => self.syncing = Some(PendingSync { ticket, through: Some(last) }),
             None => self.advance_durable(last, machine),
         }
         Ok(())
@@ -166,9 +185,11 @@ impl<C: Command> LogStore<C> {
         machine: &mut Machine<'_>,
     ) -> DiskResult {
         self.storage.sync_ended(ticket, result)?;
-        let ended = self.syncing.take_if(|(pending, _)| *pending == ticket);
-        if let Some((_, Some(covered))) = ended {
-            self.advance_durable(covered, machine);
+
+        if let Some(sync) = self.syncing.take_if(|sync| sync.ticket == ticket)
+            && let Some(through) = sync.through
+        {
+            self.advance_durable(through, machine);
         }
         Ok(())
     }
@@ -202,6 +223,7 @@ impl<C: Command> LogStore<C> {
     ) -> DiskResult {
         self.make_durable(snapshot.index, machine)?;
         self.storage.save_snapshot(&mut machine.disk(), snapshot)?;
+
         let through = LogIndex(snapshot.index.0.saturating_sub(retained));
         if through > self.log.base().index {
             self.log.discard_through(through);
@@ -225,8 +247,9 @@ impl<C: Command> LogStore<C> {
             if self.log.last_index() > committed {
                 machine.claim(Claim::Truncate { from: committed.next() });
             }
-            self.syncing = self.syncing.map(|(ticket, _)| (ticket, None));
+            self.invalidate_sync();
         }
+
         self.storage.install_snapshot(&mut machine.disk(), snapshot)?;
         if !log_matches {
             let base = Position { generation: snapshot.generation, index: snapshot.index };

@@ -41,11 +41,18 @@ impl Configurations {
     }
 
     pub fn current(&self) -> &JointQuorum {
-        &self.configurations.last().expect("there always is a configuration").1
+        let (_, configuration) = self.latest();
+        configuration
     }
 
+    /// The index of the entry with the current configuration.
     pub fn current_index(&self) -> LogIndex {
-        self.configurations.last().expect("there always is a configuration").0
+        let (index, _) = self.latest();
+        *index
+    }
+
+    fn latest(&self) -> &(LogIndex, JointQuorum) {
+        self.configurations.last().expect("there always is a configuration")
     }
 
     pub fn add(&mut self, index: LogIndex, configuration: JointQuorum) {
@@ -67,6 +74,7 @@ impl Configurations {
     }
 }
 
+/// A change of members that the leader has begun.
 #[derive(Debug)]
 pub(super) struct PendingChange {
     members: Voters,
@@ -98,20 +106,24 @@ impl<C: Command> Raft<C> {
             let names: Vec<String> = voters.members().iter().map(NodeId::to_string).collect();
             names.join(", ")
         };
+
         let JointQuorum { incoming, outgoing } = self.members.current();
         ctx.note(|| {
-            let old =
-                outgoing.as_ref().map(|old| format!(", and {} as old members", format_voters(old)));
-            let text =
-                format!("counts {} as members{}", format_voters(incoming), old.unwrap_or_default());
+            let old_members = match outgoing {
+                Some(old) => format!(", and {} as old members", format_voters(old)),
+                None => String::new(),
+            };
+            let text = format!("counts {} as members{old_members}", format_voters(incoming));
             Note::from(text).kind(NoteKind::Members)
         });
     }
 
+    /// Begins a change to `members`, if this node leads: the new members start to copy the log.
     pub(super) fn change_members(&mut self, members: Voters, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        let configured_at = self.members.current_index();
-        let (committed, next) = (self.commit.get(), self.log.last_index().next());
         let Some(leader) = &mut self.leader else { return Ok(()) };
+
+        let committed = self.commit.get();
+        let configured_at = self.members.current_index();
         let refusal = if committed < leader.no_op_index {
             Some("the new leader has not committed an entry of its own yet")
         } else if leader.change.is_some() || configured_at > committed {
@@ -126,14 +138,17 @@ impl<C: Command> Raft<C> {
 
         // Even a request for the current members goes through the log: a deposed leader does not
         // know that its successor has changed them.
+        let next = self.log.last_index().next();
         for &node in members.members().iter().filter(|&&node| node != self.me.id) {
             let new_progress = || Progress::new(next, self.me.options.window);
             leader.progress.entry(node).or_insert_with(new_progress);
         }
-        let deadline = ctx.now() + self.me.options.election_timeout.1 * CATCH_UP_TIMEOUTS;
+        let (_, timeout_max) = self.me.options.election_timeout;
+        let deadline = ctx.now() + timeout_max * CATCH_UP_TIMEOUTS;
         let round = CatchUp { through: committed, started_at: ctx.now() };
         leader.change =
             Some(PendingChange { members, deadline, stage: ChangeStage::CatchingUp(round) });
+
         self.send_heartbeats(ctx)?;
         self.advance_change(ctx)
     }
@@ -144,10 +159,10 @@ impl<C: Command> Raft<C> {
     /// that are committed *now* might never end if the new members are far away.) Source:
     /// dissertation §4.2.1.
     pub(super) fn advance_change(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        let committed = self.commit.get();
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let Some(change) = &mut leader.change else { return Ok(()) };
         let ChangeStage::CatchingUp(round) = &mut change.stage else { return Ok(()) };
+
         let current = self.members.current();
         let is_behind = |node: &NodeId| {
             let matched = leader.progress.get(node).map(Progress::voting_match_index);
@@ -158,10 +173,14 @@ impl<C: Command> Raft<C> {
         if new_members.any(is_behind) {
             return Ok(());
         }
-        if ctx.now().since(round.started_at) > self.me.options.election_timeout.0 {
-            *round = CatchUp { through: committed, started_at: ctx.now() };
+
+        // After a slow round, many new entries may be missing: start another round.
+        let (timeout_min, _) = self.me.options.election_timeout;
+        if ctx.now().since(round.started_at) > timeout_min {
+            *round = CatchUp { through: self.commit.get(), started_at: ctx.now() };
             return Ok(());
         }
+
         change.stage = ChangeStage::Appended;
         let members = change.members.clone();
         let next = (self.rules.reconfigure)(self.members.current(), members);
@@ -176,6 +195,8 @@ impl<C: Command> Raft<C> {
         self.append([EntryContent::Members(next)], ctx)
     }
 
+    /// Records a committed configuration. If it completes this leader's change, reports the success
+    /// to the host.
     pub(super) fn on_members_committed(
         &mut self,
         index: LogIndex,
@@ -186,6 +207,7 @@ impl<C: Command> Raft<C> {
         if members.is_joint() {
             return;
         }
+
         ctx.cover("raft.configured");
         let change = self.leader.as_ref().and_then(|leader| leader.change.as_ref());
         if change.is_some_and(|change| change.stage == ChangeStage::Appended) {
@@ -199,12 +221,17 @@ impl<C: Command> Raft<C> {
         if self.leader.is_none() || self.members.current_index() > self.commit.get() {
             return Ok(());
         }
+
+        // The joint configuration is committed: the new one follows.
         let current = self.members.current();
         if current.is_joint() {
             ctx.cover("raft.joint-left");
             let next = JointQuorum::simple(current.incoming.clone());
             return self.append([EntryContent::Members(next)], ctx);
         }
+
+        // The new configuration is committed: forget the removed nodes. But while the members of a
+        // later change catch up, their progress is still needed.
         let is_member = current.contains(self.me.id);
         let Some(leader) = &mut self.leader else { return Ok(()) };
         if leader.change.as_ref().is_none_or(|change| change.stage == ChangeStage::Appended) {
@@ -219,6 +246,7 @@ impl<C: Command> Raft<C> {
                 leader.progress.retain(|node, _| !removed.contains(node));
             }
         }
+
         if !is_member {
             self.step_down(RoleEvent::Removed, ctx);
         }
@@ -229,6 +257,7 @@ impl<C: Command> Raft<C> {
     pub(super) fn expire_change(&mut self, ctx: &Ctx<'_, C>) {
         let now = ctx.now();
         let Some(leader) = &mut self.leader else { return };
+
         let is_expired = |change: &mut PendingChange| {
             change.stage != ChangeStage::Appended && change.deadline <= now
         };

@@ -169,7 +169,10 @@ impl<C> ReadIndexMessage for RaftMessage<C> {
     }
 }
 
+/// The simulated size of a message without its entries or its snapshot.
 const HEADER_BYTES: usize = 48;
+/// The simulated size of an entry without its command.
+const ENTRY_HEADER_BYTES: usize = 16;
 
 impl<C: Command> node::Message for RaftMessage<C> {
     fn kind(&self) -> &'static str {
@@ -188,9 +191,11 @@ impl<C: Command> node::Message for RaftMessage<C> {
 
     fn size(&self) -> usize {
         let content = match self {
-            Self::Append(append) => {
-                append.entries.iter().map(|entry| 16 + entry.command.bytes().len()).sum()
-            }
+            Self::Append(append) => append
+                .entries
+                .iter()
+                .map(|entry| ENTRY_HEADER_BYTES + entry.command.bytes().len())
+                .sum(),
             Self::Snapshot(snapshot) => snapshot.body.len(),
             _ => 0,
         };

@@ -36,16 +36,23 @@ impl Progress {
         }
     }
 
-    /// The match index for the commit rule: 0 for a follower that may not vote.
-    pub fn voting_match_index(&self) -> LogIndex {
-        if self.voting == Voting::Voter { self.matched } else { LogIndex(0) }
+    pub fn is_voter(&self) -> bool {
+        self.voting == Voting::Voter
     }
 
+    /// The match index for the commit rule: 0 for a follower that may not vote.
+    pub fn voting_match_index(&self) -> LogIndex {
+        if self.is_voter() { self.matched } else { LogIndex(0) }
+    }
+
+    /// Updates `nextIndex` and `matchIndex` from the follower's response (§5.3).
     pub fn on_response(&mut self, response: AppendResponse) {
-        if self.voting != response.voting && response.voting != Voting::Voter {
+        let has_lost_state = response.voting != Voting::Voter && response.voting != self.voting;
+        if has_lost_state {
             self.reset();
         }
         self.voting = response.voting;
+
         match response.result {
             AppendResult::Matched(through) => self.on_match(through),
             AppendResult::Mismatched { previous, hint } => {
@@ -60,6 +67,7 @@ impl Progress {
         self.matched = self.matched.max(through);
         self.next = self.next.max(through.next());
         self.pipeline.on_acknowledged(through);
+
         if self.pending_snapshot.is_some_and(|(index, _)| index <= through) {
             self.pending_snapshot = None;
         }
@@ -67,14 +75,16 @@ impl Progress {
 
     /// Moves `next` back, unless the response is stale.
     fn on_mismatch(&mut self, previous: LogIndex, hint: LogIndex) {
-        let is_stale = previous <= self.matched
-            || previous >= self.next
-            || (!self.pipeline.is_streaming() && previous.next() != self.next);
+        // While the leader probes, only the response to the latest probe counts.
+        let answers_old_probe = !self.pipeline.is_streaming() && previous.next() != self.next;
+        let is_stale = previous <= self.matched || previous >= self.next || answers_old_probe;
         if is_stale || self.pending_snapshot.is_some() {
             return;
         }
+
         self.pipeline.become_probe();
-        self.next = hint.min(previous.previous()).max(self.matched).next();
+        let may_match_through = hint.min(previous.previous()).max(self.matched);
+        self.next = may_match_through.next();
     }
 
     /// The follower lost its disk: its earlier acknowledgements are void.
@@ -98,7 +108,7 @@ mod tests {
         AppendResponse { generation: Generation(1), round: Round(1), result, voting, sent }
     }
 
-    fn at_20() -> Progress {
+    fn matched_through_20() -> Progress {
         let mut progress = Progress::new(LogIndex(21), 4);
         progress.on_response(response(AppendResult::Matched(LogIndex(20)), Voting::Voter));
         progress
@@ -106,9 +116,10 @@ mod tests {
 
     #[test]
     fn a_delayed_response_changes_nothing() {
-        let mut progress = at_20();
+        let mut progress = matched_through_20();
         progress.on_response(response(AppendResult::Matched(LogIndex(3)), Voting::Voter));
         assert_eq!((progress.matched, progress.next), (LogIndex(20), LogIndex(21)));
+
         let late = AppendResult::Mismatched { previous: LogIndex(15), hint: LogIndex(2) };
         progress.on_response(response(late, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
@@ -116,9 +127,10 @@ mod tests {
 
     #[test]
     fn a_mismatch_never_moves_below_the_match_index() {
-        let mut progress = at_20();
+        let mut progress = matched_through_20();
         progress.next = LogIndex(31);
         let refused = AppendResult::Mismatched { previous: LogIndex(25), hint: LogIndex(10) };
+
         progress.on_response(response(refused, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
         assert!(!progress.pipeline.is_streaming());
@@ -126,10 +138,12 @@ mod tests {
 
     #[test]
     fn a_follower_that_lost_its_disk_starts_over_without_a_vote() {
-        let mut progress = at_20();
+        let mut progress = matched_through_20();
+
         let lost = AppendResult::Mismatched { previous: LogIndex(20), hint: LogIndex(0) };
         progress.on_response(response(lost, Voting::NonVoter { incarnation: 9 }));
         assert_eq!((progress.matched, progress.next), (LogIndex(0), LogIndex(1)));
+
         progress.on_response(response(
             AppendResult::Matched(LogIndex(7)),
             Voting::NonVoter { incarnation: 9 },

@@ -10,7 +10,7 @@ use elara_patterns::follower_reads::Round;
 
 use crate::components::engine::Command;
 use crate::components::leadership_proof::PendingRead;
-use crate::components::raft::messages::Voting;
+use crate::components::raft::progress::Progress;
 use crate::components::raft::{Ctx, Raft};
 
 impl<C: Command> Raft<C> {
@@ -21,6 +21,7 @@ impl<C: Command> Raft<C> {
             self.me.forward_read(read, ctx);
             return Ok(());
         };
+
         let wants_round = leader.proof.add_read(index.max(leader.no_op_index), read);
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
@@ -34,6 +35,8 @@ impl<C: Command> Raft<C> {
 
         let Some(proven) = self.proven_round(ctx) else { return Ok(()) };
         let Some(leader) = &mut self.leader else { return Ok(()) };
+
+        // The commit index covers the entries of earlier leaders once the no-op is committed.
         let is_current = self.commit.get() >= leader.no_op_index;
         let wants_round = self.me.serve_reads(&mut leader.proof, proven, is_current, ctx);
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
@@ -47,8 +50,9 @@ impl<C: Command> Raft<C> {
             if node == self.me.id {
                 return leader.proof.round();
             }
-            let is_voter =
-                leader.progress.get(&node).is_some_and(|progress| progress.voting == Voting::Voter);
+
+            // The response of a node that has lost its votes proves nothing.
+            let is_voter = leader.progress.get(&node).is_some_and(Progress::is_voter);
             if is_voter { leader.proof.acked_round(node) } else { Round(0) }
         })
     }

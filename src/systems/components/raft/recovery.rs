@@ -72,9 +72,11 @@ use crate::components::storage::{
     VotingRights,
 };
 
+/// The decoded content of the disk.
 struct RecoveredState<C> {
     log: ReplicatedLog<Payload<C>>,
     cluster: ClusterState,
+    /// The newest snapshot, and the host's state in it.
     snapshot: Option<(Snapshot, Rc<[u8]>)>,
 }
 
@@ -90,11 +92,13 @@ pub(super) fn start<C: Command>(
 ) -> Result<Raft<C>, DiskError> {
     let RaftSettings { options, members, rules } = settings.clone();
     let incarnation = ctx.random().word();
+
+    // Read the disk. A node that finds its state missing or damaged starts with an empty log.
     let start = StorageStart::new(ctx.machine(), retries);
     let mut opened = Storage::open(&mut ctx.disk(), storage_options(settings), start)?;
-    let (condition, hard_state) = (opened.condition, opened.hard_state);
+    let hard_state = opened.hard_state;
     let initial = ClusterState::initial(initial_members(members, ctx));
-    let decoded = match condition {
+    let decoded = match opened.condition {
         StorageCondition::Sound | StorageCondition::Rejoining => decode(&initial, &mut opened),
         StorageCondition::Amnesia(_) | StorageCondition::Damaged(_) => None,
     };
@@ -105,19 +109,23 @@ pub(super) fn start<C: Command>(
         }
         None => (LogStore::reset(opened.storage, ctx.machine())?, initial, None),
     };
-    let (snapshot, state) = snapshot.unzip();
+
+    // Only the entries in the snapshot are known to be committed.
+    let (snapshot, host_state) = snapshot.unzip();
     let applied = snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
     if snapshot.is_some() && applied < log.last_index() {
         ctx.cover("recovery.log-behind-snapshot-replayed");
     }
+
+    let (_, timeout_max) = options.election_timeout;
     let mut raft = Raft {
-        monitor: HeartbeatMonitor::new(ctx.cluster_size(), options.election_timeout.1),
+        monitor: HeartbeatMonitor::new(ctx.cluster_size(), timeout_max),
         me: Participant::new(
             ctx.id(),
             incarnation,
             options,
             rules.election_timeout,
-            state.map(|state| (applied, state)),
+            host_state.map(|state| (applied, state)),
         ),
         generation: GenerationClock::at(hard_state.generation),
         voted_for: hard_state.voted_for,
@@ -135,6 +143,7 @@ pub(super) fn start<C: Command>(
         raft.change_role(RoleEvent::PromisesLost, ctx);
     }
     raft.claim_recovered(ctx);
+
     let last_generation = raft.log.last().generation;
     if raft.generation.observe(last_generation) == GenerationCheck::Newer {
         // Only `WritePolicy::WriteBack` can lose a generation that the log has.
@@ -143,6 +152,7 @@ pub(super) fn start<C: Command>(
     if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {
         ctx.cover("raft.leader-recovered-as-follower");
     }
+
     raft.save_hard_state(ctx)?;
     raft.announce(ctx);
     raft.me.start_election_timer(ctx);
@@ -171,7 +181,9 @@ fn decode<C: Command>(
         }
         None => (initial.clone(), None),
     };
-    let (generation, index) = (opened.boundary.generation, opened.boundary.index);
+
+    let generation = opened.boundary.generation;
+    let index = opened.boundary.index;
     let mut log = ReplicatedLog::after(Position { generation, index });
     for record in &opened.records {
         if record.index != log.last_index().next() || record.generation < log.last().generation {
@@ -179,6 +191,8 @@ fn decode<C: Command>(
         }
         log.append(record.generation, Payload::decode(Rc::clone(&record.payload))?);
     }
+
+    // The log must continue the snapshot without a gap.
     let covered = snapshot.as_ref().map_or(LogIndex(0), |(snapshot, _)| snapshot.index);
     let is_contiguous = log.base().index <= covered && covered <= log.last_index();
     is_contiguous.then_some(RecoveredState { log, cluster, snapshot })
@@ -188,6 +202,7 @@ fn decode<C: Command>(
 fn recover_configurations<C: Command>(cluster: &ClusterState, log: &LogStore<C>) -> Configurations {
     let (configured_at, committed) = cluster.members.clone();
     let mut members = Configurations::new(configured_at, committed);
+
     let from = configured_at.next().max(log.base().index.next());
     for (index, entry) in log.entries_from(from, usize::MAX) {
         if let EntryContent::Members(configuration) = entry.command.content() {
@@ -205,11 +220,13 @@ impl<C: Command> Raft<C> {
             state = Digest::of(&body[..]);
             ctx.claim(Claim::Snapshot { index: *index, generation: *generation, state });
         }
+
         let from = self.delivered.next();
         for (index, entry) in self.log.entries_from(from, usize::MAX) {
-            let (generation, digest) = (entry.generation, entry.command.digest());
-            ctx.claim(Claim::Append { index, generation, digest });
+            let digest = entry.command.digest();
+            ctx.claim(Claim::Append { index, generation: entry.generation, digest });
         }
+
         let last = self.log.last();
         ctx.claim(Claim::Recovered { last: last.index, applied: self.delivered, state });
         ctx.claim(Claim::Durable { index: last.index });
@@ -223,9 +240,10 @@ impl<C: Command> Raft<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
-        let is_proposed =
-            leader.proposed_readmissions.insert(node, incarnation) == Some(incarnation);
-        if is_proposed || self.cluster.readmitted.get(&node) == Some(&incarnation) {
+
+        let proposed_before = leader.proposed_readmissions.insert(node, incarnation);
+        let is_readmitted = self.cluster.readmitted.get(&node) == Some(&incarnation);
+        if proposed_before == Some(incarnation) || is_readmitted {
             return Ok(());
         }
         self.append([EntryContent::Readmit { node, incarnation }], ctx)
@@ -238,11 +256,14 @@ impl<C: Command> Raft<C> {
         if self.cluster.readmitted.get(&self.me.id) != Some(&incarnation) {
             return Ok(());
         }
+
         self.log.make_durable(self.delivered, ctx.machine())?;
         self.change_role(RoleEvent::Readmitted, ctx);
         assert_eq!(self.me.role(), Role::Follower, "readmission makes a follower");
+        // It has forgotten its vote in this generation, and must not vote for a rival.
         self.voted_for = Some(leader);
         self.save_hard_state(ctx)?;
+
         ctx.cover("raft.amnesia-rejoined");
         self.announce(ctx);
         self.me.reset_election_timer(ctx);

@@ -22,6 +22,7 @@ use crate::components::raft::{Ctx, Raft};
 /// Entries from an index on, shared by all followers that need the same ones.
 type SharedEntries<C> = Option<(LogIndex, Rc<[LogEntry<Payload<C>>]>)>;
 
+/// The message that a follower needs next.
 enum NextMessage {
     /// The follower has all entries, or its window is full, or a snapshot is in flight.
     Nothing,
@@ -35,6 +36,7 @@ impl<C: Command> Raft<C> {
     /// Sends new entries to all followers, as far as their windows allow.
     pub(super) fn replicate(&mut self, ctx: &mut Ctx<'_, C>) {
         let Some(leader) = &self.leader else { return };
+
         let peers: Vec<NodeId> = leader.progress.keys().copied().collect();
         let mut shared = None;
         for peer in peers {
@@ -85,6 +87,7 @@ impl<C: Command> Raft<C> {
     fn next_message(&self, to: NodeId) -> NextMessage {
         let progress = self.leader.as_ref().and_then(|leader| leader.progress.get(&to));
         let Some(progress) = progress else { return NextMessage::Nothing };
+
         if progress.pending_snapshot.is_some() {
             NextMessage::Nothing
         } else if self.log.position(progress.next.previous()).is_none() {
@@ -96,6 +99,7 @@ impl<C: Command> Raft<C> {
         }
     }
 
+    /// One batch of entries from `next` on. Reuses the `shared` batch if it starts there too.
     fn entries_from(
         &self,
         next: LogIndex,
@@ -106,6 +110,7 @@ impl<C: Command> Raft<C> {
         {
             return Rc::clone(entries);
         }
+
         let entries =
             self.log.entries_from(next, self.me.options.batch_max).map(|(_, entry)| entry.clone());
         let entries: Rc<[_]> = entries.collect();
@@ -120,9 +125,9 @@ impl<C: Command> Raft<C> {
         entries: Rc<[LogEntry<Payload<C>>]>,
         ctx: &mut Ctx<'_, C>,
     ) {
-        let (generation, commit) = (self.generation.current(), self.commit.get());
         let Some(leader) = &mut self.leader else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
+
         // The position is unknown only while a snapshot is in flight. Then this is a heartbeat.
         let previous = self.log.position(progress.next.previous()).unwrap_or(self.log.base());
         if !entries.is_empty() {
@@ -132,8 +137,15 @@ impl<C: Command> Raft<C> {
                 progress.next = last.next();
             }
         }
-        let (round, fresh_since) = (leader.proof.round(), leader.proof.fresh_since(to));
-        let request = AppendRequest { generation, round, previous, entries, commit, fresh_since };
+
+        let request = AppendRequest {
+            generation: self.generation.current(),
+            round: leader.proof.round(),
+            previous,
+            entries,
+            commit: self.commit.get(),
+            fresh_since: leader.proof.fresh_since(to),
+        };
         self.monitor.expect(to, ctx.now());
         ctx.send(to, RaftMessage::Append(request));
     }
@@ -143,10 +155,12 @@ impl<C: Command> Raft<C> {
     pub(super) fn send_heartbeats(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         leader.proof.start_round(ctx.now());
+
         let peers: Vec<NodeId> = leader.progress.keys().copied().collect();
         let mut shared = None;
         for peer in peers {
-            if self.send_entries(peer, &mut shared, ctx) == 0 {
+            let messages_sent = self.send_entries(peer, &mut shared, ctx);
+            if messages_sent == 0 {
                 self.send_append(peer, Rc::from([]), ctx);
             }
         }
@@ -156,15 +170,21 @@ impl<C: Command> Raft<C> {
     /// Allows a retry of probes and snapshots without a response. Called at each heartbeat
     /// interval.
     pub(super) fn retry_unanswered(&mut self, ctx: &Ctx<'_, C>) {
-        let snapshot_timeout = self.me.options.election_timeout.1 * 2;
+        let (_, timeout_max) = self.me.options.election_timeout;
+        let snapshot_timeout = timeout_max * 2;
         let Some(leader) = &mut self.leader else { return };
+
         for progress in leader.progress.values_mut() {
+            // This forgets the probe in flight, which makes room for a new one.
             if !progress.pipeline.is_streaming() {
                 progress.pipeline.become_probe();
             }
-            progress
-                .pending_snapshot
-                .take_if(|(_, since)| ctx.now().since(*since) > snapshot_timeout);
+
+            if let Some((_, sent_at)) = progress.pending_snapshot
+                && ctx.now().since(sent_at) > snapshot_timeout
+            {
+                progress.pending_snapshot = None;
+            }
         }
     }
 
@@ -181,19 +201,25 @@ impl<C: Command> Raft<C> {
             GenerationCheck::Stale => return Ok(()),
             GenerationCheck::Current => {}
         }
+
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let Some(progress) = leader.progress.get_mut(&from) else { return Ok(()) };
-        if let (Voting::NonVoter { incarnation }, Voting::Voter) =
-            (progress.voting, response.voting)
+
+        // A follower without a vote responds as a voter only after its readmission. Any earlier
+        // such response is delayed: it was sent before the follower lost its disk.
+        if let Voting::NonVoter { incarnation } = progress.voting
+            && response.voting == Voting::Voter
             && self.cluster.readmitted.get(&from) != Some(&incarnation)
         {
-            return Ok(()); // delayed: sent before the follower lost its disk
+            return Ok(());
         }
+
         progress.on_response(response);
         leader.proof.on_response(from, response.round, response.sent);
         if let Voting::NonVoter { incarnation } = response.voting {
             self.propose_readmission(from, incarnation, ctx)?;
         }
+
         self.send_entries(from, &mut None, ctx);
         self.advance_commit(ctx)?;
         self.advance_reads(ctx)?;
@@ -208,6 +234,8 @@ impl<C: Command> Raft<C> {
         if self.commit.get() == self.log.last_index() {
             return Ok(()); // fast path: most responses are to heartbeats
         }
+
+        // Find the highest index that a majority has on disk.
         let durable = self.log.durable();
         let matched = |node| {
             if node == self.me.id {
@@ -217,10 +245,13 @@ impl<C: Command> Raft<C> {
         };
         let Some(quorum_index) = self.quorum(ctx).quorum_position(matched) else { return Ok(()) };
         let quorum_index = quorum_index.min(self.log.last_index());
+
+        // Count replicas only for an entry of this generation.
         let Some(generation) = self.log.generation_at(quorum_index) else { return Ok(()) };
         if !(self.rules.commits)(generation, self.generation.current()) {
             return Ok(());
         }
+
         if let Some(index) = self.commit.advance(quorum_index) {
             if generation < self.generation.current() {
                 ctx.note(|| {
@@ -244,6 +275,7 @@ impl<C: Command> Raft<C> {
             let payload = entry.command.clone();
             self.delivered = index;
             self.me.outputs.push_back(Output::Committed(position, payload.clone()));
+
             match payload.content() {
                 EntryContent::Members(members) => self.on_members_committed(index, members, ctx),
                 EntryContent::Readmit { node, incarnation } => {
@@ -252,6 +284,7 @@ impl<C: Command> Raft<C> {
                 EntryContent::NoOp | EntryContent::Command(_) => {}
             }
         }
+
         self.rejoin_if_readmitted(ctx)?;
         self.finish_change(ctx)
     }

@@ -33,6 +33,7 @@ impl ClusterState {
         Self { members: (LogIndex(0), members), readmitted: SortedMap::new() }
     }
 
+    /// Encodes the body of a snapshot: this cluster state, followed by the host's `state`.
     pub(super) fn encode(&self, state: &[u8]) -> Rc<[u8]> {
         let mut writer = Writer::default();
         let (configured_at, members) = &self.members;
@@ -63,10 +64,12 @@ impl<C: Command> Raft<C> {
     pub(super) fn take_snapshot(&mut self, state: &[u8], ctx: &mut Ctx<'_, C>) -> DiskResult {
         let index = self.delivered;
         let Some(generation) = self.log.generation_at(index) else { return Ok(()) };
+
         let snapshot = Snapshot { index, generation, body: self.cluster.encode(state) };
         self.log.save_snapshot(&snapshot, self.me.options.log_kept, ctx.machine())?;
         let state = Digest::of(&snapshot.body[..]);
         ctx.claim(Claim::Snapshot { index, generation, state });
+
         self.members.compact(index, &self.cluster.members);
         self.snapshot = Some(snapshot);
         Ok(())
@@ -78,12 +81,15 @@ impl<C: Command> Raft<C> {
         let snapshot = self.snapshot.as_ref().expect("only entries in a snapshot are discarded");
         let Some(leader) = &mut self.leader else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
+
         let position = Position { generation: snapshot.generation, index: snapshot.index };
         progress.pipeline.become_probe();
         progress.pending_snapshot = Some((position.index, ctx.now()));
-        let (round, body) = (leader.proof.round(), Rc::clone(&snapshot.body));
-        self.monitor.expect(to, ctx.now());
+
+        let round = leader.proof.round();
+        let body = Rc::clone(&snapshot.body);
         let request = SnapshotRequest { generation, round, position, body };
+        self.monitor.expect(to, ctx.now());
         ctx.send(to, RaftMessage::Snapshot(request));
     }
 
@@ -99,13 +105,16 @@ impl<C: Command> Raft<C> {
             self.reject_stale(from, ctx);
             return Ok(());
         }
-        self.follow(from, generation, ctx)?;
+        self.follow_leader(from, generation, ctx)?;
+
+        // A snapshot of entries that are committed here already brings nothing new.
         if position.index > self.commit.get() {
-            let (index, generation) = (position.index, position.generation);
+            let Position { generation, index } = position;
             self.restore(Snapshot { index, generation, body }, ctx)?;
         } else {
             self.log.make_durable(position.index, ctx.machine())?;
         }
+
         self.respond(from, round, AppendResult::Matched(position.index), ctx);
         self.deliver_committed(ctx)
     }
@@ -115,14 +124,18 @@ impl<C: Command> Raft<C> {
         let (cluster, state) =
             ClusterState::decode(&snapshot.body).expect("a leader sends only valid snapshots");
         let Snapshot { index, generation, .. } = snapshot;
+
         self.log.install_snapshot(&snapshot, self.commit.get(), ctx.machine())?;
         ctx.cover("raft.snapshot-installed");
         let digest = Digest::of(&snapshot.body[..]);
         ctx.claim(Claim::Snapshot { index, generation, state: digest });
+
+        // If no entry follows the snapshot, no configuration does.
         if self.log.last_index() == index {
             self.members.truncate_from(index.next());
         }
         self.members.compact(index, &cluster.members);
+
         self.commit.advance(index);
         self.delivered = index;
         self.cluster = cluster;

@@ -24,8 +24,9 @@ use crate::components::raft::{Raft, RaftSettings};
 type Node = Raft<u64>;
 type Effect = ObservedOf<Node>;
 
-const ELECTION: Effect = Observed::Timer(EngineTimer::Election, TimerChange::Set);
+const ELECTION_TIMER_SET: Effect = Observed::Timer(EngineTimer::Election, TimerChange::Set);
 
+/// The log position with this generation and index.
 fn at(generation: u64, index: u64) -> Position {
     Position { generation: Generation(generation), index: LogIndex(index) }
 }
@@ -76,6 +77,7 @@ fn append(generation: u64, previous: Position, commands: &[u64], commit: u64) ->
     })
 }
 
+/// A voter's response: its log matches the leader's through the index `through`.
 fn matched(generation: u64, round: u64, through: u64) -> RaftMessage<u64> {
     RaftMessage::AppendResponse(AppendResponse {
         generation: Generation(generation),
@@ -86,8 +88,8 @@ fn matched(generation: u64, round: u64, through: u64) -> RaftMessage<u64> {
     })
 }
 
-/// The results in a follower's responses to a leader.
-fn results(effects: &[Effect]) -> Vec<AppendResult> {
+/// The result of each response to a leader.
+fn append_results(effects: &[Effect]) -> Vec<AppendResult> {
     let result = |effect: &Effect| match effect {
         Observed::Sent(_, RaftMessage::AppendResponse(response)) => Some(response.result),
         _ => None,
@@ -95,6 +97,7 @@ fn results(effects: &[Effect]) -> Vec<AppendResult> {
     effects.iter().filter_map(result).collect()
 }
 
+/// The sent messages, with their receivers.
 fn sent(effects: &[Effect]) -> Vec<(u32, RaftMessage<u64>)> {
     let message = |effect: &Effect| match effect {
         Observed::Sent(to, message) => Some((to.0, message.clone())),
@@ -103,6 +106,7 @@ fn sent(effects: &[Effect]) -> Vec<(u32, RaftMessage<u64>)> {
     effects.iter().filter_map(message).collect()
 }
 
+/// The indexes of the entries that the host receives as committed.
 fn committed(effects: &[Effect]) -> Vec<LogIndex> {
     let index = |effect: &Effect| match effect {
         Observed::Host(Output::Committed(position, _)) => Some(position.index),
@@ -117,8 +121,8 @@ fn role(generation: u64, role: Role, reason: RoleEvent) -> Effect {
 }
 
 fn vote(generation: u64, candidate: u32) -> Effect {
-    let (generation, candidate) = (Generation(generation), NodeId(candidate));
-    Observed::Claimed(Claim::Vote { generation, candidate })
+    let generation = Generation(generation);
+    Observed::Claimed(Claim::Vote { generation, candidate: NodeId(candidate) })
 }
 
 #[test]
@@ -126,6 +130,7 @@ fn s5_2_a_candidate_saves_its_own_vote_before_it_requests_others() {
     let rules = Rules { election_start: ElectionStart::Vote, ..Rules::default() };
     let mut bench: Bench<Node> =
         Bench::start(3, &RaftSettings { rules, ..RaftSettings::default() });
+
     let request = vote_request(1, at(0, 0));
     let expected = [
         Observed::Synced,
@@ -133,7 +138,7 @@ fn s5_2_a_candidate_saves_its_own_vote_before_it_requests_others() {
         vote(1, 0),
         Observed::Sent(NodeId(1), request.clone()),
         Observed::Sent(NodeId(2), request),
-        ELECTION,
+        ELECTION_TIMER_SET,
     ];
     assert_eq!(bench.fire(EngineTimer::Election), expected);
 }
@@ -146,7 +151,7 @@ fn s5_2_a_vote_is_durable_before_it_is_sent() {
         role(1, Role::Follower, RoleEvent::NewerGeneration),
         vote(1, 2),
         Observed::Sent(NodeId(2), vote_response(1, Vote::Granted)),
-        ELECTION,
+        ELECTION_TIMER_SET,
     ];
     assert_eq!(bench.receive(2, vote_request(1, at(0, 0))), expected);
 }
@@ -155,8 +160,10 @@ fn s5_2_a_vote_is_durable_before_it_is_sent() {
 fn s5_2_a_node_votes_for_one_candidate_per_generation() {
     let mut bench = follower();
     bench.receive(2, vote_request(1, at(0, 0)));
+
     let other = bench.receive(1, vote_request(1, at(0, 0)));
     assert_eq!(other, [Observed::Sent(NodeId(1), vote_response(1, Vote::Refused))]);
+
     let again = bench.receive(2, vote_request(1, at(0, 0)));
     assert_eq!(sent(&again), [(2, vote_response(1, Vote::Granted))]);
 }
@@ -165,6 +172,7 @@ fn s5_2_a_node_votes_for_one_candidate_per_generation() {
 fn s5_2_a_new_leader_replicates_a_no_op_at_once() {
     let mut bench = candidate();
     let effects = bench.receive(1, vote_response(1, Vote::Granted));
+
     assert_eq!(effects[0], role(1, Role::Leader, RoleEvent::ElectionWon));
     let to: Vec<u32> = sent(&effects).into_iter().map(|(to, _)| to).collect();
     assert_eq!(to[..2], [1, 2], "both followers get the no-op");
@@ -191,8 +199,9 @@ fn s5_1_a_leader_steps_down_for_a_newer_generation() {
 fn s5_1_a_stale_leader_is_rejected() {
     let mut bench = follower();
     bench.receive(1, append(3, at(0, 0), &[], 0));
+
     let effects = bench.receive(2, append(2, at(0, 0), &[7], 1));
-    assert_eq!(results(&effects), [AppendResult::Stale]);
+    assert_eq!(append_results(&effects), [AppendResult::Stale]);
     assert_eq!(effects.len(), 1, "nothing else happens: {effects:?}");
 }
 
@@ -200,11 +209,13 @@ fn s5_1_a_stale_leader_is_rejected() {
 fn s5_3_a_follower_syncs_entries_before_it_acknowledges_them() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[], 0));
+
     let effects = bench.receive(1, append(1, at(0, 0), &[7, 8], 1));
+
     let sync = effects.iter().position(|effect| *effect == Observed::Synced);
     let response = effects.iter().position(|effect| matches!(effect, Observed::Sent(..)));
     assert!(sync.expect("it syncs") < response.expect("it answers"));
-    assert_eq!(results(&effects), [AppendResult::Matched(LogIndex(2))]);
+    assert_eq!(append_results(&effects), [AppendResult::Matched(LogIndex(2))]);
     assert_eq!(committed(&effects), [LogIndex(1)], "the leader's commit index");
 }
 
@@ -212,18 +223,20 @@ fn s5_3_a_follower_syncs_entries_before_it_acknowledges_them() {
 fn s5_3_a_rejection_after_a_gap_reports_where_the_logs_may_match() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[7], 0));
+
     let effects = bench.receive(1, append(1, at(1, 5), &[9], 0));
-    let (previous, hint) = (LogIndex(5), LogIndex(1));
-    assert_eq!(results(&effects), [AppendResult::Mismatched { previous, hint }]);
+    let mismatch = AppendResult::Mismatched { previous: LogIndex(5), hint: LogIndex(1) };
+    assert_eq!(append_results(&effects), [mismatch]);
 }
 
 #[test]
 fn s5_3_a_conflict_truncates_the_log() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[7, 8, 9], 0));
+
     let effects = bench.receive(2, append(2, at(1, 1), &[6], 0));
     assert!(effects.contains(&Observed::Claimed(Claim::Truncate { from: LogIndex(2) })));
-    assert_eq!(results(&effects), [AppendResult::Matched(LogIndex(2))]);
+    assert_eq!(append_results(&effects), [AppendResult::Matched(LogIndex(2))]);
     assert_eq!(bench.engine.log.last(), at(2, 2));
 }
 
@@ -231,8 +244,9 @@ fn s5_3_a_conflict_truncates_the_log() {
 fn s5_3_a_delayed_append_does_not_truncate() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[7, 8, 9], 0));
+
     let effects = bench.receive(1, append(1, at(0, 0), &[7], 0));
-    assert_eq!(results(&effects), [AppendResult::Matched(LogIndex(1))]);
+    assert_eq!(append_results(&effects), [AppendResult::Matched(LogIndex(1))]);
     assert_eq!(bench.engine.log.last_index(), LogIndex(3));
 }
 
@@ -258,6 +272,7 @@ fn s5_4_1_a_candidate_with_an_older_log_gets_no_vote() {
     bench.receive(1, append(2, at(0, 0), &[7, 8], 0));
     bench.wait(Duration::from_secs(1)); // longer than the election timeout
     bench.fire(EngineTimer::Election);
+
     for (last, vote) in
         [(at(1, 9), Vote::Refused), (at(2, 1), Vote::Refused), (at(2, 2), Vote::Granted)]
     {
@@ -272,12 +287,14 @@ fn s5_4_1_a_candidate_with_an_older_log_gets_no_vote() {
 fn s5_4_2_only_entries_of_the_current_generation_commit_by_counting() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[7], 0)); // entry 1, of generation 1
+
     bench.wait(Duration::from_secs(1));
     bench.fire(EngineTimer::Election);
     let pre_vote = VoteResponse { generation: Generation(2), vote: Vote::Granted };
     bench.receive(2, RaftMessage::PreVoteResponse(pre_vote));
     bench.receive(2, vote_response(2, Vote::Granted)); // leads generation 2; its no-op is entry 2
     bench.end_syncs();
+
     assert_eq!(committed(&bench.receive(2, matched(2, 1, 1))), [], "a majority has entry 1");
     assert_eq!(committed(&bench.receive(2, matched(2, 1, 2))), [LogIndex(1), LogIndex(2)]);
 }
@@ -291,6 +308,7 @@ fn a_delayed_response_does_not_readmit_a_node() {
         let RaftMessage::AppendResponse(sent) = matched(1, 1, through) else { unreachable!() };
         RaftMessage::AppendResponse(AppendResponse { voting, ..sent })
     };
+
     bench.receive(1, response(Voting::NonVoter { incarnation: 9 }, 1));
     assert_eq!(committed(&bench.receive(1, response(Voting::Voter, 0))), []);
     assert_eq!(committed(&bench.receive(2, response(Voting::Voter, 1))), [LogIndex(1)]);
@@ -303,6 +321,7 @@ fn s6_a_change_of_members_succeeds_only_when_committed() {
     let all = Voters::of([0, 1, 2].map(NodeId));
     let effects = bench.call(|engine, ctx| engine.reconfigure(all.clone(), ctx));
     assert!(matches!(effects[..], [Observed::Host(Output::Reconfigured(Err(_)))]), "{effects:?}");
+
     bench.receive(1, matched(1, 1, 1));
 
     // The members are the same, but only a quorum can confirm that this node still leads.
@@ -324,6 +343,7 @@ fn s6_a_change_of_members_succeeds_only_when_committed() {
 #[test]
 fn s4_2_2_of_the_dissertation_a_removed_member_may_campaign_until_the_commit() {
     let mut bench = follower();
+
     let others = JointQuorum::simple(Voters::of([1, 2].map(NodeId)));
     let removal = LogEntry {
         generation: Generation(1),
@@ -331,6 +351,7 @@ fn s4_2_2_of_the_dissertation_a_removed_member_may_campaign_until_the_commit() {
     };
     let RaftMessage::Append(request) = append(1, at(0, 0), &[], 0) else { unreachable!() };
     bench.receive(1, RaftMessage::Append(AppendRequest { entries: Rc::new([removal]), ..request }));
+
     bench.wait(Duration::from_secs(1));
     assert_eq!(sent(&bench.fire(EngineTimer::Election)).len(), 2, "it requests both pre-votes");
 
@@ -344,16 +365,18 @@ fn s6_2_of_the_dissertation_a_leader_without_a_majority_steps_down() {
     let mut bench = leader();
     bench.fire(EngineTimer::Heartbeat);
     bench.wait(Duration::from_millis(601)); // longer than the maximum election timeout
+
     // Pre-vote requests do not count as responses to the leader.
     let last = at(0, 0);
     for node in [1, 2] {
         let request = VoteRequest { generation: Generation(2), last };
         bench.receive(node, RaftMessage::PreVote(request));
     }
+
     let expected = [
         role(1, Role::Follower, RoleEvent::QuorumLost),
         Observed::Timer(EngineTimer::Heartbeat, TimerChange::Cancelled),
-        ELECTION,
+        ELECTION_TIMER_SET,
         Observed::Host(Output::Leader(None)),
     ];
     assert_eq!(bench.fire(EngineTimer::Heartbeat), expected);
@@ -363,8 +386,10 @@ fn s6_2_of_the_dissertation_a_leader_without_a_majority_steps_down() {
 fn s6_4_of_the_dissertation_a_read_waits_for_a_round_that_starts_after_it() {
     let mut bench = leader();
     bench.receive(1, matched(1, 1, 1));
+
     let read_effects = bench.call(|engine, ctx| engine.read_index(7, ctx));
     assert_eq!(sent(&read_effects).len(), 2, "a round starts at once");
+
     let round = bench.engine.leader.as_ref().expect("it leads").proof.round();
     let is_served = |effects: &[Effect]| {
         effects.contains(&Observed::Host(Output::ReadIndex(7, Some(LogIndex(1)))))
@@ -383,6 +408,7 @@ fn s9_6_of_the_dissertation_only_messages_of_a_leader_prevent_elections() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[], 0));
     bench.wait(Duration::from_millis(299));
+
     let pre_vote = |generation| {
         RaftMessage::PreVote(VoteRequest { generation: Generation(generation), last: at(0, 0) })
     };
@@ -393,7 +419,9 @@ fn s9_6_of_the_dissertation_only_messages_of_a_leader_prevent_elections() {
             other => panic!("one answer, not {other:?}"),
         }
     };
+
     assert_eq!(response(&mut bench, 1), Vote::Refused, "the leader was heard 299 ms ago");
+
     bench.wait(Duration::from_millis(1));
     assert_eq!(response(&mut bench, 1), Vote::Granted, "the restarted leader");
     assert_eq!(response(&mut bench, 2), Vote::Granted, "and the next candidate");
