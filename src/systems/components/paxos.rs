@@ -148,6 +148,7 @@ impl<C: Command> Paxos<C> {
     /// reads.
     fn change_role(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.me.change_role(event);
+
         if self.me.role() != Role::Leader
             && let Some(mut leader) = self.leader.take()
         {
@@ -242,12 +243,14 @@ impl<C: Command> Engine for Paxos<C> {
         result: DiskResult,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
+        // The leader's own acceptance counts once it is durable, if the ballot is still the same.
         let durable = self.acceptors.sync_ended(ticket, result)?;
         if let Some(durable) = durable
             && durable.generation == self.current_generation()
         {
             self.on_accepted(self.me.id, durable.index, ctx);
         }
+
         self.finish_promise(ticket, ctx)?;
         self.start_sync(ctx)
     }
@@ -286,8 +289,9 @@ impl<C: Command> Engine for Paxos<C> {
     }
 
     fn wants_snapshot(&self) -> bool {
-        let covered = self.snapshot.as_ref().map_or(0, |state| state.slot.0);
-        self.chosen.get().0 - covered >= self.me.options.snapshot_every.max(1)
+        let covered = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot.0);
+        let slots_since_snapshot = self.chosen.get().0 - covered;
+        slots_since_snapshot >= self.me.options.snapshot_every.max(1)
     }
 
     fn save_snapshot(&mut self, state: &[u8], ctx: &mut Ctx<'_, C>) -> DiskResult {
@@ -295,14 +299,22 @@ impl<C: Command> Engine for Paxos<C> {
     }
 
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
-        let ballot = |it| format!("ballot {}", self.acceptors.generation(it).0);
+        let format_ballot =
+            |ballot| -> Text { format!("ballot {}", self.acceptors.generation(ballot).0).into() };
+
         let accepted = self.acceptors.accepted_from(LogIndex(1));
-        let last = accepted.iter().next_back().into_iter().flat_map(|(slot, it)| {
-            [format!("slot {}", slot.0), ballot(it.ballot), format!("{:#018x}", it.value.digest())]
-        });
+        let last_accepted = match accepted.iter().next_back() {
+            Some((slot, proposal)) => vec![
+                format!("slot {}", slot.0).into(),
+                format_ballot(proposal.ballot),
+                format!("{:#018x}", proposal.value.digest()).into(),
+            ],
+            None => Vec::new(),
+        };
+
         vec![
-            ("promised", vec![ballot(self.acceptors.promised()).into()]),
-            ("accepted", last.map(Text::from).collect()),
+            ("promised", vec![format_ballot(self.acceptors.promised())]),
+            ("accepted", last_accepted),
         ]
     }
 

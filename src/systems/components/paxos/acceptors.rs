@@ -80,13 +80,15 @@ impl<C: Command> Acceptors<C> {
     ) -> Option<(Self, Option<HostSnapshot>)> {
         let OpenedStorage { storage, hard_state, snapshot, records, .. } = opened;
         let encoding = BallotEncoding { nodes: nodes as u64 };
-        let (covered, decoded) = match &snapshot {
+
+        // Start with the proposals in the snapshot.
+        let (state, accepted) = match &snapshot {
             Some(snapshot) => {
-                (snapshot.index, Some(decode_snapshot::<C>(&snapshot.body, encoding)?))
+                let (state, accepted) = decode_snapshot::<C>(&snapshot.body, encoding)?;
+                (Some(state), accepted)
             }
-            None => (LogIndex(0), None),
+            None => (None, SortedMap::new()),
         };
-        let (state, accepted) = decoded.unzip();
         let mut acceptors = Self {
             empty_slot: Acceptor::default(),
             by_slot: SortedMap::new(),
@@ -95,12 +97,16 @@ impl<C: Command> Acceptors<C> {
             storage,
             syncing: None,
         };
-        for (slot, proposal) in accepted.unwrap_or_default() {
+        for (slot, proposal) in accepted {
             acceptors.accept_in_memory(slot, proposal);
         }
-        for record in
-            records.iter().filter(|record| record.index > covered && record.kind == ACCEPTED)
-        {
+
+        // Replay the proposals that were accepted after it.
+        let covered = snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
+        for record in &records {
+            if record.index <= covered || record.kind != ACCEPTED {
+                continue;
+            }
             let mut reader = Reader::new(&record.payload);
             let slot = LogIndex(reader.number()?);
             let value = Payload::decode(Rc::from(reader.bytes()?))?;
@@ -109,17 +115,21 @@ impl<C: Command> Acceptors<C> {
                 acceptors.accept_in_memory(slot, Proposal { ballot, value });
             }
         }
+
+        // The promise is the highest ballot anywhere on the disk.
         let mut promised = hard_state.generation;
         for record in &records {
-            promised = promised.max(match record.kind {
+            let generation = match record.kind {
                 PROMISED => Generation(Reader::new(&record.payload).number()?),
                 _ => record.generation,
-            });
+            };
+            promised = promised.max(generation);
         }
         if let Some(snapshot) = snapshot {
             promised = promised.max(snapshot.generation);
         }
         acceptors.promise_in_memory(encoding.ballot(promised));
+
         Some((acceptors, state))
     }
 
@@ -146,6 +156,7 @@ impl<C: Command> Acceptors<C> {
         if ballot <= self.promised() {
             return Ok(());
         }
+
         self.promise_in_memory(ballot);
         let generation = self.generation(ballot);
         let hard_state = HardState { generation, ..self.storage.hard_state() };
@@ -165,10 +176,12 @@ impl<C: Command> Acceptors<C> {
         self.by_slot.get(&slot).and_then(Acceptor::accepted)
     }
 
+    /// The accepted proposals from the slot `first` on, as a promise reports them.
     pub(super) fn accepted_from(&self, first: LogIndex) -> AcceptedProposals<C> {
-        let by_slot = self.by_slot.range(first..);
-        let accepted = by_slot.map(|(&slot, acceptor)| Some((slot, acceptor.accepted()?.clone())));
-        accepted.flatten().collect()
+        self.by_slot
+            .range(first..)
+            .filter_map(|(&slot, acceptor)| Some((slot, acceptor.accepted()?.clone())))
+            .collect()
     }
 
     /// The accepted values from `first` on, up to the first gap.
@@ -179,11 +192,11 @@ impl<C: Command> Acceptors<C> {
 
     /// The last slot up to which all slots after `chosen` were accepted in this ballot.
     pub(super) fn accepted_through(&self, chosen: LogIndex, ballot: BallotNumber) -> LogIndex {
-        let accepted = |&slot: &LogIndex| {
-            self.accepted(slot).is_some_and(|proposal| proposal.ballot == ballot)
-        };
-        let slots = std::iter::successors(Some(chosen.next()), |slot| Some(slot.next()));
-        slots.take_while(accepted).last().unwrap_or(chosen)
+        let mut through = chosen;
+        while self.accepted(through.next()).is_some_and(|proposal| proposal.ballot == ballot) {
+            through = through.next();
+        }
+        through
     }
 
     /// Accepts values for consecutive slots. The caller has checked the ballot. They are not
@@ -199,12 +212,18 @@ impl<C: Command> Acceptors<C> {
         for (offset, value) in values.iter().enumerate() {
             let slot = LogIndex(first.0 + offset as u64);
             self.accept_in_memory(slot, Proposal { ballot, value: value.clone() });
+
             let mut writer = Writer::default();
             writer.number(slot.0);
             writer.bytes(value.bytes());
             records.push(self.new_record(ACCEPTED, records.len(), writer.finish().into()));
-            let (instance, generation, value) = (slot.0, self.generation(ballot), value.digest());
-            machine.claim(Agreement::Accepted { instance, generation, value });
+
+            let generation = self.generation(ballot);
+            machine.claim(Agreement::Accepted {
+                instance: slot.0,
+                generation,
+                value: value.digest(),
+            });
         }
         self.storage.append(&mut machine.disk(), &records)
     }
@@ -214,6 +233,7 @@ impl<C: Command> Acceptors<C> {
         acceptor.accept(proposal).expect("the caller has checked the ballot");
     }
 
+    /// A record for the end of the log. `offset` is its position in the batch to append.
     fn new_record(&self, kind: u8, offset: usize, payload: Rc<[u8]>) -> LogRecord {
         let index = LogIndex(self.storage.last_index().0 + 1 + offset as u64);
         LogRecord { kind, generation: self.generation(self.promised()), index, payload }
@@ -233,6 +253,7 @@ impl<C: Command> Acceptors<C> {
         if self.syncing.is_some() {
             return Ok(false);
         }
+
         let ticket = self.storage.start_sync(&mut machine.disk())?;
         self.syncing = ticket.map(|ticket| (ticket, last));
         Ok(ticket.is_none())
@@ -249,7 +270,8 @@ impl<C: Command> Acceptors<C> {
         result: DiskResult,
     ) -> Result<Option<Position>, DiskError> {
         self.storage.sync_ended(ticket, result)?;
-        Ok(self.syncing.take_if(|(pending, _)| *pending == ticket).map(|(_, last)| last))
+        let ended = self.syncing.take_if(|(pending, _)| *pending == ticket);
+        Ok(ended.map(|(_, last)| last))
     }
 
     /// Starts to write a promise, and does not wait for the disk. After the write, the caller makes
@@ -268,11 +290,11 @@ impl<C: Command> Acceptors<C> {
     }
 
     /// Saves the host's state in a snapshot that replaces the log, and deletes the proposals
-    /// through `discard`.
+    /// through `discard_through`.
     pub(super) fn save_snapshot(
         &mut self,
         state: &HostSnapshot,
-        discard: LogIndex,
+        discard_through: LogIndex,
         machine: &mut Machine<'_>,
     ) -> DiskResult {
         let mut writer = Writer::default();
@@ -285,15 +307,18 @@ impl<C: Command> Acceptors<C> {
             writer.number(self.generation(*ballot).0);
             writer.bytes(value.bytes());
         }
+
+        // The snapshot covers the whole log, which ends with a new, empty record.
         let last = self.new_record(EMPTY, 0, Rc::from([]));
-        let (index, generation) = (last.index, last.generation);
+        let LogRecord { index, generation, .. } = last;
         let disk = &mut machine.disk();
         self.storage.append(disk, &[last])?;
         self.storage.sync(disk)?;
         let snapshot = Snapshot { index, generation, body: writer.finish().into() };
         self.storage.save_snapshot(disk, &snapshot)?;
         self.storage.discard_through(disk, index)?;
-        self.discarded = self.discarded.max(discard);
+
+        self.discarded = self.discarded.max(discard_through);
         self.by_slot = self.by_slot.split_off(&self.discarded.next());
         Ok(())
     }
@@ -311,6 +336,7 @@ fn decode_snapshot<C: Command>(
 ) -> Option<(HostSnapshot, AcceptedProposals<C>)> {
     let mut reader = Reader::new(body);
     let state = HostSnapshot { slot: LogIndex(reader.number()?), bytes: Rc::from(reader.bytes()?) };
+
     let mut accepted = SortedMap::new();
     for _ in 0..reader.count()? {
         let slot = LogIndex(reader.number()?);
@@ -318,5 +344,6 @@ fn decode_snapshot<C: Command>(
         let value = Payload::decode(Rc::from(reader.bytes()?))?;
         accepted.insert(slot, Proposal { ballot, value });
     }
+
     reader.is_at_end().then_some((state, accepted))
 }

@@ -42,13 +42,17 @@ pub(super) struct PendingPromise<C> {
 }
 
 impl<C: Command> Paxos<C> {
+    /// No leader was heard in time: starts a pre-vote.
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.change_role(RoleEvent::TimedOut, ctx);
         self.announce(ctx);
-        let majority_responded = self.pre_votes.len() >= self.quorum(ctx);
+
+        // Wait longer next time if no majority responded to the last pre-vote.
         if !self.pre_votes.is_empty() {
+            let majority_responded = self.pre_votes.len() >= self.quorum(ctx);
             self.me.back_off(majority_responded);
         }
+
         self.pre_votes = SortedMap::from([(self.me.id, true)]);
         let first = self.chosen.get().next();
         ctx.broadcast(&PaxosMessage::PreVote { first });
@@ -56,12 +60,14 @@ impl<C: Command> Paxos<C> {
         self.count_pre_votes(ctx)
     }
 
-    /// `first` is the first slot that the sender does not know to be chosen.
+    /// Grants a pre-vote if this node has no leader, and could promise the slots from `first` on:
+    /// those that the sender does not know to be chosen.
     pub(super) fn on_pre_vote(&self, from: NodeId, first: LogIndex, ctx: &mut Ctx<'_, C>) {
         let granted = !self.me.has_leader(ctx.now()) && self.acceptors.has_all_from(first);
         if !granted {
             ctx.cover("paxos.pre-vote-refused");
         }
+
         let promised = self.acceptors.promised();
         ctx.send(from, PaxosMessage::PreVoteResponse { granted, promised });
     }
@@ -77,10 +83,12 @@ impl<C: Command> Paxos<C> {
         if self.pre_votes.is_empty() {
             return Ok(()); // a leader has appeared
         }
+
         self.pre_votes.insert(from, granted);
         self.count_pre_votes(ctx)
     }
 
+    /// Starts phase 1 if a majority has granted the pre-vote.
     fn count_pre_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let granted = self.pre_votes.values().filter(|&&granted| granted).count();
         let may_win = granted >= self.quorum(ctx);
@@ -92,23 +100,30 @@ impl<C: Command> Paxos<C> {
     fn start_phase_one(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let ballot = self.highest_ballot.max(self.acceptors.promised()).next_for(self.me.id);
         self.highest_ballot = ballot;
+
         self.change_role(RoleEvent::ElectionStarted, ctx);
         self.acceptors.promise(ballot, ctx.machine())?;
         self.announce(ctx);
         self.claim_promise(self.me.id, ballot, ctx);
-        let first = self.chosen.get().next();
+
         self.promises.clear();
         if self.rules.phase_one == PhaseOne::Skipped {
+            // The ablation pretends that all nodes have promised, and have accepted nothing.
             self.promises = ctx.nodes().map(|node| (node, Rc::default())).collect();
             return self.become_leader(ctx);
         }
+
+        let first = self.chosen.get().next();
         ctx.broadcast(&PaxosMessage::Prepare { ballot, first });
         self.me.reset_election_timer(ctx);
+
+        // The candidate is an acceptor too, and counts its own promise.
         let accepted = Rc::new(self.acceptors.accepted_from(first));
         self.on_promise(self.me.id, ballot, accepted, ctx)
     }
 
-    /// Phase 1b: the promise is durable before it is sent.
+    /// Phase 1b: promises the ballot, unless a higher one was promised, and reports the accepted
+    /// proposals from the slot `first` on. The promise is durable before it is sent.
     pub(super) fn on_prepare(
         &mut self,
         from: NodeId,
@@ -123,22 +138,20 @@ impl<C: Command> Paxos<C> {
         if !self.acceptors.has_all_from(first) {
             return Ok(()); // the candidate is too far behind: its slots were discarded here
         }
+
         let accepted = Rc::new(self.acceptors.accepted_from(first));
         if self.rules.concurrency == Concurrency::TaskPerRequest
             && let Some(ticket) = self.acceptors.start_promise(ballot, ctx.machine())?
         {
-            self.pending_promises.push(PendingPromise {
-                ticket,
-                to: from,
-                ballot,
-                first,
-                accepted,
-            });
+            // The ablation responds when the write ends. By then, `accepted` may be out of date.
+            let pending = PendingPromise { ticket, to: from, ballot, first, accepted };
+            self.pending_promises.push(pending);
             return Ok(());
         }
         self.send_promise(from, ballot, accepted, ctx)
     }
 
+    /// Makes a promise durable, and sends it.
     fn send_promise(
         &mut self,
         to: NodeId,
@@ -168,6 +181,7 @@ impl<C: Command> Paxos<C> {
         else {
             return Ok(());
         };
+
         let PendingPromise { to, ballot, first, accepted, .. } =
             self.pending_promises.remove(index);
         if self.acceptors.accepted_from(first) != *accepted {
@@ -176,6 +190,7 @@ impl<C: Command> Paxos<C> {
                     .contradicted_by("it has accepted more since")
             });
         }
+
         if ballot > self.acceptors.promised() {
             self.change_role(RoleEvent::NewerGeneration, ctx);
             self.me.reset_election_timer(ctx);
@@ -216,6 +231,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
+    /// Counts a promise for this candidate's ballot. With a majority, phase 1 is complete.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -226,6 +242,7 @@ impl<C: Command> Paxos<C> {
         if self.me.role() != Role::Candidate || ballot != self.acceptors.promised() {
             return Ok(());
         }
+
         self.promises.insert(from, accepted);
         if self.promises.len() < self.quorum(ctx) {
             return Ok(());

@@ -28,24 +28,29 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         let chosen = self.chosen.get();
-        let Some(ballot) = self.follow(from, request.ballot, ctx)? else { return Ok(()) };
-        let free = self.acceptors.accepted_through(chosen, ballot).next();
-        let first = (self.rules.first_slot)(request.first, free);
-        // Skips slots that are known to be chosen.
+        let Some(ballot) = self.follow_leader(from, request.ballot, ctx)? else { return Ok(()) };
+
+        // Accept the values, except in slots that are known to be chosen.
+        let first_free = self.acceptors.accepted_through(chosen, ballot).next();
+        let first = (self.rules.first_slot)(request.first, first_free);
         let skipped = chosen.next().0.saturating_sub(first.0) as usize;
-        if let Some(new) = request.values.get(skipped..).filter(|new| !new.is_empty()) {
+        if skipped < request.values.len() {
             let first = LogIndex(first.0 + skipped as u64);
-            self.acceptors.accept(ballot, first, new, ctx.machine())?;
+            self.acceptors.accept(ballot, first, &request.values[skipped..], ctx.machine())?;
             self.acceptors.make_durable(ctx.machine())?;
         }
+
         let through = self.acceptors.accepted_through(chosen, ballot);
         let sent = self.me.time(ctx.now());
         let response =
             AcceptResponse { ballot: request.ballot, round: request.round, through, sent };
         ctx.send(from, PaxosMessage::Accepted(response));
+
         // For a chosen slot, a leader can only propose the chosen value. So a value that this node
         // accepted from the leader, in a slot through `request.chosen`, is the chosen one.
         self.learn_through((self.rules.follower_chosen)(request.chosen, through), ctx);
+
+        // For `read-bounded`: a follower that has caught up is as fresh as the leader.
         if let Some(since) = request.fresh_since
             && since.incarnation == self.me.incarnation
             && self.chosen.get() >= request.chosen
@@ -57,7 +62,7 @@ impl<C: Command> Paxos<C> {
 
     /// Follows a leader, and returns the ballot for its proposals; `None` if a higher one was
     /// promised and the leader was rejected.
-    fn follow(
+    fn follow_leader(
         &mut self,
         leader: NodeId,
         ballot: BallotNumber,
@@ -69,6 +74,7 @@ impl<C: Command> Paxos<C> {
             self.reject(leader, ctx);
             return Ok(None);
         }
+
         self.adopt_ballot(ballot, ctx)?;
         self.change_role(RoleEvent::HeardLeader(leader), ctx);
         self.announce(ctx);
@@ -82,6 +88,7 @@ impl<C: Command> Paxos<C> {
         let first = self.chosen.get().next();
         let Some(index) = self.chosen.advance(chosen) else { return };
         ctx.claim(Claim::Commit { index });
+
         for index in (first.0..=index.0).map(LogIndex) {
             let proposal =
                 self.acceptors.accepted(index).expect("only accepted values are learned");
@@ -96,25 +103,29 @@ impl<C: Command> Paxos<C> {
     /// except for the last `log_kept`.
     pub(super) fn take_snapshot(&mut self, bytes: Rc<[u8]>, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let slot = self.chosen.get();
-        let discard = LogIndex(slot.0.saturating_sub(self.me.options.log_kept));
-        self.store_snapshot(HostSnapshot { slot, bytes }, discard, ctx)
+        let discard_through = LogIndex(slot.0.saturating_sub(self.me.options.log_kept));
+        self.store_snapshot(HostSnapshot { slot, bytes }, discard_through, ctx)
     }
 
+    /// Writes a snapshot to disk, and discards the values through the slot `discard_through`.
     fn store_snapshot(
         &mut self,
-        state: HostSnapshot,
-        discard: LogIndex,
+        snapshot: HostSnapshot,
+        discard_through: LogIndex,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        self.acceptors.save_snapshot(&state, discard, ctx.machine())?;
-        ctx.claim(self.snapshot_claim(&state));
-        self.snapshot = Some(state);
+        self.acceptors.save_snapshot(&snapshot, discard_through, ctx.machine())?;
+        ctx.claim(self.snapshot_claim(&snapshot));
+        self.snapshot = Some(snapshot);
         Ok(())
     }
 
-    pub(super) fn snapshot_claim(&self, state: &HostSnapshot) -> Claim {
-        let (index, generation) = (state.slot, self.current_generation());
-        Claim::Snapshot { index, generation, state: Digest::of(&state.bytes[..]) }
+    pub(super) fn snapshot_claim(&self, snapshot: &HostSnapshot) -> Claim {
+        Claim::Snapshot {
+            index: snapshot.slot,
+            generation: self.current_generation(),
+            state: Digest::of(&snapshot.bytes[..]),
+        }
     }
 
     /// Installs the leader's snapshot, because the leader has discarded the values that this node
@@ -126,9 +137,10 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         let SnapshotRequest { ballot, round, slot, state } = request;
-        if self.follow(from, ballot, ctx)?.is_none() {
+        if self.follow_leader(from, ballot, ctx)?.is_none() {
             return Ok(());
         }
+
         if slot > self.chosen.get() {
             self.store_snapshot(HostSnapshot { slot, bytes: Rc::clone(&state) }, slot, ctx)?;
             ctx.cover("paxos.snapshot-installed");
@@ -136,6 +148,7 @@ impl<C: Command> Paxos<C> {
             self.chosen.advance(slot);
             self.me.outputs.push_back(Output::Restored(slot, state));
         }
+
         let through = self.acceptors.accepted_through(self.chosen.get(), ballot);
         let sent = self.me.time(ctx.now());
         ctx.send(from, PaxosMessage::Accepted(AcceptResponse { ballot, round, through, sent }));

@@ -21,6 +21,7 @@ use crate::components::paxos::messages::{
 use crate::components::paxos::options::OnAcceptedValue;
 use crate::components::paxos::{Ctx, Paxos};
 
+/// The volatile state of a leader. Each election starts it anew.
 #[derive(Debug)]
 pub(super) struct LeaderState<C> {
     /// The proposer for slots that no promise mentioned: it can propose any value.
@@ -35,6 +36,7 @@ pub(super) struct LeaderState<C> {
     followers: SortedMap<NodeId, Progress>,
 }
 
+/// The replication progress of one follower.
 #[derive(Debug)]
 struct Progress {
     /// The next slot to send.
@@ -70,11 +72,16 @@ impl Progress {
     fn on_response(&mut self, round: Round, through: LogIndex) {
         self.next = self.next.max(through.next());
         self.pipeline.on_acknowledged(through);
-        let expected = self.expected.take_if(|(expected, _)| round >= *expected);
-        if expected.is_some_and(|(_, slot)| through < slot) {
-            self.next = through.next();
-            self.previously_sent = through;
-            self.pipeline.become_probe();
+
+        if let Some((expected_round, expected_slot)) = self.expected
+            && round >= expected_round
+        {
+            self.expected = None;
+            if through < expected_slot {
+                self.next = through.next();
+                self.previously_sent = through;
+                self.pipeline.become_probe();
+            }
         }
     }
 
@@ -92,35 +99,41 @@ impl<C: Command> Paxos<C> {
     pub(super) fn become_leader(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let promises = std::mem::take(&mut self.promises);
         self.change_role(RoleEvent::ElectionWon, ctx);
+
+        // The leader inherits all slots up to the last one that any promise reports.
         let chosen = self.chosen.get();
-        let reported = promises.values().filter_map(|accepted| accepted.keys().next_back());
-        let last_inherited = reported.copied().max().unwrap_or(chosen).max(chosen);
-        let proposer = |slot: Option<LogIndex>| {
+        let last_slots = promises.values().filter_map(|accepted| accepted.keys().next_back());
+        let last_inherited = last_slots.copied().fold(chosen, Ord::max);
+
+        // A proposer gets the proposals that the promises report for its slot. `None` stands for
+        // any later slot, for which they report nothing.
+        let proposer_for = |slot: Option<LogIndex>| {
             let mut proposer = Proposer::new((self.rules.acceptors)(ctx.cluster_size()));
             for (&node, accepted) in &promises {
                 proposer.on_promise(node, slot.and_then(|slot| accepted.get(&slot)));
             }
             proposer
         };
-        let slots = (chosen.0 + 1..=last_inherited.0).map(LogIndex);
-        let proposers: Vec<_> = slots.map(|slot| proposer(Some(slot))).collect();
+        let inherited_slots = (chosen.0 + 1..=last_inherited.0).map(LogIndex);
+        let inherited: Vec<_> = inherited_slots.map(|slot| proposer_for(Some(slot))).collect();
+
+        let window = self.me.options.window;
         self.leader = Some(LeaderState {
-            free_proposer: proposer(None),
+            free_proposer: proposer_for(None),
             proposers: SortedMap::new(),
             last: chosen,
             last_inherited,
             proof: LeadershipProof::new(ctx.now()),
-            followers: ctx
-                .peers()
-                .map(|peer| (peer, Progress::new(chosen, self.me.options.window)))
-                .collect(),
+            followers: ctx.peers().map(|peer| (peer, Progress::new(chosen, window))).collect(),
         });
         self.announce(ctx);
         ctx.cover("paxos.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
+
         let no_op = || Payload::new(EntryContent::NoOp);
-        self.propose(proposers.into_iter().map(|proposer| (proposer, no_op())).collect(), ctx)?;
+        let proposals = inherited.into_iter().map(|proposer| (proposer, no_op())).collect();
+        self.propose(proposals, ctx)?;
         self.send_heartbeats(ctx)
     }
 
@@ -133,6 +146,7 @@ impl<C: Command> Paxos<C> {
         let Some(leader) = &self.leader else { return Ok(None) };
         let position =
             Position { generation: self.current_generation(), index: leader.last.next() };
+
         let payloads =
             commands.into_iter().map(|command| Payload::new(EntryContent::Command(command)));
         let proposals = payloads.map(|payload| (leader.free_proposer.clone(), payload)).collect();
@@ -150,11 +164,13 @@ impl<C: Command> Paxos<C> {
         let ballot = self.acceptors.promised();
         let leader = self.leader.as_mut().expect("only a leader proposes");
         let first = leader.last.next();
+
         let mut values = Vec::with_capacity(proposals.len());
         for (proposer, fallback) in proposals {
-            let mut is_free = false;
+            // P2c: propose the accepted value with the highest ballot, if the promises report any.
+            let mut uses_fallback = false;
             let mut use_fallback = || {
-                is_free = true;
+                uses_fallback = true;
                 fallback.clone()
             };
             let value = match self.rules.on_accepted_value {
@@ -163,20 +179,22 @@ impl<C: Command> Paxos<C> {
                 }
                 OnAcceptedValue::ProposeOwn => use_fallback(),
             };
+
             leader.last = leader.last.next();
             leader.proposers.insert(leader.last, proposer);
             if value == fallback {
-                let (instance, value) = (leader.last.0, value.digest());
-                ctx.claim(Agreement::Proposed { instance, value });
+                // An adopted value was claimed by the leader that proposed it first.
+                ctx.claim(Agreement::Proposed { instance: leader.last.0, value: value.digest() });
             }
             if leader.last <= leader.last_inherited {
-                ctx.cover(if is_free { "paxos.gap-filled" } else { "paxos.value-adopted" });
+                ctx.cover(if uses_fallback { "paxos.gap-filled" } else { "paxos.value-adopted" });
             }
             values.push(value);
         }
         if values.is_empty() {
             return Ok(());
         }
+
         self.acceptors.accept(ballot, first, &values, ctx.machine())?;
         self.start_sync(ctx)?;
         for peer in ctx.peers() {
@@ -204,31 +222,42 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) {
         let Some(LeaderState { proof, .. }) = &self.leader else { return };
-        let (ballot, chosen) = (self.acceptors.promised(), self.chosen.get());
-        let (round, fresh_since) = (proof.round(), proof.fresh_since(to));
-        let request = AcceptRequest { ballot, round, first, values, chosen, fresh_since };
+        let request = AcceptRequest {
+            ballot: self.acceptors.promised(),
+            round: proof.round(),
+            first,
+            values,
+            chosen: self.chosen.get(),
+            fresh_since: proof.fresh_since(to),
+        };
         ctx.send(to, PaxosMessage::Accept(request));
     }
 
     /// Handles the heartbeat timer: steps down if no majority responds, or else sends heartbeats.
     pub(super) fn on_heartbeat_timer(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
-        if ctx.now().since(leader.proof.proven_at()) > self.me.options.election_timeout.1 {
+
+        let (_, timeout_max) = self.me.options.election_timeout;
+        if ctx.now().since(leader.proof.proven_at()) > timeout_max {
             ctx.cover("paxos.quorum-lost");
             self.step_down(RoleEvent::QuorumLost, ctx);
             return Ok(());
         }
+
         let round = leader.proof.round().next();
         for follower in leader.followers.values_mut() {
             follower.expect_ack(round);
         }
+
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         self.send_heartbeats(ctx)
     }
 
+    /// Starts a heartbeat round: sends each follower an accept request without values.
     pub(super) fn send_heartbeats(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         leader.proof.start_round(ctx.now());
+
         let next = leader.last.next();
         for peer in ctx.peers() {
             self.send_values(peer, next, Rc::from([]), ctx);
@@ -236,6 +265,7 @@ impl<C: Command> Paxos<C> {
         self.advance_reads(ctx)
     }
 
+    /// Handles phase 2b of a follower: counts its acceptances, and sends it the next values.
     pub(super) fn on_accept_response(
         &mut self,
         from: NodeId,
@@ -246,13 +276,12 @@ impl<C: Command> Paxos<C> {
         if ballot != self.acceptors.promised() {
             return Ok(()); // a response to an earlier leader
         }
+
         let Some(leader) = &mut self.leader else { return Ok(()) };
         leader.proof.on_response(from, round, sent);
-        leader
-            .followers
-            .get_mut(&from)
-            .expect("every peer is a follower")
-            .on_response(round, through);
+        let follower = leader.followers.get_mut(&from).expect("every peer is a follower");
+        follower.on_response(round, through);
+
         self.on_accepted(from, through, ctx);
         self.send_missing(from, ctx);
         self.advance_reads(ctx)
@@ -262,10 +291,11 @@ impl<C: Command> Paxos<C> {
     /// chosen.
     pub(super) fn on_accepted(&mut self, node: NodeId, through: LogIndex, ctx: &mut Ctx<'_, C>) {
         let Some(leader) = &mut self.leader else { return };
-        for (_, proposer) in leader.proposers.iter_mut().take_while(|(index, _)| **index <= through)
-        {
+        for (_, proposer) in leader.proposers.iter_mut().take_while(|(slot, _)| **slot <= through) {
             proposer.on_accepted(node);
         }
+
+        // Slots are learned in sequence, up to the first one that is not chosen.
         let mut chosen = self.chosen.get();
         while leader.proposers.get(&chosen.next()).is_some_and(Proposer::is_chosen) {
             chosen = chosen.next();
@@ -283,6 +313,7 @@ impl<C: Command> Paxos<C> {
             if first > leader.last || !follower.pipeline.has_room() {
                 return;
             }
+
             if self.acceptors.has_all_from(first) {
                 let values: Vec<_> =
                     self.acceptors.values_from(first).take(self.me.options.batch_max).collect();
@@ -292,11 +323,9 @@ impl<C: Command> Paxos<C> {
                 let HostSnapshot { slot, bytes: state } =
                     self.snapshot.clone().expect("a snapshot covers discarded slots");
                 follower.on_sent(slot);
-                let (ballot, round) = (self.acceptors.promised(), leader.proof.round());
-                ctx.send(
-                    to,
-                    PaxosMessage::Snapshot(SnapshotRequest { ballot, round, slot, state }),
-                );
+                let ballot = self.acceptors.promised();
+                let request = SnapshotRequest { ballot, round: leader.proof.round(), slot, state };
+                ctx.send(to, PaxosMessage::Snapshot(request));
             }
         }
     }
@@ -309,9 +338,11 @@ impl<C: Command> Paxos<C> {
             self.me.forward_read(read, ctx);
             return Ok(());
         };
-        let index =
-            (self.rules.read_index)(self.chosen.get().max(leader.last_inherited), leader.last);
-        if leader.proof.add_read(index, read) { self.send_heartbeats(ctx) } else { Ok(()) }
+
+        let maybe_chosen = self.chosen.get().max(leader.last_inherited);
+        let index = (self.rules.read_index)(maybe_chosen, leader.last);
+        let wants_round = leader.proof.add_read(index, read);
+        if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
     /// Answers the reads whose round a majority has acknowledged, and starts the next round if
@@ -321,16 +352,20 @@ impl<C: Command> Paxos<C> {
         let Some(LeaderState { proof, last_inherited, .. }) = &mut self.leader else {
             return Ok(());
         };
+
+        // Find the highest round that a quorum has acknowledged.
         let me = self.me.id;
         let acked = |node| if node == me { proof.round() } else { proof.acked_round(node) };
         let mut rounds: Vec<Round> = ctx.nodes().map(acked).collect();
         rounds.sort_unstable();
         let proven = rounds[rounds.len() - quorum];
+
         let is_current = self.chosen.get() >= *last_inherited;
         let wants_round = self.me.serve_reads(proof, proven, is_current, ctx);
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
+    /// Stops being a leader or a candidate, and waits for the next election.
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.change_role(event, ctx);
         self.me.reset_election_timer(ctx);

@@ -126,7 +126,10 @@ impl<C> ReadIndexMessage for PaxosMessage<C> {
     }
 }
 
+/// The simulated size of a message without its values or its snapshot.
 const HEADER_BYTES: usize = 48;
+/// The simulated size of a proposal in a promise, without its value.
+const PROPOSAL_HEADER_BYTES: usize = 24;
 
 impl<C: Command> node::Message for PaxosMessage<C> {
     fn kind(&self) -> &'static str {
@@ -147,9 +150,10 @@ impl<C: Command> node::Message for PaxosMessage<C> {
     fn size(&self) -> usize {
         let content = match self {
             Self::Accept(request) => request.values.iter().map(|value| value.bytes().len()).sum(),
-            Self::Promise { accepted, .. } => {
-                accepted.values().map(|proposal| 24 + proposal.value.bytes().len()).sum()
-            }
+            Self::Promise { accepted, .. } => accepted
+                .values()
+                .map(|proposal| PROPOSAL_HEADER_BYTES + proposal.value.bytes().len())
+                .sum(),
             Self::Snapshot(snapshot) => snapshot.state.len(),
             _ => 0,
         };

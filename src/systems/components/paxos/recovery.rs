@@ -32,18 +32,23 @@ pub(super) fn start<C: Command>(
 ) -> Result<Paxos<C>, DiskError> {
     let PaxosSettings { options, rules } = settings.clone();
     let incarnation = ctx.random().word();
+
     let storage = rules.log.storage_options(options.directory.clone(), options.segment_bytes);
     let storage = StorageOptions { hard_state: rules.promise_writes, ..storage };
     let start = StorageStart::new(ctx.machine(), retries);
     let opened = Storage::open(&mut ctx.disk(), storage, start)?;
-    let is_sound = opened.condition == StorageCondition::Sound;
-    let recovered = is_sound.then(|| Acceptors::recover(opened, ctx.cluster_size())).flatten();
+    let recovered = match opened.condition {
+        StorageCondition::Sound => Acceptors::recover(opened, ctx.cluster_size()),
+        _ => None,
+    };
     let Some((acceptors, snapshot)) = recovered else {
         ctx.stop("its disk lost what it had promised");
         return Err(DiskError::NotFound);
     };
-    let chosen = snapshot.as_ref().map_or(LogIndex(0), |state| state.slot);
-    let state = snapshot.as_ref().map(|state| (chosen, state.bytes.clone()));
+
+    // Only the slots in the snapshot are known to be chosen.
+    let chosen = snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.slot);
+    let state = snapshot.as_ref().map(|snapshot| (chosen, snapshot.bytes.clone()));
     let mut paxos = Paxos {
         me: Participant::new(ctx.id(), incarnation, options, random_timeout, state),
         highest_ballot: acceptors.promised(),
@@ -56,12 +61,14 @@ pub(super) fn start<C: Command>(
         pending_promises: Vec::new(),
         rules,
     };
+
     let mut digest = 0;
     if let Some(snapshot) = &paxos.snapshot {
         digest = Digest::of(&snapshot.bytes[..]);
         ctx.claim(paxos.snapshot_claim(snapshot));
     }
     ctx.claim(Claim::Recovered { last: chosen, applied: chosen, state: digest });
+
     paxos.announce(ctx);
     paxos.me.start_election_timer(ctx);
     set_write_back_timer(&[paxos.rules.log.writes, paxos.rules.promise_writes], ctx);
