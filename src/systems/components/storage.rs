@@ -184,7 +184,8 @@ pub struct StorageStart {
 impl StorageStart {
     /// The current start of the node.
     pub fn new(machine: &mut Machine<'_>, retries: ReadRetries) -> Self {
-        let (high, low) = (machine.random().word(), machine.random().word());
+        let high = machine.random().word();
+        let low = machine.random().word();
         let entropy = u128::from(high) << 64 | u128::from(low);
         Self { is_first: machine.is_first_start(), entropy, retries }
     }
@@ -227,12 +228,15 @@ pub struct OpenedStorage {
 pub struct Storage {
     options: StorageOptions,
     start: StorageStart,
+    /// The number of logs created since the start. It makes their ids differ.
     logs_created: u128,
     superblock: Option<SuperblockFile>,
     /// `None` while a damaged store needs a reset.
     log: Option<SegmentFiles>,
+    /// The last entry that the newest snapshot covers.
     snapshot: Boundary,
     low_water_mark: LowWaterMark,
+    /// The first fatal disk error, which all later operations return.
     poisoned_by: Option<DiskError>,
 }
 
@@ -253,8 +257,12 @@ impl Storage {
 
     /// Closes all files.
     pub fn close(self, disk: &mut Disk<'_>) {
-        self.log.into_iter().for_each(|log| log.close(disk));
-        self.superblock.into_iter().for_each(|superblock| superblock.close(disk));
+        if let Some(log) = self.log {
+            log.close(disk);
+        }
+        if let Some(superblock) = self.superblock {
+            superblock.close(disk);
+        }
     }
 
     /// Appends records to the cached log. Do not acknowledge them before a sync.
@@ -268,6 +276,8 @@ impl Storage {
     /// If a record does not follow the previous one.
     pub fn append(&mut self, disk: &mut Disk<'_>, records: &[LogRecord]) -> Result<(), DiskError> {
         self.check_poisoned()?;
+
+        // A full disk or a failed write leaves the log intact, so they do not poison the store.
         let result = self.log_mut().append(disk, records);
         if result == Err(DiskError::Full) {
             self.note_disk_full(disk);
@@ -275,6 +285,7 @@ impl Storage {
         if let Err(DiskError::Full | DiskError::Write) = result {
             return result;
         }
+
         let result = result.and_then(|()| match self.options.discard {
             DiscardRule::LowWaterMark | DiscardRule::Never => Ok(()),
             DiscardRule::Rotation => self.rotate(disk),
@@ -343,6 +354,7 @@ impl Storage {
         if from > self.last_index() {
             return Ok(());
         }
+
         let result = self.truncate(disk, from);
         self.poison_on_error(result)
     }
@@ -370,10 +382,13 @@ impl Storage {
         hard_state: HardState,
     ) -> Result<(), DiskError> {
         self.check_poisoned()?;
-        let (policy, durable) = (self.options.hard_state, self.log_mut().durable());
+
+        let policy = self.options.hard_state;
+        let durable = self.log_mut().durable();
         let superblock = self.superblock_mut();
         let saved = superblock.current.hard_state;
         assert!(hard_state.generation >= saved.generation, "generations never decrease");
+
         superblock.current.hard_state = hard_state;
         superblock.current.durable = durable;
         let result = match policy {
@@ -435,10 +450,12 @@ impl Storage {
         self.superblock.as_mut().expect("a damaged store is reset before use")
     }
 
+    /// Returns the error that has poisoned the store, if there is one.
     fn check_poisoned(&self) -> Result<(), DiskError> {
         self.poisoned_by.map_or(Ok(()), Err)
     }
 
+    /// Passes `result` on. If it is an error, all later operations fail too.
     fn poison_on_error<T>(&mut self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = result {
             self.poisoned_by.get_or_insert(error);

@@ -35,6 +35,7 @@ impl Storage {
         if snapshot.index <= self.snapshot.index {
             return Ok(());
         }
+
         self.write_snapshot(disk, snapshot)?;
         let published = self.publish_snapshot(disk, snapshot);
         self.poison_on_error(published)
@@ -57,6 +58,7 @@ impl Storage {
         if snapshot.index <= self.snapshot.index {
             return Ok(());
         }
+
         self.write_snapshot(disk, snapshot)?;
         let result = self.publish_and_replace_log(disk, snapshot);
         self.poison_on_error(result)?;
@@ -66,10 +68,12 @@ impl Storage {
 
     /// Deletes all but the latest segments, even without a snapshot.
     pub(super) fn rotate(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        let (before, covered) = (self.boundary().index, self.snapshot.index);
+        let deleted_before = self.boundary().index;
+        let covered = self.snapshot.index;
         self.log_mut().rotate(disk)?;
+
         let deleted = self.boundary().index;
-        if deleted > before.max(covered) {
+        if deleted > deleted_before.max(covered) {
             disk.note(|| {
                 Note::from(format!("deletes its log through {deleted}"))
                     .contradicted_by(format!("its snapshot covers only {covered}"))
@@ -82,9 +86,11 @@ impl Storage {
     /// without segments or without a low-water mark, the note mentions it, because the missing
     /// pattern would have let the node delete that part.
     pub(super) fn note_disk_full(&self, disk: &mut Disk<'_>) {
-        let (covered, first_index) = (self.snapshot.index, self.first_index());
+        let covered = self.snapshot.index;
+        let first_index = self.first_index();
         let can_discard =
             self.options.segment_bytes < u64::MAX && self.options.discard != DiscardRule::Never;
+
         disk.note(|| {
             let contradicted_by = if covered < first_index || can_discard {
                 String::new()
@@ -97,6 +103,8 @@ impl Storage {
         });
     }
 
+    /// Writes a snapshot under its temporary name. A full disk or a failed write changes nothing,
+    /// so it does not poison the store.
     fn write_snapshot(
         &mut self,
         disk: &mut Disk<'_>,
@@ -109,6 +117,7 @@ impl Storage {
         }
     }
 
+    /// Makes the written snapshot the current one.
     fn publish_snapshot(
         &mut self,
         disk: &mut Disk<'_>,
@@ -144,6 +153,7 @@ impl Storage {
         through: LogIndex,
     ) -> Result<u64, DiskError> {
         self.check_poisoned()?;
+
         let count = match self.options.discard {
             DiscardRule::LowWaterMark => {
                 let requested =
@@ -152,6 +162,7 @@ impl Storage {
             }
             DiscardRule::Rotation | DiscardRule::Never => 0, // `append` rotates the log
         };
+
         let result = self.log_mut().discard(disk, count);
         self.poison_on_error(result)?;
         Ok(count as u64)
@@ -173,6 +184,7 @@ impl Storage {
         if self.superblock.is_none() {
             self.superblock = Some(recovery::format(disk, &self.options.directory)?);
         }
+
         self.superblock_mut().current.hard_state.voting_rights = VotingRights::Rejoining;
         self.snapshot = Boundary::default();
         self.begin_log(disk, Boundary::default())
@@ -197,9 +209,11 @@ impl Storage {
         if let Some(log) = self.log.take() {
             log.close(disk);
         }
+
         let superblock = self.superblock_mut().current;
         let directory = self.options.directory.clone();
         recovery::delete_log_files(disk, &directory, superblock.origin.index)?;
+
         let layout = LogLayout { directory, segment_bytes: self.options.segment_bytes };
         self.log = Some(SegmentFiles::create(disk, layout, superblock.log, superblock.origin)?);
         self.low_water_mark = LowWaterMark::default();

@@ -58,22 +58,30 @@ const SCRIPT: &[StoreCall] = &[
     StoreCall::Sync,
 ];
 
+/// The expected content of the store.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct StoreModel {
+    /// The generation of each record, by index.
     generations: SortedMap<u64, u64>,
+    /// The last index of the log.
     last: u64,
+    /// The last index that must be durable.
     synced: u64,
+    /// The index and the generation of the snapshot; zeros if there is none.
     snapshot: (u64, u64),
+    /// The generation in the hard state.
     vote: u64,
 }
 
 impl StoreModel {
+    /// The content after this call.
     fn after(&self, step: StoreCall) -> Self {
         let mut next = self.clone();
         match step {
             StoreCall::Append { count, generation } => {
-                next.generations
-                    .extend((self.last + 1..=self.last + count).map(|i| (i, generation)));
+                for index in self.last + 1..=self.last + count {
+                    next.generations.insert(index, generation);
+                }
                 next.last += count;
             }
             StoreCall::Sync => next.synced = self.last,
@@ -88,7 +96,8 @@ impl StoreModel {
                 next.snapshot = (index, generation);
                 if self.generations.get(&index) != Some(&generation) {
                     next.generations.clear();
-                    (next.last, next.synced) = (index, index);
+                    next.last = index;
+                    next.synced = index;
                 }
             }
             StoreCall::Discard => {}
@@ -120,10 +129,12 @@ fn options() -> StorageOptions {
     StorageOptions { segment_bytes: 1024, ..StorageOptions::default() }
 }
 
+/// Makes one call of the script. `model` is the content of the store before it.
 fn call(
     disk: &mut Disk<'_>,
     storage: &mut Storage,
-    (step, model): (StoreCall, &StoreModel),
+    step: StoreCall,
+    model: &StoreModel,
 ) -> Result<(), DiskError> {
     match step {
         StoreCall::Append { count, generation } => {
@@ -144,11 +155,12 @@ fn call(
     }
 }
 
-const FIRST: StorageStart =
+const FIRST_START: StorageStart =
     StorageStart { is_first: true, entropy: 1 << 64, retries: ReadRetries::Left };
-const AGAIN: StorageStart =
+const RESTART: StorageStart =
     StorageStart { is_first: false, entropy: 2 << 64, retries: ReadRetries::Left };
 
+/// The content of the store before and after an interrupted call.
 struct AllowedStates {
     before: StoreModel,
     after: StoreModel,
@@ -160,13 +172,14 @@ struct AllowedStates {
 /// completes.
 fn run(machine: &mut TestMachine) -> Option<AllowedStates> {
     let mut model = StoreModel::default();
-    let Ok(opened) = open(machine, FIRST) else {
+    let Ok(opened) = open(machine, FIRST_START) else {
         return Some(AllowedStates { before: model.clone(), after: model, is_unformatted: true });
     };
+
     let mut storage = opened.storage;
     for &step in SCRIPT {
         let after = model.after(step);
-        if machine.with(|disk| call(disk, &mut storage, (step, &model))).is_err() {
+        if machine.with(|disk| call(disk, &mut storage, step, &model)).is_err() {
             return Some(AllowedStates { before: model, after, is_unformatted: false });
         }
         assert_eq!(storage.last_index(), LogIndex(after.last), "{step:?}");
@@ -176,27 +189,38 @@ fn run(machine: &mut TestMachine) -> Option<AllowedStates> {
 }
 
 impl AllowedStates {
+    /// Asserts that the recovered store is in one of the two states.
     fn check(&self, opened: &OpenedStorage, context: &str) {
         if self.is_unformatted && matches!(opened.condition, StorageCondition::Amnesia(_)) {
             return;
         }
         assert_eq!(opened.condition, StorageCondition::Sound, "{context}");
+
         let votes = [self.before.vote, self.after.vote].map(hard_state);
         assert!(votes.contains(&opened.hard_state), "{context}: {:?}", opened.hard_state);
+
         let snapshots = [self.before.snapshot, self.after.snapshot];
-        let taken = opened.snapshot.as_ref().map_or((0, 0), |s| (s.index.0, s.generation.0));
+        let taken =
+            opened.snapshot.as_ref().map_or((0, 0), |found| (found.index.0, found.generation.0));
         assert!(snapshots.contains(&taken), "{context}: {taken:?}");
         assert!(taken == (0, 0) || opened.snapshot == Some(snapshot(taken)), "{context}");
-        assert!(opened.boundary.index.0 <= taken.0, "{context}: first index behind the snapshot");
+
+        // The log continues the snapshot, and has only records of one of the two states.
+        let (covered, _) = taken;
+        let boundary = opened.boundary.index.0;
+        assert!(boundary <= covered, "{context}: first index behind the snapshot");
         let is_prefix_of = |model: &StoreModel| {
-            let found = (opened.boundary.index.0 + 1..).zip(&opened.records);
-            found.map(|(index, found)| (model.generations.get(&index), found, index)).all(
-                |(expected, found, index)| expected.is_some_and(|&g| *found == record(index, g)),
-            )
+            (boundary + 1..).zip(&opened.records).all(|(index, found)| {
+                let expected = model.generations.get(&index);
+                expected.is_some_and(|&generation| *found == record(index, generation))
+            })
         };
         assert!(is_prefix_of(&self.before) || is_prefix_of(&self.after), "{context}");
-        let last = opened.boundary.index.0 + opened.records.len() as u64;
-        assert!(last.max(taken.0) >= self.before.synced.min(self.after.last), "{context}: {last}");
+
+        // No synced record is lost, unless the interrupted call removes it.
+        let last = boundary + opened.records.len() as u64;
+        let must_survive = self.before.synced.min(self.after.last);
+        assert!(last.max(covered) >= must_survive, "{context}: {last}");
         assert_eq!(opened.storage.last_index(), LogIndex(last), "{context}");
     }
 }
@@ -208,25 +232,28 @@ fn recovered(opened: &OpenedStorage) -> impl PartialEq + std::fmt::Debug + use<>
 
 /// Opens the store after a failure, and checks that its state is allowed, durable and usable.
 fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &str) {
-    let opened = open(machine, AGAIN).expect("the disk works");
+    let opened = open(machine, RESTART).expect("the disk works");
     allowed.check(&opened, context);
+
     machine.disk.fail(UnsyncedFate::Lost);
-    let again = open(machine, AGAIN).expect("the disk works");
+    let again = open(machine, RESTART).expect("the disk works");
     if opened.condition != StorageCondition::Sound {
         assert_ne!(again.condition, StorageCondition::Sound, "{context}");
         return;
     }
     assert_eq!(recovered(&again), recovered(&opened), "{context}: recovered data must be durable");
+
     let mut storage = again.storage;
     let next = record(storage.last_index().0 + 1, 9);
     machine.with(|disk| storage.append(disk, std::slice::from_ref(&next))).expect("it works");
     machine.with(|disk| storage.sync(disk)).expect("it works");
     machine.disk.fail(UnsyncedFate::Lost);
-    let last = open(machine, AGAIN).expect("the disk works").records.pop();
+    let last = open(machine, RESTART).expect("the disk works").records.pop();
     assert_eq!(last, Some(next), "{context}: the store accepts records");
 }
 
-fn fates(stream: &mut Stream, visit: &mut dyn FnMut(UnsyncedFate<'_>, &str)) {
+/// Calls `visit` with each kind of failure, and its description.
+fn for_each_failure(stream: &mut Stream, visit: &mut dyn FnMut(UnsyncedFate<'_>, &str)) {
     visit(UnsyncedFate::StaysCached, "the process dies");
     visit(UnsyncedFate::StaysUnwritten, "the process dies after a failed sync");
     visit(UnsyncedFate::Lost, "nothing unsynced survives");
@@ -244,10 +271,11 @@ fn a_power_failure_at_any_operation_loses_no_durable_data() {
         let mut machine = TestMachine::new();
         machine.disk.operations_max = Some(operations);
         let Some(allowed) = run(&mut machine) else { break };
+
         let disk = machine.disk.clone();
-        fates(&mut stream, &mut |fate, name| {
+        for_each_failure(&mut stream, &mut |failure, name| {
             machine.disk = disk.clone();
-            machine.disk.fail(fate);
+            machine.disk.fail(failure);
             check_recovery(&mut machine, &allowed, &format!("operation {operations}, {name}"));
         });
         operations += 1;
@@ -262,15 +290,16 @@ fn an_interrupted_first_start_is_repeated() {
     for operations in 0.. {
         let mut machine = TestMachine::new();
         machine.disk.operations_max = Some(operations);
-        if open(&mut machine, FIRST).is_ok() {
+        if open(&mut machine, FIRST_START).is_ok() {
             assert!(operations > 5, "a first start has {operations} disk operations");
             return;
         }
+
         let disk = machine.disk.clone();
-        fates(&mut stream, &mut |fate, name| {
+        for_each_failure(&mut stream, &mut |failure, name| {
             machine.disk = disk.clone();
-            machine.disk.fail(fate);
-            let again = StorageStart { entropy: 3 << 64, ..FIRST };
+            machine.disk.fail(failure);
+            let again = StorageStart { entropy: 3 << 64, ..FIRST_START };
             let opened = open(&mut machine, again).expect("the disk works");
             assert_eq!(opened.condition, StorageCondition::Sound, "operation {operations}, {name}");
         });
@@ -284,16 +313,19 @@ fn an_interrupted_recovery_is_repeated() {
         let mut machine = TestMachine::new();
         machine.disk.operations_max = Some(operations);
         let Some(allowed) = run(&mut machine) else { return };
+
         let mut unwritten = machine.disk.clone();
         unwritten.fail(UnsyncedFate::StaysUnwritten);
         machine.disk.fail(UnsyncedFate::Random(&mut stream));
+
         for disk in [machine.disk.clone(), unwritten] {
             for more in 0.. {
                 machine.disk = disk.clone();
                 machine.disk.operations_max = Some(machine.disk.operations + more);
-                if open(&mut machine, AGAIN).is_ok() {
+                if open(&mut machine, RESTART).is_ok() {
                     break;
                 }
+
                 machine.disk.fail(UnsyncedFate::Random(&mut stream));
                 let context =
                     format!("operation {operations}, then operation {more} of the recovery");
@@ -311,18 +343,21 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
         let names = machine.disk.files();
         let newest = names.iter().rfind(|name| name.starts_with("data/0"));
         machine.disk.damage(newest.expect("there is a log"), |bytes| bytes[20] ^= 1);
-        let damaged = open(&mut machine, AGAIN).expect("the disk works");
+
+        let damaged = open(&mut machine, RESTART).expect("the disk works");
         assert!(
             matches!(damaged.condition, StorageCondition::Damaged(_)),
             "{:?}",
             damaged.condition
         );
         assert_eq!(damaged.hard_state, hard_state(4), "the hard state is not damaged");
+
         machine.disk.operations_max = Some(machine.disk.operations + operations);
         let mut storage = damaged.storage;
         let result = machine.with(|disk| storage.reset(disk));
         machine.disk.fail(UnsyncedFate::Lost);
-        let again = open(&mut machine, AGAIN).expect("the disk works");
+
+        let again = open(&mut machine, RESTART).expect("the disk works");
         assert_ne!(again.condition, StorageCondition::Sound, "operation {operations}");
         assert_eq!(again.hard_state.generation, Generation(4), "operation {operations}");
         if result.is_ok() {
@@ -347,7 +382,7 @@ mod simulated {
     use super::*;
 
     fn disk(seed: u64) -> SimulatedDisk {
-        let microseconds = |n| Distribution::Constant(Duration::from_micros(n));
+        let microseconds = |count| Distribution::Constant(Duration::from_micros(count));
         let options = DiskOptions {
             access: microseconds(2),
             sync: microseconds(10),
@@ -364,15 +399,17 @@ mod simulated {
         disk.begin_handler();
         let mut model = StoreModel::default();
         let mut steps = Vec::new();
+
         let mut view = Disk::new(disk, &mut effects);
-        let opened = Storage::open(&mut view, options(), FIRST).expect("the disk works");
+        let opened = Storage::open(&mut view, options(), FIRST_START).expect("the disk works");
         let mut storage = opened.storage;
         let unformatted =
             AllowedStates { before: model.clone(), after: model.clone(), is_unformatted: true };
         steps.push((effects.now, unformatted));
+
         for &step in SCRIPT {
             let mut view = Disk::new(disk, &mut effects);
-            call(&mut view, &mut storage, (step, &model)).expect("the disk works");
+            call(&mut view, &mut storage, step, &model).expect("the disk works");
             let after = model.after(step);
             let allowed =
                 AllowedStates { before: model, after: after.clone(), is_unformatted: false };
@@ -386,25 +423,29 @@ mod simulated {
         let mut effects = Effects { now: at, ..Effects::default() };
         disk.begin_handler();
         let mut view = Disk::new(disk, &mut effects);
-        Storage::open(&mut view, options(), AGAIN).expect("the disk works")
+        Storage::open(&mut view, options(), RESTART).expect("the disk works")
     }
 
     #[test]
     fn a_power_failure_during_a_handler_loses_no_durable_data() {
-        let times = run(&mut disk(0)).1;
+        let (_, times) = run(&mut disk(0));
         assert!(times.len() > 150, "there are {} operations", times.len());
         let later = *times.last().expect("there are operations") + Duration::from_secs(1);
+
         for (number, time) in times.into_iter().enumerate() {
             for at in [time, time + Duration::from_micros(1)] {
                 let mut disk = disk(number as u64);
-                let steps = run(&mut disk).0;
+                let (steps, _) = run(&mut disk);
+
                 // A call that ended exactly at the power failure is durable, and the next one had
                 // started.
                 let interrupted = steps.into_iter().find(|(ended, _)| *ended > at);
                 let Some((_, allowed)) = interrupted else { return };
+
                 disk.power_failure(at);
                 let opened = reopen(&mut disk, later);
                 allowed.check(&opened, &format!("power fails at {at}"));
+
                 disk.power_failure(later + Duration::from_secs(1));
                 let again = reopen(&mut disk, later + Duration::from_secs(2));
                 if opened.condition == StorageCondition::Sound {

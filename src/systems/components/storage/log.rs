@@ -15,6 +15,7 @@ use elara_patterns::write_ahead_log::{self, LogTail, RecordView};
 
 use crate::components::storage::LogRecord;
 
+/// The number of closed segments that rotation keeps.
 const ROTATION_KEPT_SEGMENTS: usize = 4;
 
 /// The location of a log, and the size of its segments.
@@ -31,6 +32,7 @@ impl LogLayout {
     }
 }
 
+/// Records that are encoded, but not written yet.
 #[derive(Debug, Default)]
 struct Batch {
     bytes: Vec<u8>,
@@ -67,6 +69,7 @@ impl SegmentFiles {
         let checksum = crc32c::crc32c(&id.0.to_le_bytes());
         let previous = LogTail { index: origin.index, generation: origin.generation, checksum };
         let header = SegmentHeader { log: id, number: 1, previous };
+
         let active = create_segment(disk, &layout, &header)?;
         Ok(Self::from_segments(layout, vec![Segment::new(header)], active))
     }
@@ -107,7 +110,9 @@ impl SegmentFiles {
         self.write_batch(disk)
     }
 
+    /// Adds a record to the batch.
     fn encode(&mut self, record: &LogRecord) {
+        // Each record tells recovery how many records before it were not durable yet.
         let lag = self.batch.tail.index.0 - self.durable.0;
         let view = RecordView {
             kind: record.kind,
@@ -116,10 +121,11 @@ impl SegmentFiles {
             index: record.index,
             payload: &record.payload,
         };
+
         let offset = self.log.active().bytes + self.batch.bytes.len() as u64;
         let batch = &mut self.batch;
         batch.tail = write_ahead_log::append(&mut batch.bytes, batch.tail, &view);
-        let (generation, checksum) = (batch.tail.generation, batch.tail.checksum);
+        let LogTail { generation, checksum, .. } = batch.tail;
         batch.slots.push(RecordSlot { offset, generation, checksum });
     }
 
@@ -130,19 +136,23 @@ impl SegmentFiles {
             let Batch { bytes, slots, tail } = &mut self.batch;
             self.log.append(slots, bytes.len() as u64, *tail);
         }
+
         self.batch.bytes.clear();
         self.batch.slots.clear();
         result
     }
 
     fn try_write_batch(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        let end = self.log.active().bytes;
         if self.batch.bytes.is_empty() {
             return Ok(());
         }
+
+        let end = self.log.active().bytes;
         if self.has_garbage {
             disk.set_len(self.active, end)?;
         }
+
+        // The flag stays set if the write fails.
         self.has_garbage = true;
         disk.write(self.active, end, &self.batch.bytes)?;
         self.has_garbage = false;
@@ -154,6 +164,7 @@ impl SegmentFiles {
     fn roll(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         assert!(self.batch.bytes.is_empty(), "a record never spans segments");
         self.sync(disk)?;
+
         let file = create_segment(disk, &self.layout, &self.log.next_header())?;
         self.log.roll();
         disk.close(self.active);
@@ -186,6 +197,7 @@ impl SegmentFiles {
         if self.durable == self.log.tail().index {
             return None;
         }
+
         let ticket = disk.start_sync(self.active);
         self.syncing.push((ticket, self.log.tail().index));
         Some(ticket)
@@ -215,15 +227,19 @@ impl SegmentFiles {
             disk.remove(&self.layout.path(segment.first()))?;
             disk.sync_directory(&self.layout.directory)?;
         }
+
+        // The last remaining segment becomes the active one.
         let segment = self.log.active();
         if !removed.is_empty() {
             disk.close(self.active);
             self.active = disk.open(&self.layout.path(segment.first()), OpenMode::Existing)?;
         }
+
         disk.set_len(self.active, segment.bytes)?;
         self.sync_active(disk)?;
         self.has_garbage = false;
         self.durable = self.log.tail().index;
+
         // A sync that started before the truncation must not count for records appended after it.
         for (_, index) in &mut self.syncing {
             *index = (*index).min(self.log.tail().index);
@@ -239,6 +255,7 @@ impl SegmentFiles {
         if count == 0 {
             return Ok(());
         }
+
         for segment in self.log.discard(count) {
             disk.remove(&self.layout.path(segment.first()))?;
         }
@@ -250,7 +267,8 @@ impl SegmentFiles {
     /// Deletes the oldest segments until [`ROTATION_KEPT_SEGMENTS`] closed ones are left: see
     /// [`DiscardRule::Rotation`](crate::components::storage::DiscardRule::Rotation).
     pub(super) fn rotate(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        self.discard(disk, self.log.segments().len().saturating_sub(1 + ROTATION_KEPT_SEGMENTS))
+        let closed = self.log.segments().len().saturating_sub(1);
+        self.discard(disk, closed.saturating_sub(ROTATION_KEPT_SEGMENTS))
     }
 
     /// The last indices of all closed segments, oldest first.
@@ -259,8 +277,10 @@ impl SegmentFiles {
         segments[..segments.len() - 1].iter().map(Segment::last)
     }
 
+    /// Describes the files, the size and the indexes of the log, for a note.
     pub(super) fn summary(&self) -> String {
-        let (first, last) = (self.boundary().index.next(), self.log.tail().index);
+        let first = self.boundary().index.next();
+        let last = self.log.tail().index;
         let bytes: u64 = self.log.segments().iter().map(|segment| segment.bytes).sum();
         let files = match self.log.segments().len() {
             1 => "one file".to_owned(),

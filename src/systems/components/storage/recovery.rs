@@ -37,6 +37,7 @@ use crate::components::storage::{
     StorageOptions, StorageStart, VotingRights, snapshots,
 };
 
+/// See [`Storage::open`].
 pub(super) fn open(
     disk: &mut Disk<'_>,
     options: StorageOptions,
@@ -53,6 +54,7 @@ pub(super) fn open(
         low_water_mark: LowWaterMark::default(),
         poisoned_by: None,
     };
+
     match stored {
         StoredSuperblock::Valid(superblock) => {
             open_existing(disk, Storage { superblock: Some(superblock), ..storage })
@@ -71,16 +73,19 @@ pub(super) fn open(
     }
 }
 
+/// Formats an unused disk.
 fn open_new(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage, DiskError> {
     storage.superblock = Some(format(disk, &storage.options.directory)?);
     storage.begin_log(disk, Boundary::default())?;
     Ok(report_recovered(disk, storage, None, Vec::new()))
 }
 
+/// Recovers the snapshot and the log of a store that has a valid superblock.
 fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage, DiskError> {
     let directory = storage.options.directory.clone();
     storage.superblock_mut().rewrite(disk)?;
     let superblock = storage.superblock_mut().current;
+
     let names = disk.list(&directory)?;
     let retries = storage.start.retries;
     let snapshot = snapshots::read_newest(disk, &directory, &names, retries)?;
@@ -88,17 +93,19 @@ fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStor
         index: snapshot.index,
         generation: snapshot.generation,
     });
+
     if superblock.stage == LogStage::Pending {
         // The creation of an empty log was interrupted. That log follows this snapshot, or starts
         // at index 1.
         if superblock.origin != Boundary::default() && superblock.origin != covered {
             return Ok(report_damage(disk, storage, "the snapshot that replaced the log is lost"));
         }
-        let snapshot = snapshot.filter(|_| covered == superblock.origin);
+        let snapshot = if covered == superblock.origin { snapshot } else { None };
         storage.snapshot = superblock.origin;
         storage.create_pending_log(disk)?;
         return Ok(report_recovered(disk, storage, snapshot, Vec::new()));
     }
+
     let Some(files) = read_segments(disk, &directory, retries)? else {
         return Ok(report_damage(disk, storage, "a segment cannot be read"));
     };
@@ -106,6 +113,7 @@ fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStor
         Ok(chain) => chain,
         Err(reason) => return Ok(report_damage(disk, storage, reason)),
     };
+
     storage.snapshot = covered;
     let records = install_chain(disk, &mut storage, chain)?;
     Ok(report_recovered(disk, storage, snapshot, records))
@@ -117,7 +125,8 @@ fn report_recovered(
     snapshot: Option<Snapshot>,
     records: Vec<LogRecord>,
 ) -> OpenedStorage {
-    let (hard_state, boundary) = (storage.hard_state(), storage.boundary());
+    let hard_state = storage.hard_state();
+    let boundary = storage.boundary();
     let condition = match hard_state.voting_rights {
         VotingRights::Full => StorageCondition::Sound,
         VotingRights::Rejoining => {
@@ -186,6 +195,7 @@ struct SegmentChain {
     bytes: Vec<u8>,
     /// The last index that the superblock or a record proves to be durable.
     known_durable: LogIndex,
+    /// How the last file ends; `None` before the first file.
     end: Option<LogEnd>,
     /// Files that are not in the chain and can be deleted.
     obsolete: Vec<String>,
@@ -242,10 +252,12 @@ fn link_segments(
     covered: LogIndex,
 ) -> Result<SegmentChain, &'static str> {
     let mut chain = SegmentChain { known_durable: superblock.durable, ..SegmentChain::default() };
+
     // If power failed while the last segment was created, the previous one had already been synced.
     let unfinished = files.pop_if(|last| last.is_unfinished());
     let is_last_synced = unfinished.is_some();
     chain.obsolete.extend(unfinished.map(|file| file.name));
+
     let count = files.len();
     for (index, file) in files.into_iter().enumerate() {
         let Some(header) = file.header else {
@@ -256,16 +268,19 @@ fn link_segments(
         if header.log != superblock.log {
             return Err("a segment belongs to another log");
         }
-        if !chain.segments.is_empty() || chain.end.is_some() {
-            let follows = header.follows(superblock.log, chain.tail).is_ok();
-            if !follows && header.first_index() > covered.next() {
+
+        // A break in the chain is harmless only if the snapshot covers everything before it.
+        let is_first_file = chain.segments.is_empty() && chain.end.is_none();
+        if !is_first_file && header.follows(superblock.log, chain.tail).is_err() {
+            if header.first_index() > covered.next() {
                 return Err("records are missing in the middle of the log");
             }
-            if !follows {
-                chain.drop_covered();
-            }
+            chain.drop_covered();
         }
+
         chain.replay(header, file.bytes);
+
+        // Only the last segment can have unsynced records, and so a torn tail.
         let may_be_torn = index + 1 == count && !is_last_synced;
         if !may_be_torn && chain.end != Some(LogEnd::Clean) {
             chain.end = Some(LogEnd::Damaged);
@@ -282,15 +297,17 @@ impl SegmentChain {
         self.records.clear();
     }
 
+    /// Adds a segment to the chain, with the valid records of its file.
     fn replay(&mut self, header: SegmentHeader, bytes: Vec<u8>) {
         let mut replay = Replay::new(&bytes[segmented_log::HEADER_BYTES..], header.previous);
         let mut segment = Segment::new(header);
         loop {
+            // The valid part of the segment ends where the next record starts.
             segment.bytes = (segmented_log::HEADER_BYTES + replay.position()) as u64;
             let Some(record) = replay.next() else { break };
-            let (offset, tail) = (segment.bytes, replay.tail());
-            let (generation, checksum) = (tail.generation, tail.checksum);
-            segment.slots.push(RecordSlot { offset, generation, checksum });
+
+            let LogTail { generation, checksum, .. } = replay.tail();
+            segment.slots.push(RecordSlot { offset: segment.bytes, generation, checksum });
             self.known_durable = self.known_durable.max(record.durable_through());
             self.records.push(LogRecord {
                 kind: record.kind,
@@ -299,6 +316,7 @@ impl SegmentChain {
                 payload: Rc::from(record.payload),
             });
         }
+
         self.segments.push(segment);
         self.tail = replay.tail();
         self.end = Some(replay.end());
@@ -330,15 +348,18 @@ fn offset_after(segment: &Segment, known_durable: LogIndex) -> u64 {
 }
 
 /// Uses the chain as the log of the store: deletes unneeded files, truncates a torn append, and
-/// makes everything durable.
+/// makes everything durable. Returns the records of the log.
 fn install_chain(
     disk: &mut Disk<'_>,
     storage: &mut Storage,
     chain: SegmentChain,
 ) -> Result<Vec<LogRecord>, DiskError> {
-    let directory = storage.options.directory.clone();
-    let layout =
-        LogLayout { directory: directory.clone(), segment_bytes: storage.options.segment_bytes };
+    let layout = LogLayout {
+        directory: storage.options.directory.clone(),
+        segment_bytes: storage.options.segment_bytes,
+    };
+    let snapshot = storage.snapshot;
+
     if let Some(LogEnd::TornTail { stranded }) = chain.end {
         disk.cover("wal.torn-tail-cut");
         let last = chain.tail.index;
@@ -349,6 +370,8 @@ fn install_chain(
             disk.cover("wal.unsynced-survived");
         }
     }
+
+    // Cut off a torn tail, and write the records again that may exist only in the cache.
     let last = chain.segments.last().expect("a valid chain has a segment");
     let active = disk.open(&layout.path(last.header.first_index()), OpenMode::Existing)?;
     disk.set_len(active, last.bytes)?;
@@ -357,25 +380,10 @@ fn install_chain(
         disk.write(active, rewrite_from, &chain.bytes[rewrite_from as usize..last.bytes as usize])?;
     }
     disk.sync(active)?;
-    let snapshot_index = storage.snapshot.index;
-    let is_older_snapshot =
-        |name: &str| snapshots::parse_index(name).is_some_and(|index| index != snapshot_index);
-    let names = disk.list(&directory)?;
-    if names.iter().any(|name| is_older_snapshot(name)) {
-        // The last process may have crashed before the name of the latest snapshot was durable.
-        disk.sync_directory(&directory)?;
-    }
-    for name in names {
-        if is_older_snapshot(&name)
-            || name == snapshots::PARTIAL_FILE
-            || chain.obsolete.contains(&name)
-        {
-            disk.remove(&format!("{directory}/{name}"))?;
-        }
-    }
-    disk.sync_directory(&directory)?;
+
+    delete_unneeded_files(disk, &layout.directory, snapshot.index, &chain.obsolete)?;
+
     let log = SegmentFiles::from_segments(layout, chain.segments, active);
-    let snapshot = storage.snapshot;
     let log_matches_snapshot = log.generation_at(snapshot.index) == Some(snapshot.generation);
     storage.log = Some(log);
     if !log_matches_snapshot && snapshot.index > LogIndex(0) {
@@ -385,11 +393,36 @@ fn install_chain(
         return Ok(Vec::new());
     }
     storage.low_water_mark.advance(snapshot.index);
+
+    // The whole log is durable now. From here on, a shorter one is damaged.
     let last_index = storage.last_index();
     let superblock = storage.superblock_mut();
     superblock.current.durable = last_index;
     superblock.write_through(disk)?;
     Ok(chain.records)
+}
+
+/// Durably deletes the `obsolete` segments, and all snapshots except the one at `keep`.
+fn delete_unneeded_files(
+    disk: &mut Disk<'_>,
+    directory: &str,
+    keep: LogIndex,
+    obsolete: &[String],
+) -> Result<(), DiskError> {
+    let is_other_snapshot =
+        |name: &str| snapshots::parse_index(name).is_some_and(|index| index != keep);
+    let names = disk.list(directory)?;
+    if names.iter().any(|name| is_other_snapshot(name)) {
+        // The last process may have crashed before the name of the latest snapshot was durable.
+        disk.sync_directory(directory)?;
+    }
+
+    for name in names {
+        if is_other_snapshot(&name) || name == snapshots::PARTIAL_FILE || obsolete.contains(&name) {
+            disk.remove(&format!("{directory}/{name}"))?;
+        }
+    }
+    disk.sync_directory(directory)
 }
 
 fn superblock_path(directory: &str) -> String {
@@ -402,11 +435,12 @@ fn is_unused(disk: &mut Disk<'_>, directory: &str) -> Result<bool, DiskError> {
         Err(DiskError::NotFound) => return Ok(true),
         names => names?,
     };
+
     for name in names {
         let is_segment = segmented_log::first_index_of(&name).is_some();
-        let bytes =
-            if is_segment { disk.read_all(&format!("{directory}/{name}"))?.len() } else { 0 };
-        if bytes > segmented_log::HEADER_BYTES || snapshots::parse_index(&name).is_some() {
+        let has_records = is_segment
+            && disk.read_all(&format!("{directory}/{name}"))?.len() > segmented_log::HEADER_BYTES;
+        if has_records || snapshots::parse_index(&name).is_some() {
             return Ok(false);
         }
     }

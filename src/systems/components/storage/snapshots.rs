@@ -17,6 +17,14 @@ const FORMAT: u32 = 1;
 const HEADER_BYTES: usize = 44;
 const PREFIX: &str = "snapshot-";
 
+// The offsets of the fields in the header, after the magic bytes.
+const FORMAT_AT: usize = 8;
+const INDEX_AT: usize = 12;
+const GENERATION_AT: usize = 20;
+const BODY_LENGTH_AT: usize = 28;
+const BODY_CHECKSUM_AT: usize = 36;
+const HEADER_CHECKSUM_AT: usize = 40;
+
 /// The temporary name of a snapshot.
 pub(super) const PARTIAL_FILE: &str = "snapshot.partial";
 
@@ -48,6 +56,7 @@ pub(super) fn publish(
     let name = file_name(index);
     disk.rename(&format!("{directory}/{PARTIAL_FILE}"), &format!("{directory}/{name}"))?;
     disk.sync_directory(directory)?;
+
     // The snapshot is durable now. If the deletion of older ones fails, `open` repeats it.
     for other in disk.list(directory).unwrap_or_default() {
         if parse_index(&other).is_some() && other != name {
@@ -101,24 +110,27 @@ fn encode(snapshot: &Snapshot) -> Vec<u8> {
     bytes.extend_from_slice(&crc32c::crc32c(&snapshot.body).to_le_bytes());
     bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
     assert_eq!(bytes.len(), HEADER_BYTES, "the header has a fixed size");
+
     bytes.extend_from_slice(&snapshot.body);
     bytes
 }
 
+/// Decodes the file of a snapshot; `None` if it is incomplete or damaged.
 fn decode(bytes: &[u8]) -> Option<Snapshot> {
     let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
     let u32_at =
         |offset: usize| u32::from_le_bytes(header[offset..offset + 4].try_into().expect("4 bytes"));
     let u64_at =
         |offset: usize| u64::from_le_bytes(header[offset..offset + 8].try_into().expect("8 bytes"));
-    let is_intact = header[..8] == MAGIC
-        && u32_at(8) == FORMAT
-        && u32_at(40) == crc32c::crc32c(&header[..40])
-        && u64_at(28) == body.len() as u64
-        && u32_at(36) == crc32c::crc32c(body);
+
+    let is_intact = header.starts_with(&MAGIC)
+        && u32_at(FORMAT_AT) == FORMAT
+        && u32_at(HEADER_CHECKSUM_AT) == crc32c::crc32c(&header[..HEADER_CHECKSUM_AT])
+        && u64_at(BODY_LENGTH_AT) == body.len() as u64
+        && u32_at(BODY_CHECKSUM_AT) == crc32c::crc32c(body);
     is_intact.then(|| Snapshot {
-        index: LogIndex(u64_at(12)),
-        generation: Generation(u64_at(20)),
+        index: LogIndex(u64_at(INDEX_AT)),
+        generation: Generation(u64_at(GENERATION_AT)),
         body: Rc::from(body),
     })
 }
@@ -144,6 +156,7 @@ mod tests {
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(decode(&bytes), None, "bit {bit}");
         }
+
         for len in 0..encoded.len() {
             assert_eq!(decode(&encoded[..len]), None, "cut at {len}");
         }

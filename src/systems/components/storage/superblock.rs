@@ -25,6 +25,20 @@ const SLOTS: usize = 2;
 const USED_BYTES: usize = 84;
 const NO_VOTE: u32 = u32::MAX;
 
+// The offsets of the fields in a sector, after the magic bytes.
+const FORMAT_AT: usize = 8;
+const VERSION_AT: usize = 12;
+const GENERATION_AT: usize = 20;
+const VOTED_FOR_AT: usize = 28;
+const VOTING_RIGHTS_AT: usize = 32;
+const STAGE_AT: usize = 33;
+const LOG_ID_AT: usize = 36;
+const ORIGIN_INDEX_AT: usize = 52;
+const ORIGIN_GENERATION_AT: usize = 60;
+const DURABLE_AT: usize = 68;
+const CHECKSUM_AT: usize = USED_BYTES - 4;
+
+/// How far the creation of a log has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LogStage {
     /// The first segment may be missing, and files of other logs may exist.
@@ -67,6 +81,7 @@ impl Superblock {
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&FORMAT.to_le_bytes());
         bytes.extend_from_slice(&self.version.to_le_bytes());
+
         bytes.extend_from_slice(&self.hard_state.generation.0.to_le_bytes());
         let voted_for = self.hard_state.voted_for.map_or(NO_VOTE, |node| node.0);
         bytes.extend_from_slice(&voted_for.to_le_bytes());
@@ -74,51 +89,64 @@ impl Superblock {
             VotingRights::Full => 0,
             VotingRights::Rejoining => 1,
         });
+
         bytes.push(match self.stage {
             LogStage::Pending => 0,
             LogStage::Created => 1,
         });
-        bytes.extend_from_slice(&[0; 2]);
+        bytes.resize(LOG_ID_AT, 0);
         bytes.extend_from_slice(&self.log.0.to_le_bytes());
         bytes.extend_from_slice(&self.origin.index.0.to_le_bytes());
         bytes.extend_from_slice(&self.origin.generation.0.to_le_bytes());
         bytes.extend_from_slice(&self.durable.0.to_le_bytes());
-        bytes.resize(USED_BYTES - 4, 0);
+
+        bytes.resize(CHECKSUM_AT, 0);
         bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
         bytes.resize(SECTOR, 0);
         bytes.try_into().expect("resized to one sector")
     }
 
+    /// Decodes one copy; `None` if it is invalid.
     fn decode(sector: &[u8]) -> Option<Self> {
-        let (covered, checksum) = sector.get(..USED_BYTES)?.split_at(USED_BYTES - 4);
-        let is_intact = crc32c::crc32c(covered).to_le_bytes() == checksum;
-        if !is_intact || covered[..8] != MAGIC || covered[8..12] != FORMAT.to_le_bytes() {
+        let (fields, checksum) = sector.get(..USED_BYTES)?.split_at(CHECKSUM_AT);
+        let u32_at = |offset: usize| {
+            u32::from_le_bytes(fields[offset..offset + 4].try_into().expect("4 bytes"))
+        };
+        let u64_at = |offset: usize| {
+            u64::from_le_bytes(fields[offset..offset + 8].try_into().expect("8 bytes"))
+        };
+
+        let is_intact = crc32c::crc32c(fields).to_le_bytes() == checksum;
+        if !is_intact || !fields.starts_with(&MAGIC) || u32_at(FORMAT_AT) != FORMAT {
             return None;
         }
-        let u64_at = |offset: usize| {
-            u64::from_le_bytes(covered[offset..offset + 8].try_into().expect("8 bytes"))
-        };
-        let voted_for = u32::from_le_bytes(covered[28..32].try_into().expect("4 bytes"));
+
         let hard_state = HardState {
-            generation: Generation(u64_at(20)),
-            voted_for: (voted_for != NO_VOTE).then_some(NodeId(voted_for)),
-            voting_rights: if covered[32] == 0 {
-                VotingRights::Full
-            } else {
-                VotingRights::Rejoining
+            generation: Generation(u64_at(GENERATION_AT)),
+            voted_for: match u32_at(VOTED_FOR_AT) {
+                NO_VOTE => None,
+                node => Some(NodeId(node)),
+            },
+            voting_rights: match fields[VOTING_RIGHTS_AT] {
+                0 => VotingRights::Full,
+                _ => VotingRights::Rejoining,
             },
         };
         Some(Self {
-            version: u64_at(12),
+            version: u64_at(VERSION_AT),
             hard_state,
-            log: LogId(u128::from(u64_at(36)) | u128::from(u64_at(44)) << 64),
-            stage: if covered[33] == 0 { LogStage::Pending } else { LogStage::Created },
-            origin: Boundary { index: LogIndex(u64_at(52)), generation: Generation(u64_at(60)) },
-            durable: LogIndex(u64_at(68)),
+            log: LogId(u128::from(u64_at(LOG_ID_AT)) | u128::from(u64_at(LOG_ID_AT + 8)) << 64),
+            stage: if fields[STAGE_AT] == 0 { LogStage::Pending } else { LogStage::Created },
+            origin: Boundary {
+                index: LogIndex(u64_at(ORIGIN_INDEX_AT)),
+                generation: Generation(u64_at(ORIGIN_GENERATION_AT)),
+            },
+            durable: LogIndex(u64_at(DURABLE_AT)),
         })
     }
 }
 
+/// The result of reading the superblock.
 pub(super) enum StoredSuperblock {
     Missing,
     /// The file has no valid copy.
@@ -157,33 +185,29 @@ impl SuperblockFile {
             Err(DiskError::NotFound) => return Ok(StoredSuperblock::Missing),
             Err(error) => return Err(error),
         };
+
         let mut newest: Option<Superblock> = None;
-        let mut unreadable = Ok(());
+        let mut first_error = None;
         for slot in 0..SLOTS {
-            let (mut valid, mut error) = (None, Ok(()));
-            for copy in 0..COPIES {
-                let mut bytes = [0; SECTOR];
-                match disk.read(file, ((slot * COPIES + copy) * SECTOR) as u64, &mut bytes) {
-                    Ok(_) => valid = valid.or(Superblock::decode(&bytes)),
-                    Err(read_error) => error = Err(read_error),
+            match read_slot(disk, file, slot) {
+                Ok(Some(found)) if newest.is_none_or(|newest| found.version >= newest.version) => {
+                    newest = Some(found);
                 }
-            }
-            newest = newest.into_iter().chain(valid).max_by_key(|superblock| superblock.version);
-            if valid.is_none() {
-                unreadable = unreadable.and(error);
+                Ok(_) => {}
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        let result = match (newest, unreadable, retries) {
-            (Some(current), Ok(()), _) => {
-                return Ok(StoredSuperblock::Valid(Self { file, current }));
-            }
-            (_, Err(error), ReadRetries::Left) => Err(error),
-            (None, Ok(()), _) | (_, Err(_), ReadRetries::Exhausted) => {
-                Ok(StoredSuperblock::Invalid)
-            }
-        };
+        if first_error.is_none()
+            && let Some(current) = newest
+        {
+            return Ok(StoredSuperblock::Valid(Self { file, current }));
+        }
+
         disk.close(file);
-        result
+        match first_error {
+            Some(error) if retries == ReadRetries::Left => Err(error),
+            _ => Ok(StoredSuperblock::Invalid),
+        }
     }
 
     /// Creates the file, without a valid copy.
@@ -207,8 +231,10 @@ impl SuperblockFile {
         self.sync(disk)
     }
 
+    /// Writes both copies of the current version to its slot.
     fn write_to_slot(&self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        let offset = self.current.version as usize % SLOTS * COPIES * SECTOR;
+        let slot = self.current.version as usize % SLOTS;
+        let offset = slot * COPIES * SECTOR;
         let mut bytes = [0; COPIES * SECTOR];
         for copy in bytes.chunks_exact_mut(SECTOR) {
             copy.copy_from_slice(&self.current.encode());
@@ -242,6 +268,30 @@ impl SuperblockFile {
     pub(super) fn mark_log_created(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         self.current.stage = LogStage::Created;
         self.write_through(disk)
+    }
+}
+
+/// Reads all copies in a slot, and returns the first valid one. A read error counts only if no copy
+/// is valid.
+fn read_slot(
+    disk: &mut Disk<'_>,
+    file: FileId,
+    slot: usize,
+) -> Result<Option<Superblock>, DiskError> {
+    let mut valid = None;
+    let mut last_error = None;
+    for copy in 0..COPIES {
+        let offset = (slot * COPIES + copy) * SECTOR;
+        let mut bytes = [0; SECTOR];
+        match disk.read(file, offset as u64, &mut bytes) {
+            Ok(_) => valid = valid.or(Superblock::decode(&bytes)),
+            Err(error) => last_error = Some(error),
+        }
+    }
+
+    match last_error {
+        Some(error) if valid.is_none() => Err(error),
+        _ => Ok(valid),
     }
 }
 

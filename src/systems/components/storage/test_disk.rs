@@ -1,6 +1,6 @@
 //! The simulated disk without latency, with controls for the tests of stores: they stop it at any
-//! operation, make one operation fail, or leave out syncs. What survives a crash or a power failure
-//! is decided by the simulated disk.
+//! operation, make one operation fail, or leave out syncs. The simulated disk decides which data
+//! survives a crash or a power failure.
 
 use std::time::Duration;
 
@@ -34,15 +34,16 @@ impl TestMachine {
     }
 
     /// Whether the coverage point was reached since the last call.
-    pub(crate) fn has_covered(&mut self, mark: &str) -> bool {
+    pub(crate) fn has_covered(&mut self, point: &str) -> bool {
         let count = self.effects.list.len();
         self.effects
             .list
-            .retain(|(_, effect)| !matches!(effect, Effect::CoveragePoint(m) if *m == mark));
+            .retain(|(_, effect)| !matches!(effect, Effect::CoveragePoint(name) if *name == point));
         self.effects.list.len() < count
     }
 }
 
+/// The effect of a crash or a power failure on data that is not synced.
 pub(crate) enum UnsyncedFate<'a> {
     /// The process crashed: the cache survives.
     StaysCached,
@@ -95,18 +96,17 @@ impl Default for TestDisk {
 }
 
 impl TestDisk {
-    pub(crate) fn fail(&mut self, fate: UnsyncedFate<'_>) {
+    /// Crashes the process, or cuts the power. Afterwards the disk works again.
+    pub(crate) fn fail(&mut self, unsynced: UnsyncedFate<'_>) {
         self.operations_max = None;
+
         let DiskOptions { survival, tearing, .. } = DiskOptions::default();
-        let (survival, tearing, seed) = match fate {
+        let (survival, tearing, seed) = match unsynced {
             UnsyncedFate::StaysCached => return self.disk.crash(NOW),
             UnsyncedFate::StaysUnwritten => {
                 for path in self.files() {
-                    let file = self
-                        .disk
-                        .open(NOW, &path, OpenMode::Existing)
-                        .result
-                        .expect("it is listed");
+                    let opened = self.disk.open(NOW, &path, OpenMode::Existing);
+                    let file = opened.result.expect("it is listed");
                     let synced = self.with_fault(failing_sync(), |disk| disk.sync(NOW, file));
                     assert_eq!(synced.result, Err(DiskError::Sync));
                 }
@@ -116,6 +116,7 @@ impl TestDisk {
             UnsyncedFate::Survives => (Probability::ALWAYS, Probability::NEVER, 0),
             UnsyncedFate::Random(stream) => (survival, tearing, stream.below(u64::MAX)),
         };
+
         self.disk.set_power_odds(survival, tearing, Stream::new(seed, Purpose::Power, 0, 0));
         self.disk.power_failure(NOW);
     }
@@ -126,6 +127,7 @@ impl TestDisk {
         let mut disk = Disk::new(&mut self.disk, &mut effects);
         let mut bytes = disk.read_all(path).expect("it is a file");
         change(&mut bytes);
+
         let file = disk.open(path, OpenMode::Existing).expect("it is a file");
         disk.write(file, 0, &bytes).expect("the disk works");
         disk.set_len(file, bytes.len() as u64).expect("the disk works");
@@ -135,8 +137,8 @@ impl TestDisk {
 
     /// The paths of all files, sorted.
     pub(crate) fn files(&mut self) -> Vec<String> {
-        let (mut files, mut paths) =
-            (Vec::new(), self.disk.list(NOW, "").result.expect("the root"));
+        let mut files = Vec::new();
+        let mut paths = self.disk.list(NOW, "").result.expect("the root");
         while let Some(path) = paths.pop() {
             match self.disk.list(NOW, &path).result {
                 Ok(names) => paths.extend(names.iter().map(|name| format!("{path}/{name}"))),
@@ -149,9 +151,11 @@ impl TestDisk {
 
     fn exists(&mut self, path: &str) -> bool {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-        self.disk.list(NOW, parent).result.is_ok_and(|names| names.iter().any(|it| it == name))
+        let listed = self.disk.list(NOW, parent).result;
+        listed.is_ok_and(|entries| entries.iter().any(|entry| entry == name))
     }
 
+    /// Calls the simulated disk with `fault` in effect.
     fn with_fault<T>(&mut self, fault: DiskFault, call: impl FnOnce(&mut SimulatedDisk) -> T) -> T {
         self.disk.begin_fault(0, 0, fault, Instant::MAX);
         self.disk.begin_handler();
@@ -177,12 +181,14 @@ impl TestDisk {
         if self.operations_max.is_some_and(|max| self.operations >= max) {
             return Err(DiskError::Write);
         }
+
         // Empties the undo log, which no test needs.
         self.disk.begin_handler();
         if let Some(mut recorded) = self.recorded.take() {
             recorded.push(self.clone());
             self.recorded = Some(recorded);
         }
+
         self.operations += 1;
         match &mut self.next_error {
             Some((0, error)) => {
@@ -198,8 +204,13 @@ impl TestDisk {
         }
     }
 
+    fn path_of(&self, file: FileId) -> String {
+        let (path, _) = self.disk.describe(file);
+        path
+    }
+
     fn skips_sync(&self, file: FileId) -> bool {
-        self.skipped_syncs.is_some_and(|skips| skips(&self.disk.describe(file).0))
+        self.skipped_syncs.is_some_and(|skips| skips(&self.path_of(file)))
     }
 }
 
@@ -235,7 +246,7 @@ impl DiskDriver for TestDisk {
         offset: u64,
         buffer: &mut [u8],
     ) -> TimedResult<usize> {
-        if self.unreadable.as_ref().is_some_and(|path| *path == self.disk.describe(file).0) {
+        if self.unreadable.as_ref().is_some_and(|path| *path == self.path_of(file)) {
             return timed(Err(DiskError::Read));
         }
         self.disk.read(now, file, offset, buffer)
@@ -267,8 +278,10 @@ impl DiskDriver for TestDisk {
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
         let fault = if self.skips_sync(file) {
             DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() }
+        } else if self.count_operation().is_err() {
+            failing_sync()
         } else {
-            self.count_operation().map_or_else(|_| failing_sync(), |()| DiskFault::default())
+            DiskFault::default()
         };
         self.with_fault(fault, |disk| disk.start_sync(now, file))
     }

@@ -21,6 +21,7 @@ const RECORD_BYTES: usize = 48;
 const SEGMENT_1: &str = "data/00000000000000000001.log";
 const SEGMENT_2: &str = "data/00000000000000000011.log";
 
+/// A store on a test disk.
 struct Harness {
     machine: TestMachine,
     storage: Storage,
@@ -43,8 +44,8 @@ impl Harness {
     }
 
     /// Restarts the machine after a failure, and opens the store.
-    fn restart(&mut self, fate: UnsyncedFate<'_>) -> OpenedStorage {
-        self.machine.disk.fail(fate);
+    fn restart(&mut self, unsynced: UnsyncedFate<'_>) -> OpenedStorage {
+        self.machine.disk.fail(unsynced);
         self.open().expect("the disk works")
     }
 
@@ -82,12 +83,14 @@ impl Harness {
         result.expect("the disk works");
     }
 
+    /// Deletes all segments that may be deleted, and returns their number.
     fn discard(&mut self) -> u64 {
         let all = LogIndex(u64::MAX);
         let result = self.machine.with(|disk| self.storage.discard_through(disk, all));
         result.expect("the disk works")
     }
 
+    /// Flips a bit in the payload of a record. `position` counts from 0 within the segment.
     fn damage_record(&mut self, path: &str, position: usize) {
         let byte = FIRST_RECORD + position * RECORD_BYTES + 40;
         self.machine.disk.damage(path, |bytes| bytes[byte] ^= 1);
@@ -120,6 +123,7 @@ fn synced_records_survive_a_power_failure() {
     replica.append_and_sync(1..=3);
     replica.append(4..=5).expect("the disk works");
     assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(3));
+
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!((opened.condition, opened.hard_state), (StorageCondition::Sound, vote(3)));
     assert_eq!(opened.records, records(1..=3));
@@ -139,13 +143,16 @@ fn a_reset_store_must_be_readmitted() {
     let mut replica = Harness::new();
     replica.vote(3);
     replica.append_and_sync(1..=15);
+
     replica.machine.with(|disk| replica.storage.reset(disk)).expect("the disk works");
     assert_eq!(replica.storage.last_index(), LogIndex(0));
+
     replica.append_and_sync(1..=2);
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!(opened.condition, StorageCondition::Rejoining);
     assert_eq!(opened.hard_state, HardState { voting_rights: VotingRights::Rejoining, ..vote(3) });
     assert_eq!(opened.records, records(1..=2)); // it continues to catch up
+
     replica.storage = opened.storage;
     replica.vote(4);
     assert_eq!(replica.restart(UnsyncedFate::Lost).condition, StorageCondition::Sound);
@@ -156,6 +163,7 @@ fn a_reset_formats_a_wiped_disk() {
     let mut replica = Harness::new();
     replica.machine = TestMachine::new();
     replica.storage = replica.restart(UnsyncedFate::Lost).storage;
+
     replica.machine.with(|disk| replica.storage.reset(disk)).expect("the disk works");
     replica.append_and_sync(1..=2);
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=2));
@@ -165,6 +173,7 @@ fn a_reset_formats_a_wiped_disk() {
 fn after_a_failed_sync_all_operations_fail() {
     let mut replica = Harness::new();
     replica.append(1..=2).expect("the disk works");
+
     replica.machine.disk.next_error = Some((0, DiskError::Sync));
     assert_eq!(replica.sync(), Err(DiskError::Sync));
     assert_eq!(replica.sync(), Err(DiskError::Sync)); // the disk itself would succeed now
@@ -176,9 +185,11 @@ fn after_a_failed_sync_all_operations_fail() {
 fn a_full_disk_leaves_the_log_as_it_was() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=2);
+
     replica.machine.disk.next_error = Some((0, DiskError::Full)); // after half of the bytes
     assert_eq!(replica.append(3..=6), Err(DiskError::Full));
     assert_eq!(replica.storage.last_index(), LogIndex(2));
+
     replica.append_and_sync(3..=3);
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=3));
 }
@@ -187,8 +198,10 @@ fn a_full_disk_leaves_the_log_as_it_was() {
 fn a_roll_without_space_can_be_retried() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=10);
+
     replica.machine.disk.next_error = Some((2, DiskError::Full)); // the new segment's header
     assert_eq!(replica.append(11..=11), Err(DiskError::Full));
+
     replica.append_and_sync(11..=12);
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=12));
 }
@@ -198,6 +211,7 @@ fn a_snapshot_without_space_keeps_the_previous_one() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=5);
     replica.save_snapshot(2);
+
     replica.machine.disk.next_error = Some((2, DiskError::Full));
     let result = replica.machine.with(|disk| replica.storage.save_snapshot(disk, &snapshot(4)));
     assert_eq!(result, Err(DiskError::Full));
@@ -209,9 +223,11 @@ fn a_snapshot_is_saved_despite_an_unreadable_directory() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=5);
     replica.save_snapshot(2);
+
     replica.machine.disk.unreadable = Some("data".to_owned());
     replica.save_snapshot(4);
     replica.machine.disk.unreadable = None;
+
     replica.append_and_sync(6..=6);
     assert_eq!(replica.restart(UnsyncedFate::Lost).snapshot, Some(snapshot(4)));
     let snapshots =
@@ -227,13 +243,16 @@ fn a_recovery_keeps_the_previous_snapshot_until_the_new_one_is_durable() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=5);
     replica.save_snapshot(2);
+
     // Create, resize, write, sync and rename succeed; the sync of the directory does not.
     replica.machine.disk.next_error = Some((5, DiskError::Sync));
     let result = replica.machine.with(|disk| replica.storage.save_snapshot(disk, &snapshot(4)));
     assert_eq!(result, Err(DiskError::Sync));
+
     replica.machine.disk.fail(UnsyncedFate::StaysCached);
     replica.machine.disk.recorded = Some(Vec::new());
     assert_eq!(replica.open().expect("the disk works").snapshot, Some(snapshot(4)));
+
     for disk in replica.machine.disk.recorded.take().expect("it is recorded") {
         for _ in 0..32 {
             replica.machine.disk = disk.clone();
@@ -248,6 +267,7 @@ fn a_background_sync_covers_only_earlier_records() {
     replica.append(1..=3).expect("the disk works");
     let ticket = replica.machine.with(|disk| replica.storage.start_sync(disk));
     let ticket = ticket.expect("the disk works").expect("there is something to sync");
+
     replica.append(4..=5).expect("the disk works");
     assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(0));
     assert_eq!(replica.storage.sync_ended(ticket, Ok(())), Ok(LogIndex(3)));
@@ -259,6 +279,7 @@ fn a_background_sync_does_not_cover_replaced_records() {
     replica.append(1..=5).expect("the disk works");
     let ticket = replica.machine.with(|disk| replica.storage.start_sync(disk));
     let ticket = ticket.expect("the disk works").expect("there is something to sync");
+
     let from = LogIndex(3);
     replica.machine.with(|disk| replica.storage.truncate_from(disk, from)).expect("it works");
     replica.append(3..=5).expect("the disk works");
@@ -281,6 +302,7 @@ fn a_later_sync_does_not_hide_a_failed_background_sync() {
         replica.machine.disk.next_error = Some((0, DiskError::Sync));
         let ticket = replica.machine.with(|disk| replica.storage.start_sync(disk));
         assert!(matches!(ticket, Ok(Some(_))), "there is something to sync");
+
         assert_eq!(sync_again(&mut replica), Err(DiskError::Sync));
         assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(0));
     }
@@ -291,6 +313,7 @@ fn durable_records_are_not_synced_again() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=3);
     let operations = replica.machine.disk.operations;
+
     replica.sync().expect("the disk works");
     assert_eq!(replica.machine.with(|disk| replica.storage.start_sync(disk)), Ok(None));
     assert_eq!(replica.machine.disk.operations, operations);
@@ -300,6 +323,7 @@ fn durable_records_are_not_synced_again() {
 fn a_truncation_deletes_later_segments() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=25);
+
     let from = LogIndex(11); // the first record of the second segment: that one stays, empty
     replica.machine.with(|disk| replica.storage.truncate_from(disk, from)).expect("it works");
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=10));
@@ -311,6 +335,7 @@ fn truncated_records_are_not_reported_as_lost() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=5);
     replica.vote(3);
+
     let from = LogIndex(4);
     replica.machine.with(|disk| replica.storage.truncate_from(disk, from)).expect("it works");
     let opened = replica.restart(UnsyncedFate::Lost);
@@ -322,8 +347,10 @@ fn only_covered_segments_are_discarded() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=35);
     assert_eq!(replica.discard(), 0); // there is no snapshot
+
     replica.save_snapshot(29);
     assert_eq!(replica.discard(), 2); // record 30 is not covered, so its segment stays
+
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(21..=35)));
     assert_eq!((opened.boundary.index, opened.boundary.generation), (LogIndex(20), Generation(1)));
@@ -335,8 +362,10 @@ fn a_rotated_log_has_a_gap_after_the_snapshot() {
     let mut replica = Harness::with(options);
     replica.append_and_sync(1..=50); // 5 segments
     assert_eq!(replica.storage.first_index(), LogIndex(1));
+
     replica.append_and_sync(51..=51);
     assert_eq!(replica.storage.first_index(), LogIndex(11));
+
     let opened = replica.restart(UnsyncedFate::Lost);
     let hole = "records are missing between the snapshot and the log";
     assert_eq!(opened.condition, StorageCondition::Damaged(hole));
@@ -346,14 +375,18 @@ fn a_rotated_log_has_a_gap_after_the_snapshot() {
 fn an_installed_snapshot_keeps_a_matching_log() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=5);
-    let install =
-        |r: &mut Harness, s: &Snapshot| r.machine.with(|disk| r.storage.install_snapshot(disk, s));
+    let install = |replica: &mut Harness, snapshot: &Snapshot| {
+        replica.machine.with(|disk| replica.storage.install_snapshot(disk, snapshot))
+    };
+
     install(&mut replica, &snapshot(3)).expect("the disk works");
     assert!(replica.machine.has_covered("snapshot.installed"));
     assert_eq!(replica.storage.last_index(), LogIndex(5));
+
     install(&mut replica, &snapshot(2)).expect("the disk works"); // delayed and outdated
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!((opened.snapshot, opened.records), (Some(snapshot(3)), records(1..=5)));
+
     replica.storage = opened.storage;
     let other = Snapshot { generation: Generation(2), ..snapshot(4) };
     install(&mut replica, &other).expect("the disk works");
@@ -370,8 +403,10 @@ fn with_write_back_a_power_failure_loses_synced_records() {
     replica.append_and_sync(1..=2);
     replica.machine.with(|disk| replica.storage.flush(disk)).expect("the disk works");
     replica.append_and_sync(3..=4);
+
     assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(4));
     assert_eq!(replica.machine.with(|disk| replica.storage.start_sync(disk)), Ok(None));
+
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(1..=2)));
 }
@@ -384,6 +419,7 @@ fn with_write_back_a_power_failure_loses_a_vote() {
     replica.vote(3);
     replica.machine.with(|disk| replica.storage.flush(disk)).expect("the disk works");
     replica.vote(4);
+
     assert_eq!(replica.storage.hard_state(), vote(4));
     assert_eq!(replica.restart(UnsyncedFate::Lost).hard_state, vote(3));
 }
