@@ -12,6 +12,16 @@ use elara_patterns::majority_quorum::{JointQuorum, Voters};
 /// The size of a message without its content, in bytes.
 pub const MESSAGE_HEADER_BYTES: usize = 64;
 
+// The tags of a value.
+const TAG_NIL: u8 = 0;
+const TAG_INT: u8 = 1;
+const TAG_TEXT: u8 = 2;
+const TAG_LIST: u8 = 3;
+
+// The tags of a configuration.
+const TAG_SIMPLE: u8 = 0;
+const TAG_JOINT: u8 = 1;
+
 /// Writes to the end of a buffer.
 #[derive(Default)]
 pub struct Writer {
@@ -49,17 +59,17 @@ impl Writer {
     /// Writes a value.
     pub fn value(&mut self, value: &Value) {
         match value {
-            Value::Nil => self.tag(0),
+            Value::Nil => self.tag(TAG_NIL),
             Value::Int(number) => {
-                self.tag(1);
+                self.tag(TAG_INT);
                 self.number(number.cast_unsigned());
             }
             Value::Text(text) => {
-                self.tag(2);
+                self.tag(TAG_TEXT);
                 self.bytes(text.as_bytes());
             }
             Value::List(values) => {
-                self.tag(3);
+                self.tag(TAG_LIST);
                 self.number(values.len() as u64);
                 values.iter().for_each(|value| self.value(value));
             }
@@ -70,9 +80,9 @@ impl Writer {
     pub fn members(&mut self, configuration: &JointQuorum) {
         self.voters(&configuration.incoming);
         match &configuration.outgoing {
-            None => self.tag(0),
+            None => self.tag(TAG_SIMPLE),
             Some(outgoing) => {
-                self.tag(1);
+                self.tag(TAG_JOINT);
                 self.voters(outgoing);
             }
         }
@@ -133,13 +143,13 @@ impl<'a> Reader<'a> {
     /// Reads a value.
     pub fn value(&mut self) -> Option<Value> {
         match self.tag()? {
-            0 => Some(Value::Nil),
-            1 => self.number().map(|number| Value::Int(number.cast_signed())),
-            2 => {
+            TAG_NIL => Some(Value::Nil),
+            TAG_INT => self.number().map(|number| Value::Int(number.cast_signed())),
+            TAG_TEXT => {
                 let text = std::str::from_utf8(self.bytes()?).ok()?;
                 Some(Value::Text(Arc::from(text)))
             }
-            3 => {
+            TAG_LIST => {
                 let count = self.count()?;
                 (0..count).map(|_| self.value()).collect::<Option<Arc<[Value]>>>().map(Value::List)
             }
@@ -151,8 +161,8 @@ impl<'a> Reader<'a> {
     pub fn members(&mut self) -> Option<JointQuorum> {
         let incoming = self.voters()?;
         match self.tag()? {
-            0 => Some(JointQuorum::simple(incoming)),
-            1 => Some(JointQuorum::joint(incoming, self.voters()?)),
+            TAG_SIMPLE => Some(JointQuorum::simple(incoming)),
+            TAG_JOINT => Some(JointQuorum::joint(incoming, self.voters()?)),
             _ => None,
         }
     }
@@ -179,6 +189,7 @@ mod tests {
         let mut writer = Writer::default();
         writer.value(&nested);
         let bytes = writer.finish();
+
         let mut reader = Reader::new(&bytes);
         assert_eq!(reader.value(), Some(nested));
         assert!(reader.is_at_end());
@@ -187,7 +198,7 @@ mod tests {
     #[test]
     fn an_impossible_length_allocates_nothing() {
         let mut writer = Writer::default();
-        writer.tag(3);
+        writer.tag(TAG_LIST);
         writer.number(u64::MAX);
         assert_eq!(Reader::new(&writer.finish()).value(), None);
     }
@@ -199,6 +210,7 @@ mod tests {
         let mut writer = Writer::default();
         writer.members(&joint);
         let bytes = writer.finish();
+
         assert_eq!(Reader::new(&bytes).members(), Some(joint));
         for end in 0..bytes.len() {
             assert_eq!(Reader::new(&bytes[..end]).members(), None, "cut at {end}");

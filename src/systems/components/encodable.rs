@@ -164,6 +164,7 @@ fn write_items<'a, T: Encodable + 'a>(
     }
 }
 
+/// Reads the number of items, and then each item.
 fn read_items<T: Encodable, C: FromIterator<T>>(reader: &mut Reader<'_>) -> Option<C> {
     (0..reader.count()?).map(|_| T::read(reader)).collect()
 }
@@ -213,6 +214,7 @@ mod tests {
                 .into_iter()
                 .collect();
         let bytes = data.to_bytes();
+
         let read = SortedMap::<u64, (Option<Value>, Vec<GroupId>)>::from_bytes;
         assert_eq!(read(&bytes), Some(data));
         for end in 0..bytes.len() {

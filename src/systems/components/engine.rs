@@ -69,23 +69,29 @@ struct PayloadData<C> {
     digest: u64,
 }
 
+// The first byte of an encoded payload.
+const TAG_NO_OP: u8 = 0;
+const TAG_COMMAND: u8 = 1;
+const TAG_MEMBERS: u8 = 2;
+const TAG_READMIT: u8 = 3;
+
 impl<C: Command> Payload<C> {
     /// Encodes the content of an entry.
     #[must_use]
     pub fn new(content: EntryContent<C>) -> Self {
         let mut writer = Writer::default();
         match &content {
-            EntryContent::NoOp => writer.tag(0),
+            EntryContent::NoOp => writer.tag(TAG_NO_OP),
             EntryContent::Command(command) => {
-                writer.tag(1);
+                writer.tag(TAG_COMMAND);
                 command.encode(&mut writer);
             }
             EntryContent::Members(members) => {
-                writer.tag(2);
+                writer.tag(TAG_MEMBERS);
                 writer.members(members);
             }
             EntryContent::Readmit { node, incarnation } => {
-                writer.tag(3);
+                writer.tag(TAG_READMIT);
                 writer.node(*node);
                 writer.number(*incarnation);
             }
@@ -98,10 +104,12 @@ impl<C: Command> Payload<C> {
     pub fn decode(bytes: Rc<[u8]>) -> Option<Self> {
         let mut reader = Reader::new(&bytes);
         let content = match reader.tag()? {
-            0 => EntryContent::NoOp,
-            1 => EntryContent::Command(C::decode(&mut reader)?),
-            2 => EntryContent::Members(reader.members()?),
-            3 => EntryContent::Readmit { node: reader.node()?, incarnation: reader.number()? },
+            TAG_NO_OP => EntryContent::NoOp,
+            TAG_COMMAND => EntryContent::Command(C::decode(&mut reader)?),
+            TAG_MEMBERS => EntryContent::Members(reader.members()?),
+            TAG_READMIT => {
+                EntryContent::Readmit { node: reader.node()?, incarnation: reader.number()? }
+            }
             _ => return None,
         };
         reader.is_at_end().then(|| Self::with_bytes(content, bytes))
@@ -369,6 +377,7 @@ mod tests {
             EntryContent::Members(JointQuorum::joint(members.clone(), members)),
             EntryContent::Readmit { node: NodeId(4), incarnation: u64::MAX },
         ];
+
         for content in contents {
             let payload = Payload::new(content);
             let bytes = Rc::clone(payload.bytes());

@@ -99,13 +99,16 @@ impl<E: Engine> Bench<E> {
             syncing: Vec::new(),
             is_first_start: true,
         };
+
         let started = machine.call(|ctx| E::start(settings, ReadRetries::Left, ctx));
         machine.is_first_start = false;
+
         let mut bench = Self { engine: started.expect("the disk works"), machine };
         bench.take_effects();
         bench
     }
 
+    /// Advances the time. No timer fires.
     pub(crate) fn wait(&mut self, span: Duration) {
         self.machine.effects.now = self.machine.effects.now + span;
     }
@@ -128,14 +131,16 @@ impl<E: Engine> Bench<E> {
         self.call(|engine, ctx| engine.on_timer(timer, ctx))
     }
 
+    /// Completes all background syncs, and returns the effects of their handlers.
     pub(crate) fn end_syncs(&mut self) -> Vec<ObservedOf<E>> {
-        let syncing = std::mem::take(&mut self.machine.syncing);
-        let ended = syncing
-            .into_iter()
-            .map(|ticket| self.call(|engine, ctx| engine.on_disk(ticket, Ok(()), ctx)));
-        ended.collect::<Vec<_>>().concat()
+        let mut effects = Vec::new();
+        for ticket in std::mem::take(&mut self.machine.syncing) {
+            effects.extend(self.call(|engine, ctx| engine.on_disk(ticket, Ok(()), ctx)));
+        }
+        effects
     }
 
+    /// The effects since the last call.
     fn take_effects(&mut self) -> Vec<ObservedOf<E>> {
         let machine = &mut self.machine;
         let mut messages = machine.outbox.messages.drain(..);
@@ -153,6 +158,7 @@ impl<E: Engine> Bench<E> {
             });
         }
         drop(messages);
+
         effects.extend(machine.outbox.timers.drain(..).map(|(timer, update)| match update {
             TimerUpdate::Cancel => Observed::Timer(timer, TimerChange::Cancelled),
             TimerUpdate::Set(_) | TimerUpdate::Defer(_) => Observed::Timer(timer, TimerChange::Set),

@@ -56,10 +56,12 @@ impl<C: Command> EveryNodeOrders<C> {
         payload: Payload<C>,
         ctx: &mut Ctx<'_, C>,
     ) -> Result<Position, DiskError> {
-        let (generation, index) = (self.log.hard_state().generation, self.log.last_index().next());
+        let generation = self.log.hard_state().generation;
+        let index = self.log.last_index().next();
         let record = LogRecord { kind: 1, generation, index, payload: Rc::clone(payload.bytes()) };
         self.log.append(&mut ctx.disk(), &[record])?;
         self.log.sync(&mut ctx.disk())?;
+
         let position = Position { generation, index };
         self.outputs.push_back(Output::Committed(position, payload));
         Ok(position)
@@ -74,12 +76,15 @@ impl<C: Command> Engine for EveryNodeOrders<C> {
     fn start((): &(), retries: ReadRetries, ctx: &mut Ctx<'_, C>) -> Result<Self, DiskError> {
         let start = StorageStart::new(ctx.machine(), retries);
         let opened = Storage::open(&mut ctx.disk(), StorageOptions::default(), start)?;
+
+        // The node considers itself the leader, and replays its log.
         let executed = opened.records.into_iter().map(|record| {
             let position = Position { generation: record.generation, index: record.index };
             let payload = Payload::decode(record.payload).expect("this engine wrote the record");
             Output::Committed(position, payload)
         });
         let outputs = [Output::Leader(Some(ctx.id()))].into_iter().chain(executed).collect();
+
         // This engine makes no claims about its log.
         ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
         Ok(Self { me: ctx.id(), log: opened.storage, outputs })
@@ -97,7 +102,8 @@ impl<C: Command> Engine for EveryNodeOrders<C> {
         let mut first = None;
         for command in commands {
             let payload = Payload::new(EntryContent::Command(command));
-            first.get_or_insert(self.execute(payload.clone(), ctx)?);
+            let position = self.execute(payload.clone(), ctx)?;
+            first.get_or_insert(position);
             ctx.broadcast(&Executed(payload));
         }
         Ok(first)

@@ -120,7 +120,10 @@ where
         T: From<(GroupId, GroupTimer)>,
     {
         let is_start = matches!(input, GroupInput::Timer(GroupTimer::Start));
-        let (id, mut outbox) = (self.id, std::mem::take(&mut self.outbox));
+
+        // The engine runs as a part of the node: its messages and timers get the group's id.
+        let id = self.id;
+        let mut outbox = std::mem::take(&mut self.outbox);
         let wrap_message = |message| M::from((id, message));
         let wrap_timer = |timer| T::from((id, GroupTimer::Engine(timer)));
         let result = ctx.part(id, &mut outbox, (wrap_message, wrap_timer), |ctx| {
@@ -132,6 +135,8 @@ where
             replica.process_outputs(ctx)
         });
         self.outbox = outbox;
+
+        // The disk could not be read: try again later.
         if is_start && self.replica.is_none() && result.is_ok() {
             ctx.set_timer(T::from((id, GroupTimer::Start)), READ_RETRY_INTERVAL);
         }
@@ -144,11 +149,16 @@ where
         if self.attempts.is_first() {
             ctx.claim(Claim::Recovering);
         }
+
         let started = E::start(&self.settings, self.attempts.retries(), ctx);
         let Some(engine) = self.attempts.result(started)? else { return Ok(()) };
-        let (state, waiting) = (self.initial.clone(), SortedMap::new());
-        self.replica =
-            Some(Replica { engine, state, is_leader: false, waiting, results: Vec::new() });
+        self.replica = Some(Replica {
+            engine,
+            state: self.initial.clone(),
+            is_leader: false,
+            waiting: SortedMap::new(),
+            results: Vec::new(),
+        });
         Ok(())
     }
 
@@ -217,6 +227,7 @@ where
             if !self.engine.wants_snapshot() {
                 return Ok(());
             }
+
             let mut writer = Writer::default();
             self.state.encode(&mut writer);
             self.engine.save_snapshot(&writer.finish(), ctx)?;
@@ -226,20 +237,26 @@ where
     fn process_output(&mut self, output: Output<S::Command>, ctx: &mut EngineContext<'_, E>) {
         match output {
             Output::Committed(position, payload) => {
-                let applied = match payload.content() {
+                let (response, request) = match payload.content() {
                     EntryContent::Command(command) => {
-                        Some(self.state.apply(command, ctx.machine()))
+                        let (response, request) = self.state.apply(command, ctx.machine());
+                        (Some(response), request)
                     }
-                    _ => None,
+                    _ => (None, None),
                 };
-                let request = applied.as_ref().and_then(|(_, request)| *request);
-                let (index, digest) = (position.index, payload.digest());
-                ctx.claim(Claim::Apply { index, digest, request });
-                let waiter = self.waiting.remove(&(index, position.generation));
-                self.results.extend(waiter.zip(applied.map(|(response, _)| response)));
+                let index = position.index;
+                ctx.claim(Claim::Apply { index, digest: payload.digest(), request });
+
+                if let Some(waiter) = self.waiting.remove(&(index, position.generation))
+                    && let Some(response) = response
+                {
+                    self.results.push((waiter, response));
+                }
             }
             Output::Leader(leader) => {
-                if std::mem::replace(&mut self.is_leader, leader == Some(ctx.id())) {
+                let was_leader = self.is_leader;
+                self.is_leader = leader == Some(ctx.id());
+                if was_leader {
                     // The outcome of these commands is unknown. Their waiters retry with the next
                     // leader.
                     self.waiting.clear();

@@ -30,6 +30,7 @@ pub(crate) enum PendingRead {
     Follower(NodeId, u64),
 }
 
+/// The leader's record of one follower's responses.
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerProof {
     acked_round: Round,
@@ -92,7 +93,8 @@ impl LeadershipProof {
         is_first
     }
 
-    /// `sent` is the time of the response on the follower's clock.
+    /// Records that `follower` has acknowledged `round`. `sent` is the time of the response on the
+    /// follower's clock.
     pub fn on_response(&mut self, follower: NodeId, round: Round, sent: NodeTime) {
         let proof = self.followers.entry(follower).or_default();
         proof.acked_round = proof.acked_round.max(round);
@@ -112,8 +114,10 @@ impl LeadershipProof {
     /// A majority acknowledged the rounds through `round`, so the leader still leads. Updates
     /// [`proven_at`](Self::proven_at).
     pub fn on_majority_ack(&mut self, round: Round) {
-        let latest = self.round_starts.iter().rev().find(|(started, _)| *started <= round);
-        self.proven_at = latest.map_or(self.proven_at, |&(_, start)| start);
+        let last_acked = self.round_starts.iter().rev().find(|(started, _)| *started <= round);
+        if let Some(&(_, start)) = last_acked {
+            self.proven_at = start;
+        }
     }
 
     /// A majority acknowledged the rounds through `proven`, and the leader has committed everything
@@ -129,6 +133,7 @@ impl LeadershipProof {
             self.proven_at = start;
             newly_proven = Some(start);
         }
+
         for proof in self.followers.values_mut() {
             if let Some((_, time)) = proof.unproven_time.take_if(|(round, _)| *round <= proven) {
                 proof.fresh_since = Some(time);
@@ -165,8 +170,10 @@ mod tests {
         proof.start_round(LocalTime::from_nanos(10));
         let sent = NodeTime { incarnation: 1, at: LocalTime::from_nanos(5) };
         proof.on_response(FOLLOWER, Round(1), sent); // while round 1 was the last that had started
+
         assert_eq!(proof.advance_freshness(Round(1)), Some(LocalTime::from_nanos(10)));
         assert_eq!(proof.fresh_since(FOLLOWER), None);
+
         proof.start_round(LocalTime::from_nanos(20));
         assert_eq!(proof.advance_freshness(Round(2)), Some(LocalTime::from_nanos(20)));
         assert_eq!(proof.fresh_since(FOLLOWER), Some(sent));
@@ -178,6 +185,7 @@ mod tests {
         assert!(proof.add_read(LogIndex(3), PendingRead::Local(1)));
         proof.start_round(LocalTime::ZERO);
         assert!(!proof.add_read(LogIndex(4), PendingRead::Local(2)));
+
         assert_eq!(proof.pop_ready_read(Round(1)), Some((LogIndex(3), PendingRead::Local(1))));
         assert_eq!(proof.pop_ready_read(Round(1)), None);
         assert!(proof.wants_round(Round(1)), "the second read came after round 1 had started");

@@ -53,6 +53,9 @@ pub const COVERAGE_POINTS: &[&str] = &[
     "recovery.disk-unreadable",
 ];
 
+/// How often a node checks for timeouts within one [`ServiceOptions::request_deadline`].
+const CHECKS_PER_DEADLINE: u32 = 8;
+
 /// The options of a replicated service. No value makes it unsafe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServiceOptions {
@@ -163,12 +166,14 @@ pub struct Replicated<E: Engine, S: StateMachine> {
     attempts: ReadAttempts,
 }
 
+/// A node that has read its disk.
 struct Replica<E: Engine, S: StateMachine> {
     options: ServiceOptions,
     rules: ServiceRules,
     engine: E,
     outbox: Outbox<E::Message, EngineTimer>,
     state: S,
+    /// The last entry that `state` includes.
     applied: LogIndex,
     leader: Option<NodeId>,
     updates: PendingUpdates<S>,
@@ -206,10 +211,11 @@ where
         let started = with_engine::<E, _>(ctx, &mut outbox, |ctx| {
             E::start(&self.settings.engine, retries, ctx)
         });
+
         match self.attempts.result(started) {
             Ok(Some(engine)) => {
-                self.replica =
-                    Some(Replica::new(&self.settings, engine, outbox, ctx.random().word()));
+                let first_read_id = ctx.random().word();
+                self.replica = Some(Replica::new(&self.settings, engine, outbox, first_read_id));
                 self.with_replica(ctx, |replica, ctx| {
                     replica.state.start(ctx.machine())?;
                     replica.process_outputs(ctx)
@@ -261,6 +267,7 @@ where
             self.start(ctx);
             return;
         }
+
         self.with_replica(ctx, |replica, ctx| match timer {
             ServiceTimer::Engine(timer) => {
                 replica.call_engine(ctx, |engine, ctx| engine.on_timer(timer, ctx))
@@ -285,6 +292,7 @@ where
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Ctx<'_, E, S>) {
         self.with_replica(ctx, |replica, ctx| {
             replica.call_engine(ctx, |engine, ctx| engine.on_disk(ticket, result, ctx))?;
+            // The updates that waited for this sync share the next one.
             replica.flush_batch(ctx)
         });
     }
@@ -295,9 +303,10 @@ where
     }
 
     fn waits_for(&self) -> String {
-        self.replica
-            .as_ref()
-            .map_or_else(|| "its disk".to_owned(), |replica| replica.engine.waits_for())
+        match &self.replica {
+            Some(replica) => replica.engine.waits_for(),
+            None => "its disk".to_owned(),
+        }
     }
 }
 
@@ -347,6 +356,7 @@ where
             if !self.engine.wants_snapshot() {
                 return Ok(());
             }
+
             let mut writer = Writer::default();
             self.state.encode(&mut writer, ctx.machine())?;
             let state = writer.finish();
@@ -376,6 +386,7 @@ where
         Ok(())
     }
 
+    /// Applies a committed entry, and responds to the client that waits for it.
     fn apply(
         &mut self,
         position: Position,
@@ -384,6 +395,7 @@ where
     ) -> DiskResult {
         let index = position.index;
         assert_eq!(index, self.applied.next(), "entries are applied in order, without gaps");
+
         let applied = match payload.content() {
             EntryContent::Command(command) => {
                 Some(self.state.apply(index, command, ctx.machine())?)
@@ -393,6 +405,8 @@ where
         self.applied = index;
         let request = applied.as_ref().and_then(|applied| applied.executed);
         ctx.claim(Claim::Apply { index, digest: payload.digest(), request });
+
+        // The generation must match too: another leader may have replaced the client's entry.
         if let Some(applied) = applied
             && let Some(client) = self.updates.waiting.complete((index, position.generation))
         {
@@ -404,30 +418,36 @@ where
     /// Answers the clients that wait for the old leader.
     fn on_leader_change(&mut self, leader: Option<NodeId>, ctx: &mut Ctx<'_, E, S>) {
         let previous = std::mem::replace(&mut self.leader, leader);
+
         if previous == Some(ctx.id()) {
             self.fail_updates(ctx);
         }
         if leader == Some(ctx.id()) {
             self.state.on_elected(ctx.now());
         }
+
         self.refuse_pending_reads(ctx);
     }
 
+    /// Schedules the next check for timeouts, unless one is scheduled.
     fn set_deadline_timer(&mut self, ctx: &mut Ctx<'_, E, S>) {
         if !self.is_deadline_timer_set {
             self.is_deadline_timer_set = true;
-            let interval = (self.options.request_deadline / 8).max(Duration::from_millis(1));
-            ctx.set_timer(ServiceTimer::Deadline, interval);
+            let interval = self.options.request_deadline / CHECKS_PER_DEADLINE;
+            ctx.set_timer(ServiceTimer::Deadline, interval.max(Duration::from_millis(1)));
         }
     }
 
+    /// Responds to the requests that have timed out.
     fn on_deadline(&mut self, ctx: &mut Ctx<'_, E, S>) {
         self.is_deadline_timer_set = false;
+
         let now = ctx.now();
         while let Some(client) = self.updates.waiting.expire(now) {
             ctx.reply(client, Reply::Unknown("no majority in time"));
         }
         self.expire_reads(ctx);
+
         if !self.updates.waiting.is_empty() || !self.reads.is_empty() {
             self.set_deadline_timer(ctx);
         }

@@ -16,6 +16,7 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     in_part!(paxos.log: WRITE_AHEAD_LOG),
     in_part!(paxos.log: SEGMENTED_LOG),
     in_part!(paxos.log: LOW_WATER_MARK),
+    // This one replaces no rule, but the whole engine: see `every_node_orders`.
     (LEADER_AND_FOLLOWERS, |_| ()),
     (
         Ablation {
@@ -51,7 +52,8 @@ pub const TABLE: [Replacement<Parts>; 17] = [
         |parts| parts.paxos.concurrency = Concurrency::TaskPerRequest,
     ),
     (REQUEST_WAITING_LIST.0, |parts| {
-        (REQUEST_WAITING_LIST.1)(&mut parts.service);
+        let (_, replace_in_service) = REQUEST_WAITING_LIST;
+        replace_in_service(&mut parts.service);
         parts.paxos.read_index = |chosen, last| chosen.max(last);
     }),
     in_part!(service: IDEMPOTENT_RECEIVER),

@@ -17,6 +17,7 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     in_part!(raft.log: WRITE_AHEAD_LOG),
     in_part!(raft.log: SEGMENTED_LOG),
     in_part!(raft.log: LOW_WATER_MARK),
+    // This one replaces no rule, but the whole engine: see `every_node_orders`.
     (LEADER_AND_FOLLOWERS, |_| ()),
     in_part!(raft: HEARTBEAT),
     in_part!(raft: MAJORITY_QUORUM),
@@ -24,7 +25,8 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     in_part!(raft: HIGH_WATER_MARK),
     in_part!(raft: REPLICATED_LOG),
     (REQUEST_WAITING_LIST.0, |parts| {
-        (REQUEST_WAITING_LIST.1)(&mut parts.service);
+        let (_, replace_in_service) = REQUEST_WAITING_LIST;
+        replace_in_service(&mut parts.service);
         parts.raft.read_index = |commit, last| commit.max(last);
     }),
     in_part!(service: IDEMPOTENT_RECEIVER),

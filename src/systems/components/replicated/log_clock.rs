@@ -30,9 +30,9 @@ impl LogClock {
         LogTime(log_time.0 + nanos(now.since(local_time)))
     }
 
-    /// Lets a leader's stamps continue from the log time, if that has overtaken them. Its log may
-    /// have had commands with far later stamps that were not applied yet at its election. Log time
-    /// would stand still until its own stamps reach these.
+    /// Moves a leader's stamps forward to the log time, if they lag behind it. This happens if the
+    /// leader applies commands with later stamps after its election. Without the jump, log time
+    /// would stand still until the leader's stamps reach those.
     pub fn catch_up(&mut self, now: LocalTime) {
         if self.stamp(now) < self.time {
             self.elected_at = (self.time, now);

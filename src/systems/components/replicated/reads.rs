@@ -65,6 +65,7 @@ where
         self.rules.read_servers == ReadServers::AllNodes || self.leader == Some(me)
     }
 
+    /// Redirects a reader to the leader, under [`ReadServers::LeaderOnly`].
     pub(super) fn redirect_read(&self, request: &Request, ctx: &mut Ctx<'_, E, S>) {
         ctx.note_if(|| {
             let key = &request.operation.key;
@@ -74,6 +75,7 @@ where
         ctx.reply(request.token, Reply::NotLeader(self.leader));
     }
 
+    /// Handles a linearizable read: requests a read index from the engine.
     pub(super) fn read(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let read = self.client_read(request, ctx);
         let is_leader = self.leader == Some(ctx.id());
@@ -81,11 +83,13 @@ where
         if path == ReadPath::LocalState {
             return self.serve(&read, ctx);
         }
+
         if self.leader.is_none() {
             ctx.cover("client.rejected-no-leader");
             ctx.reply(read.client, Reply::NotLeader(None));
             return Ok(());
         }
+
         let read_id = self.reads.next_id;
         self.reads.next_id = read_id.wrapping_add(1);
         self.reads.awaiting_index.add(read_id, read.deadline, read);
@@ -112,11 +116,13 @@ where
         }
     }
 
+    /// Serves a read at once if the state is within the staleness bound, and refuses it otherwise.
     pub(super) fn read_bounded(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let read = self.client_read(request, ctx);
         if self.reads.freshness.is_within(self.options.staleness_bound, ctx.now()) {
             return self.serve(&read, ctx);
         }
+
         ctx.cover("reads.too-stale");
         ctx.reply(read.client, Reply::Refused("too-stale"));
         Ok(())
@@ -133,12 +139,14 @@ where
             ctx.reply(read.client, Reply::Refused("the state is behind"));
             return Ok(());
         }
+
         read.deadline = ctx.now() + self.options.request_deadline / SESSION_TIMEOUT_DIVISOR;
         self.reads.awaiting_apply.add(seen, read);
         self.set_deadline_timer(ctx);
         self.serve_reads(ctx)
     }
 
+    /// Serves the reads whose index is applied.
     pub(super) fn serve_reads(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         while let Some(read) = self.reads.awaiting_apply.pop_ready(self.applied) {
             self.serve(&read, ctx)?;
@@ -146,9 +154,11 @@ where
         Ok(())
     }
 
+    /// Responds to a read from the applied state.
     fn serve(&self, read: &ClientRead, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let is_leader = self.leader == Some(ctx.id());
         ctx.cover(if is_leader { "reads.leader-served" } else { "reads.follower-served" });
+
         let value = self.state.query(&read.key, ctx.machine())?;
         ctx.reply(read.client, Reply::Ok { value, version: self.applied.0 });
         Ok(())

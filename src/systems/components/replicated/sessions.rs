@@ -24,6 +24,13 @@ use crate::components::engine::Command;
 use crate::components::replicated::log_clock::LogClock;
 use crate::components::replicated::state_machine::{ApplyResult, StateMachine};
 
+/// How often expired sessions are removed within one expiry period.
+const SWEEPS_PER_EXPIRY: u64 = 8;
+
+// The tags of an encoded outcome.
+const TAG_OK: u8 = 0;
+const TAG_ERROR: u8 = 1;
+
 /// A command of a session.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SessionCommand<C> {
@@ -119,6 +126,7 @@ impl<S: StateMachine> Sessions<S> {
         ((self.on_duplicate)(status), outcome)
     }
 
+    /// Executes a new request, and saves its outcome for retries.
     fn execute(
         &mut self,
         index: LogIndex,
@@ -135,6 +143,7 @@ impl<S: StateMachine> Sessions<S> {
             other => panic!("a state machine replies `Ok` or `Fail`, not {other:?}"),
         };
         let executed = outcome.is_ok().then_some(request);
+
         // A client sends one request at a time, so it has the responses to all earlier ones.
         self.table.record(request, request.sequence, self.clock.time, outcome.clone());
         Ok(ApplyResult { reply: to_reply(outcome), executed })
@@ -142,7 +151,8 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Removes expired sessions from time to time, at the same index on all replicas.
     fn expire(&mut self) {
-        if self.clock.time.0 - self.last_sweep.0 >= nanos(self.expiry) / 8 {
+        let since_last_sweep = self.clock.time.0 - self.last_sweep.0;
+        if since_last_sweep >= nanos(self.expiry) / SWEEPS_PER_EXPIRY {
             self.last_sweep = self.clock.time;
             self.table.expire(self.clock.time, self.expiry);
         }
@@ -184,6 +194,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
             self.expire();
             return Ok(Reply::Ok { value: Value::Nil, version: index.0 }.into());
         };
+
         let applied = match self.deduplicate(request) {
             (RequestStatus::New, _) => self.execute(index, request, command, machine)?,
             (RequestStatus::UnknownSession, _) => Reply::SessionExpired.into(),
@@ -201,15 +212,20 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
     }
 
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
-        let saved = self.table.sessions().flat_map(|(session, it)| {
-            it.results.iter().map(move |(&sequence, outcome)| {
-                let result =
-                    outcome.as_ref().map_or_else(ToString::to_string, |it| it.0.to_string());
-                let client = RequestId { session, sequence }.client();
-                Text::quotation(format!("c{}'s request {sequence} returned {result}", client.0))
-            })
-        });
-        [self.state.variables(), vec![("sessions", saved.collect())]].concat()
+        let mut saved = Vec::new();
+        for (id, session) in self.table.sessions() {
+            for (&sequence, outcome) in &session.results {
+                let result = match outcome {
+                    Ok((value, _)) => value.to_string(),
+                    Err(reason) => (*reason).to_owned(),
+                };
+                let client = RequestId { session: id, sequence }.client();
+                let text = format!("c{}'s request {sequence} returned {result}", client.0);
+                saved.push(Text::quotation(text));
+            }
+        }
+
+        [self.state.variables(), vec![("sessions", saved)]].concat()
     }
 
     fn on_elected(&mut self, now: LocalTime) {
@@ -220,11 +236,13 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
     fn encode(&self, writer: &mut Writer, machine: &mut Machine<'_>) -> Result<(), DiskError> {
         writer.number(self.clock.time.0);
         writer.number(self.last_sweep.0);
+
         writer.number(self.table.sessions().count() as u64);
         for (id, session) in self.table.sessions() {
             writer.number(id);
             write_session(writer, session);
         }
+
         self.state.encode(writer, machine)
     }
 
@@ -235,11 +253,13 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
     ) -> Option<Result<(), DiskError>> {
         self.clock.time = LogTime(reader.number()?);
         self.last_sweep = LogTime(reader.number()?);
+
         self.table = SessionTable::default();
         for _ in 0..reader.count()? {
             let id = reader.number()?;
             self.table.restore(id, read_session(reader, S::FAILURES)?);
         }
+
         self.state.restore(reader, machine)
     }
 }
@@ -247,32 +267,35 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
 fn write_session(writer: &mut Writer, session: &Session<Outcome>) {
     writer.number(session.last_request.0);
     writer.number(session.floor);
+
     writer.number(session.results.len() as u64);
     for (sequence, outcome) in &session.results {
         writer.number(*sequence);
         match outcome {
             Ok((value, version)) => {
-                writer.tag(0);
+                writer.tag(TAG_OK);
                 writer.value(value);
                 writer.number(*version);
             }
             Err(reason) => {
-                writer.tag(1);
+                writer.tag(TAG_ERROR);
                 writer.bytes(reason.as_bytes());
             }
         }
     }
 }
 
+/// Decodes a session. The text of each error must be one of `failures`.
 fn read_session(reader: &mut Reader<'_>, failures: &[&'static str]) -> Option<Session<Outcome>> {
     let last_request = LogTime(reader.number()?);
     let floor = reader.number()?;
+
     let mut results = SortedMap::new();
     for _ in 0..reader.count()? {
         let sequence = reader.number()?;
         let outcome = match reader.tag()? {
-            0 => Ok((reader.value()?, reader.number()?)),
-            1 => {
+            TAG_OK => Ok((reader.value()?, reader.number()?)),
+            TAG_ERROR => {
                 let reason = reader.bytes()?;
                 Err(*failures.iter().find(|failure| failure.as_bytes() == reason)?)
             }

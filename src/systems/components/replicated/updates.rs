@@ -51,6 +51,7 @@ where
     E: Engine<Command = S::Command>,
     S: StateMachine,
 {
+    /// Dispatches a client's request. Only the leader accepts requests other than reads.
     pub(super) fn on_request(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         match request.operation.function.as_ref() {
             function if functions::is_read(function) && !self.serves_reads(ctx.id()) => {
@@ -72,6 +73,7 @@ where
         }
     }
 
+    /// Adds an update to the batch, unless it is a retry with a saved response.
     fn update(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         if let Some(reply) = self.state.saved_reply(request.id) {
             ctx.cover("client.duplicate-suppressed");
@@ -82,11 +84,13 @@ where
             ctx.reply(request.token, Reply::Fail("malformed operation"));
             return Ok(());
         };
+
         let acknowledge = (self.rules.acknowledge)(&request.operation);
         if self.options.batch_max == 1 {
             let text = "puts each update into a batch of its own, instead of sharing one fsync";
             ctx.note(|| Note::from(text).kind(NoteKind::Routine));
         }
+
         let pipe = if self.engine.is_syncing() { Pipe::Busy } else { Pipe::Idle };
         match self.updates.batch.add((command, request.token, acknowledge), pipe) {
             SendTime::Now => self.flush_batch(ctx),
@@ -98,11 +102,13 @@ where
         }
     }
 
+    /// Proposes the batched updates. Their clients then wait until the entries are applied.
     pub(super) fn flush_batch(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         if self.updates.batch.is_empty() {
             return Ok(());
         }
         ctx.cancel_timer(ServiceTimer::Linger);
+
         let batch = self.updates.batch.take();
         let mut clients = Vec::with_capacity(batch.len());
         let mut commands = Vec::with_capacity(batch.len());
@@ -112,6 +118,7 @@ where
         }
         let proposed =
             with_engine::<E, _>(ctx, &mut self.outbox, |ctx| self.engine.propose(commands, ctx))?;
+
         let deadline = ctx.now() + self.options.request_deadline;
         for (offset, (client, acknowledge)) in clients.into_iter().enumerate() {
             let Some(first) = proposed else {
@@ -132,6 +139,7 @@ where
                 }
             }
         }
+
         self.set_deadline_timer(ctx);
         self.process_outputs(ctx)
     }
@@ -144,12 +152,14 @@ where
         for client in waiting.into_iter().chain(self.updates.reconfiguring.take()) {
             ctx.reply(client, Reply::Unknown("leadership was lost"));
         }
+
         for (_, client, _) in self.updates.batch.take() {
             ctx.reply(client, Reply::NotLeader(self.leader));
         }
         ctx.cancel_timer(ServiceTimer::Linger);
     }
 
+    /// Starts a change of members. Only one may be in progress.
     fn reconfigure(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let Some(members) = parse_members(&request.operation.value, ctx.cluster_size()) else {
             ctx.reply(request.token, Reply::Fail("malformed operation"));
@@ -159,6 +169,7 @@ where
             ctx.reply(request.token, Reply::Refused("another change is under way"));
             return Ok(());
         }
+
         self.updates.reconfiguring = Some(request.token);
         self.call_engine(ctx, |engine, ctx| engine.reconfigure(members, ctx))
     }
@@ -177,12 +188,17 @@ where
     }
 }
 
+/// Parses a list of node numbers; `None` if it is empty, or if a number is not below `nodes`.
 fn parse_members(value: &Value, nodes: usize) -> Option<Voters> {
     let Value::List(list) = value else { return None };
-    let node = |value: &Value| {
+    if list.is_empty() {
+        return None;
+    }
+
+    let parse_node = |value: &Value| {
         let number = u32::try_from(value.as_int()?).ok()?;
         ((number as usize) < nodes).then_some(NodeId(number))
     };
-    let members = list.iter().map(node).collect::<Option<Vec<_>>>()?;
-    (!members.is_empty()).then(|| Voters::of(members))
+    let members = list.iter().map(parse_node).collect::<Option<Vec<_>>>()?;
+    Some(Voters::of(members))
 }
