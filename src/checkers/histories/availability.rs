@@ -48,7 +48,10 @@ impl BuiltInChecker for Availability {
         match &event.fact {
             Fact::PhaseBegan(Stage::Recovery) => self.has_load_ended = true,
             Fact::History(history) if history.phase == Phase::Invoke => {
-                self.pending.extend((!self.has_load_ended).then_some(history.request));
+                let is_part_of_load = !self.has_load_ended;
+                if is_part_of_load {
+                    self.pending.insert(history.request);
+                }
             }
             Fact::History(history) if self.pending.remove(&history.request) => {
                 self.ended += 1;
@@ -63,21 +66,26 @@ impl BuiltInChecker for Availability {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let (Some(required), 1..) = (run.options.availability, self.ended) else {
-            return Verdict::Vacuous("no operation ended".into());
+        let required = match run.options.availability {
+            Some(required) if self.ended > 0 => required,
+            _ => return Verdict::Vacuous("no operation ended".into()),
         };
-        let per_million = (required.as_f64() * 1e6).round() as u64;
-        let is_enough = (self.ended - self.unsuccessful) * 1_000_000 >= self.ended * per_million;
-        let Some((first, request)) = self.first_unsuccessful.as_ref().filter(|_| !is_enough) else {
+        let Some((first, request)) = &self.first_unsuccessful else { return Verdict::Ok };
+
+        // Compare integers, so that a share of exactly the requirement passes.
+        let required_ppm = (required.as_f64() * 1e6).round() as u64;
+        let succeeded = self.ended - self.unsuccessful;
+        if succeeded * 1_000_000 >= self.ended * required_ppm {
             return Verdict::Ok;
-        };
+        }
+
         // If all must succeed, the first one that does not is the whole proof.
-        let (at, required) = match per_million {
+        let (at, required) = match required_ppm {
             1_000_000 => (first.at, "all must".to_owned()),
-            _ => (end, format!("{} % must", f64::from(per_million as u32) / 1e4)),
+            _ => (end, format!("{} % must", f64::from(required_ppm as u32) / 1e4)),
         };
-        let (unsuccessful, all) =
-            (with_thousands_separators(self.unsuccessful), count_of(self.ended, "operation"));
+        let unsuccessful = with_thousands_separators(self.unsuccessful);
+        let all = count_of(self.ended, "operation");
         let message = format!("{unsuccessful} of {all} did not succeed, but {required}");
         Verdict::Violation(Violation::new(at, message).because(first).about(*request))
     }
@@ -87,28 +95,31 @@ impl BuiltInChecker for Availability {
 /// electing a leader.
 const READY_WITHIN: Duration = Duration::from_secs(5);
 
-/// The number of failures that prove a function broken, if the state can cause them. A few may be
-/// bad luck.
+/// The number of failures that prove a function broken, if conflicts can cause them. A few may be
+/// a coincidence.
 const FAILURES_MIN: u64 = 30;
 
+/// The outcomes of all calls of one function.
 #[derive(Debug, Default)]
 struct Calls {
     ended: u64,
     has_succeeded: bool,
     /// Whether a call has failed because of the state. Then the function is served, though other
     /// calls may time out.
-    has_met_conflict: bool,
+    has_conflict: bool,
     /// The calls that did not succeed, though neither a fault nor the start of the system was
     /// recent.
-    unexcused: u64,
-    first_unexcused: Option<(Event, RequestId)>,
+    unexplained_failures: u64,
+    first_unexplained_failure: Option<(Event, RequestId)>,
 }
 
 impl Calls {
     /// The end of a call that shows the function to be broken, if it has never succeeded.
     fn proof(&self) -> Option<&(Event, RequestId)> {
-        let may_be_bad_luck = self.has_met_conflict && self.unexcused < FAILURES_MIN;
-        self.first_unexcused.as_ref().filter(|_| !may_be_bad_luck)
+        if self.has_conflict && self.unexplained_failures < FAILURES_MIN {
+            return None;
+        }
+        self.first_unexplained_failure.as_ref()
     }
 }
 
@@ -123,23 +134,25 @@ pub struct EachFunctionSucceeds {
 impl EachFunctionSucceeds {
     fn on_completion(&mut self, history: &HistoryEvent, event: &Event) {
         let ready_at = |since: Instant| since.max(self.recovery.last_node_back()) + READY_WITHIN;
-        let is_excused = self.recovery.is_any_node_away()
+        let may_be_unavailable = self.recovery.is_any_node_away()
             || self.recovery.fault_free_since().is_none_or(|since| event.at < ready_at(since));
-        let (function, fails) =
-            (history.operation.function, history.operation.function.definition().fails);
+
+        let function = history.operation.function;
+        let fails = function.definition().fails;
         let is_error = history.phase != Phase::Ok && history.ended_by != EndedBy::Timeout;
         if fails == Fails::Freely && is_error {
             return;
         }
+
         let calls = self.functions.entry(function).or_default();
         calls.ended += 1;
         calls.has_succeeded |= history.phase == Phase::Ok;
-        let is_conflict = (history.phase, history.ended_by) == (Phase::Fail, EndedBy::Answer)
-            && fails == Fails::OnConflict;
-        calls.has_met_conflict |= is_conflict;
-        if !calls.has_succeeded && !is_excused {
-            calls.unexcused += 1;
-            calls.first_unexcused.get_or_insert_with(|| (event.clone(), history.request));
+        let is_failure_answer = history.phase == Phase::Fail && history.ended_by == EndedBy::Answer;
+        calls.has_conflict |= is_failure_answer && fails == Fails::OnConflict;
+
+        if !calls.has_succeeded && !may_be_unavailable {
+            calls.unexplained_failures += 1;
+            calls.first_unexplained_failure.get_or_insert_with(|| (event.clone(), history.request));
         }
     }
 }
@@ -167,11 +180,13 @@ impl Checker for EachFunctionSucceeds {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
+        // Of the functions that never succeeded, prefer one that is proven to be broken.
         let unsuccessful = self.functions.iter().filter(|(_, calls)| !calls.has_succeeded);
         let Some((function, calls)) = unsuccessful.min_by_key(|(_, calls)| calls.proof().is_none())
         else {
             return Verdict::ok_if(!self.functions.is_empty(), "no operation ended");
         };
+
         let message = format!("`{function}` never succeeded in {}", count_of(calls.ended, "call"));
         match calls.proof() {
             Some((event, request)) => {
@@ -203,12 +218,14 @@ mod tests {
         for event in script.events() {
             assert_eq!(Checker::observe(&mut checker, event), Ok(()));
         }
+
         Checker::finish(&mut checker, Instant::MAX)
     }
 
     #[test]
     fn the_share_of_successes_must_reach_the_stated_one() {
         let half = Script::new().invoke(1, read()).ok(1, 1).invoke(1, write(1)).info(1);
+
         assert_ok(&availability(&half, 500_000));
         assert_violation(
             &availability(&half, 505_000),
@@ -229,6 +246,7 @@ mod tests {
         let late = fails(Script::new().at(5_000));
         assert_violation(&each_function(&late), "`write` never succeeded in 1 call");
         assert_ok(&each_function(&late.invoke(2, write(2)).ok(2, 2)));
+
         assert_unknown(&each_function(&fails(Script::new())), "bad luck");
         assert_unknown(
             &each_function(&fails(Script::new().fault(FaultKind::Partition).at(9_000))),
@@ -243,8 +261,10 @@ mod tests {
             (0..count)
                 .fold(Script::new().at(5_000), |script, _| script.invoke(1, cas.clone()).fail(1))
         };
+
         assert_unknown(&each_function(&conflicts(FAILURES_MIN - 1)), "bad luck");
         assert_violation(&each_function(&conflicts(FAILURES_MIN)), "`cas` never succeeded");
+
         let with_timeout = conflicts(3).invoke(2, Operation::new(functions::CAS, 1, 1)).info(2);
         assert_unknown(&each_function(&with_timeout), "bad luck");
     }

@@ -24,7 +24,7 @@ use elara_base::primitives::time::nanos;
 use crate::histories::linearizability::check_recording;
 use crate::histories::ordering::{Call, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
-use crate::recorded::{HistoryChecker, HistoryVerdict, Losses, SearchOptions};
+use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::{Property, Severity, When};
 
@@ -103,25 +103,34 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
     may_be_stale: impl Fn(&Call) -> bool,
     options: SearchOptions,
 ) -> HistoryVerdict {
-    let failed = recording.failures.late.iter_mut().map(|(call, _)| call);
-    let old_lines = backdate_invocations(
-        recording.calls.iter_mut().chain(failed).collect(),
-        bound,
-        may_be_stale,
-    );
+    let late_failures = recording.failures.late.iter_mut().map(|(call, _)| call);
+    let calls = recording.calls.iter_mut().chain(late_failures).collect();
+    let old_lines = backdate_invocations(calls, bound, may_be_stale);
     recording.calls.sort_by_key(|call| call.line);
+
     let mut verdict = check_recording(recording, specification, options);
     if let HistoryVerdict::Violation(counterexample) = &mut verdict {
-        let lines = counterexample
-            .operations
-            .iter_mut()
-            .chain(&mut counterexample.order)
-            .chain(&mut counterexample.prefix);
-        lines.for_each(|line| *line = old_lines[*line]);
+        // The report must refer to the lines as they were recorded.
+        let Counterexample { operations, order, prefix, .. } = counterexample;
+        for line in operations.iter_mut().chain(order).chain(prefix) {
+            *line = old_lines[*line];
+        }
+
         let message = &mut counterexample.violation.message;
         *message = message.clone().then(format!(", although a read may be {bound:?} old"));
     }
     verdict
+}
+
+/// An invocation or an answer. The order of the fields is the sort order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TimedLine {
+    nanos: u64,
+    /// At equal times, backdated invocations come first.
+    has_original_time: bool,
+    old_line: usize,
+    call_index: usize,
+    is_answer: bool,
 }
 
 /// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all
@@ -131,28 +140,37 @@ fn backdate_invocations(
     bound: Duration,
     may_be_stale: impl Fn(&Call) -> bool,
 ) -> Vec<usize> {
-    // (sort key, index of the call, whether it is the answer). At equal times, moved invocations
-    // sort first.
     let mut lines = Vec::new();
-    for (index, call) in calls.iter().enumerate() {
-        let invoked = call.at.as_nanos();
-        lines.push(if may_be_stale(call) {
-            ((invoked.saturating_sub(nanos(bound)), false, call.line), index, false)
-        } else {
-            ((invoked, true, call.line), index, false)
+    for (call_index, call) in calls.iter().enumerate() {
+        let is_backdated = may_be_stale(call);
+        let shift = if is_backdated { nanos(bound) } else { 0 };
+        lines.push(TimedLine {
+            nanos: call.at.as_nanos().saturating_sub(shift),
+            has_original_time: !is_backdated,
+            old_line: call.line,
+            call_index,
+            is_answer: false,
         });
         if let Some(answer) = &call.answer {
-            lines.push(((answer.at.as_nanos(), true, answer.line), index, true));
+            lines.push(TimedLine {
+                nanos: answer.at.as_nanos(),
+                has_original_time: true,
+                old_line: answer.line,
+                call_index,
+                is_answer: true,
+            });
         }
     }
     lines.sort_unstable();
-    for (line, &(_, index, is_answer)) in lines.iter().enumerate() {
-        match &mut calls[index].answer {
-            Some(answer) if is_answer => answer.line = line,
-            _ => calls[index].line = line,
+
+    for (new_line, line) in lines.iter().enumerate() {
+        let call = &mut *calls[line.call_index];
+        match &mut call.answer {
+            Some(answer) if line.is_answer => answer.line = new_line,
+            _ => call.line = new_line,
         }
     }
-    lines.into_iter().map(|((_, _, line), _, _)| line).collect()
+    lines.into_iter().map(|line| line.old_line).collect()
 }
 
 #[cfg(test)]
@@ -178,6 +196,7 @@ mod tests {
         let script = call(Script::new(), write(1), Value::Nil);
         let script = call(script.at(10), write(2), Value::Nil);
         let script = call(script.at(20), read(), 1);
+
         assert_ok(&verdict(&script, 9));
         assert_violation(&verdict(&script, 8), "is answered with 1, and no legal order");
         assert_violation(&verdict(&script, 8), "although a read may be 8ms old");
@@ -203,6 +222,7 @@ mod tests {
         let cas = Operation::new("cas", 1, Value::list([1.into(), 3.into()]));
         let script = call(call(Script::new(), write(1), Value::Nil), write(2), Value::Nil);
         let history = call(script, cas, Value::Nil).recorded();
+
         let verdict =
             check(&history, &KeyValue::ALL, Duration::from_secs(1), SearchOptions::default());
         let HistoryVerdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
@@ -234,6 +254,7 @@ mod tests {
         // The bound moves the read on line 4 before everything else.
         let script = call(call(Script::new(), write(1), Value::Nil), write(2), Value::Nil);
         let history = call(script, read(), 7).recorded();
+
         let bound = Duration::from_secs(1);
         let verdict = check(&history, &KeyValue::REGISTER, bound, SearchOptions::default());
         let HistoryVerdict::Violation(found) = verdict else { panic!("not {verdict:?}") };

@@ -21,7 +21,9 @@
 //!
 //! A write of unknown outcome took effect if a process read its value.
 
-use elara_base::history::{HistoryEvent, Value};
+use std::collections::VecDeque;
+
+use elara_base::history::{HistoryEvent, Operation, Value};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 
@@ -72,6 +74,7 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
             "no read was answered; {ignored} operations with other functions were ignored"
         ));
     }
+
     let is_other_update = |event: &&HistoryEvent| {
         KeyValue::REGISTER.effect(&event.operation).is_none()
             && KeyValue::ALL.effect(&event.operation) == Some(Effect::Update)
@@ -82,6 +85,7 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
             "only `read` and `write` can be checked, but the history has the function {function}"
         ));
     }
+
     let writers = match writers(&calls) {
         Ok(writers) => writers,
         Err(reason) => return HistoryVerdict::Unknown(reason),
@@ -95,17 +99,19 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
 /// The index of the call that wrote each (key, value).
 type Writers<'a> = SortedMap<(&'a Value, &'a Value), usize>;
 
-/// Fails if a read could be ambiguous.
+/// Indexes the writes by key and value. Fails if a read could be ambiguous.
 fn writers(calls: &[Call]) -> Result<Writers<'_>, String> {
     let mut writers = Writers::new();
     for (index, call) in calls.iter().enumerate() {
         if call.effect == Effect::ReadOnly {
             continue;
         }
-        let (key, value) = (&call.operation.key, &call.operation.value);
+
+        let Operation { key, value, .. } = &call.operation;
         if *value == Value::Nil {
             return Err(format!("nil is written to key {key}, so a read of nil is ambiguous"));
         }
+
         if writers.insert((key, value), index).is_some() {
             return Err(format!(
                 "{value} is written to key {key} twice, so a read of it is ambiguous"
@@ -128,26 +134,46 @@ fn writer_of(
     if *answer == Value::Nil {
         return Ok(None);
     }
-    let writer = writers.get(&(&call.operation.key, answer)).copied();
-    writer.map(Some).ok_or_else(|| {
-        let message = format!(
-            "ThinAirRead: {}, but no write of this value can have taken effect",
-            call.sentence()
-        );
-        // A write of this value could explain the read until it failed.
-        let failed = failures.late.iter().filter(|(write, _)| {
-            write.operation.key == call.operation.key && write.operation.value == *answer
-        });
-        not_before(counterexample(message, &[call], Vec::new()), failed.map(|(_, at)| *at)).into()
-    })
+
+    if let Some(&writer) = writers.get(&(&call.operation.key, answer)) {
+        return Ok(Some(writer));
+    }
+
+    let message = format!(
+        "ThinAirRead: {}, but no write of this value can have taken effect",
+        call.sentence()
+    );
+    let found = counterexample(message, &[call], Vec::new());
+
+    // A write of this value could explain the read until it failed.
+    let failed_writes = failures.late.iter().filter(|(write, _)| {
+        write.operation.key == call.operation.key && write.operation.value == *answer
+    });
+    let failure_times = failed_writes.map(|(_, failed_at)| *failed_at);
+    Err(not_before(found, failure_times).into())
+}
+
+/// The position of an operation in its process.
+#[derive(Clone, Copy)]
+struct ProcessPosition {
+    /// The index of the process, from 0.
+    process: usize,
+    /// The number of the operation in that process, from 1.
+    number: u32,
+}
+
+/// A write that must precede another one, because a read knows both and returns the other's value.
+#[derive(Clone, Copy)]
+struct WriteConflict {
+    earlier_write: usize,
+    read: usize,
 }
 
 /// The causal order of the operations.
 struct CausalOrder<'a> {
     calls: &'a [Call],
-    /// For each operation, the index of its process (from 0) and its position in that process (from
-    /// 1).
-    positions: Vec<(usize, u32)>,
+    /// The position of each operation.
+    positions: Vec<ProcessPosition>,
     /// The previous operation in the same process.
     previous: Vec<Option<usize>>,
     /// The write that a read reads from.
@@ -166,6 +192,7 @@ impl<'a> CausalOrder<'a> {
         writers: &Writers<'a>,
         failures: &Failures,
     ) -> Result<Self, Box<Counterexample>> {
+        // The index of each process, and its operations so far.
         let mut processes: SortedMap<u64, (usize, Vec<usize>)> = SortedMap::new();
         let mut order = Self {
             calls,
@@ -175,19 +202,23 @@ impl<'a> CausalOrder<'a> {
             clocks: Vec::new(),
             writes: SortedMap::new(),
         };
+
         for (index, call) in calls.iter().enumerate() {
             let next_index = processes.len();
             let (process, earlier_calls) =
                 processes.entry(call.process).or_insert((next_index, Vec::new()));
             order.previous.push(earlier_calls.last().copied());
             earlier_calls.push(index);
-            order.positions.push((*process, earlier_calls.len() as u32));
+            let number = earlier_calls.len() as u32;
+            order.positions.push(ProcessPosition { process: *process, number });
+
             order.reads_from.push(writer_of(call, writers, failures)?);
             if call.effect == Effect::Update {
                 let key = (&call.operation.key, *process);
                 order.writes.entry(key).or_default().push(index);
             }
         }
+
         order.set_clocks(processes.len())?;
         Ok(order)
     }
@@ -200,6 +231,7 @@ impl<'a> CausalOrder<'a> {
             let message = format!("CyclicCO: {} is a cause of itself", operations[0].noun());
             counterexample(message, &operations, self.explain_path(&cycle))
         })?;
+
         self.clocks = vec![Vec::new(); self.calls.len()];
         for index in order {
             let mut clock = vec![0; processes];
@@ -208,8 +240,9 @@ impl<'a> CausalOrder<'a> {
                     *count = (*count).max(*other);
                 }
             }
-            let (process, position) = self.positions[index];
-            clock[process] = position;
+
+            let ProcessPosition { process, number } = self.positions[index];
+            clock[process] = number;
             self.clocks[index] = clock;
         }
         Ok(())
@@ -220,8 +253,8 @@ impl<'a> CausalOrder<'a> {
     }
 
     fn is_cause(&self, cause: usize, effect: usize) -> bool {
-        let (process, position) = self.positions[cause];
-        cause != effect && self.clocks[effect][process] >= position
+        let ProcessPosition { process, number } = self.positions[cause];
+        cause != effect && self.clocks[effect][process] >= number
     }
 
     /// For each process, its last write of the read's key among the causes of the read.
@@ -230,15 +263,15 @@ impl<'a> CausalOrder<'a> {
         let clock = &self.clocks[read];
         clock.iter().enumerate().filter_map(move |(process, seen)| {
             let writes = self.writes.get(&(key, process))?;
-            let end = writes.partition_point(|&write| self.positions[write].1 <= *seen);
+            let end = writes.partition_point(|&write| self.positions[write].number <= *seen);
             writes[..end].last().copied()
         })
     }
 
+    /// Looks for stale reads, and with [`CausalStrength::Convergent`] also for `CyclicCF`.
     fn check(&self, strength: CausalStrength) -> Result<(), Box<Counterexample>> {
-        // For each write, the other writes that a reader of its value must have seen before it,
-        // each with that read.
-        let mut conflicts: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.calls.len()];
+        // For each write, the other writes that a reader of its value must have seen before it.
+        let mut conflicts: Vec<Vec<WriteConflict>> = vec![Vec::new(); self.calls.len()];
         let reads =
             (0..self.calls.len()).filter(|&call| self.calls[call].effect == Effect::ReadOnly);
         for read in reads {
@@ -248,32 +281,47 @@ impl<'a> CausalOrder<'a> {
                     Some(write) if self.is_cause(write, other) => {
                         return Err(self.stale_read(Some(write), other, read).into());
                     }
-                    Some(write) if write != other => conflicts[write].push((other, read)),
+                    Some(write) if write != other => {
+                        conflicts[write].push(WriteConflict { earlier_write: other, read });
+                    }
                     Some(_) => {}
                 }
             }
         }
-        if strength == CausalStrength::Causal {
-            return Ok(());
+
+        match strength {
+            CausalStrength::Causal => Ok(()),
+            CausalStrength::Convergent => self.check_convergence(&conflicts),
         }
-        let before = |index: usize| {
-            let writes = conflicts[index].iter().map(|&(write, _)| write);
+    }
+
+    /// Checks that the causal order and the conflicts of each write have no cycle together.
+    fn check_convergence(
+        &self,
+        conflicts: &[Vec<WriteConflict>],
+    ) -> Result<(), Box<Counterexample>> {
+        let predecessors = |index: usize| {
+            let writes = conflicts[index].iter().map(|conflict| conflict.earlier_write);
             self.direct_causes(index).into_iter().chain(writes).collect()
         };
-        topological_order(self.calls.len(), before).map(|_| ()).map_err(|cycle| {
-            let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
-            let message = format!(
-                "CyclicCF: the {} processes cannot agree on one order of the writes",
-                self.clocks.first().map_or(0, Vec::len)
-            );
-            // The reads that order the writes are not in the cycle, but they are part of the proof.
-            let reads = cycle.windows(2).filter_map(|edge| {
-                let conflicts = conflicts[edge[1]].iter().filter(|(write, _)| *write == edge[0]);
-                conflicts.map(|&(_, read)| self.calls[read].last_event_at()).min()
-            });
-            not_before(counterexample(message, &operations, self.explain_path(&cycle)), reads)
-                .into()
-        })
+        let Err(cycle) = topological_order(self.calls.len(), predecessors) else { return Ok(()) };
+
+        let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
+        let message = format!(
+            "CyclicCF: the {} processes cannot agree on one order of the writes",
+            self.clocks.first().map_or(0, Vec::len)
+        );
+        let found = counterexample(message, &operations, self.explain_path(&cycle));
+
+        // The reads that order the writes are not in the cycle, but they are part of the proof.
+        let read_times = cycle.windows(2).filter_map(|edge| {
+            conflicts[edge[1]]
+                .iter()
+                .filter(|conflict| conflict.earlier_write == edge[0])
+                .map(|conflict| self.calls[conflict.read].last_event_at())
+                .min()
+        });
+        Err(not_before(found, read_times).into())
     }
 
     /// `read` returned the value of `write` (nil if `None`), although the write `later` is among
@@ -286,9 +334,11 @@ impl<'a> CausalOrder<'a> {
             self.calls[later].noun(),
             if write.is_some() { " and overwrites this value" } else { "" }
         );
+
         let first = write.map(|write| self.path(write, later)).unwrap_or_default();
         let second = self.path(later, read);
         let facts = [self.explain_path(&first), self.explain_path(&second)].concat();
+
         let indices = write.into_iter().chain([later, read]);
         let operations: Vec<&Call> = indices.map(|index| &self.calls[index]).collect();
         counterexample(message, &operations, facts)
@@ -296,8 +346,9 @@ impl<'a> CausalOrder<'a> {
 
     /// A shortest chain of causes from one operation to another that it causes.
     fn path(&self, from: usize, to: usize) -> Vec<usize> {
+        // Search breadth-first, backwards from `to`.
         let mut next: SortedMap<usize, usize> = SortedMap::new();
-        let mut queue = std::collections::VecDeque::from([to]);
+        let mut queue = VecDeque::from([to]);
         while let Some(index) = queue.pop_front() {
             for cause in self.direct_causes(index) {
                 if cause != to && !next.contains_key(&cause) {
@@ -306,6 +357,7 @@ impl<'a> CausalOrder<'a> {
                 }
             }
         }
+
         let mut path = vec![from];
         while let Some(index) = path.last().and_then(|last| next.get(last)) {
             path.push(*index);
@@ -365,6 +417,8 @@ fn topological_order(
             *in_degree += 1;
         }
     }
+
+    // Kahn's algorithm. The end of `order`, from `next` on, is the queue.
     let mut order: Vec<usize> = (0..count).filter(|&index| in_degree[index] == 0).collect();
     let mut next = 0;
     while let Some(&index) = order.get(next) {
@@ -377,12 +431,14 @@ fn topological_order(
         }
     }
     let Some(stuck) = (0..count).find(|&index| in_degree[index] > 0) else { return Ok(order) };
+
     // Each remaining index has a remaining predecessor, so following them leads into a cycle.
     let mut path = vec![stuck];
     loop {
         let last = *path.last().expect("the path is not empty");
         let earlier = predecessors(last).into_iter().find(|&index| in_degree[index] > 0);
         let earlier = earlier.expect("a remaining index has a remaining predecessor");
+
         if let Some(start) = path.iter().position(|&index| index == earlier) {
             let mut cycle = path.split_off(start);
             cycle.push(earlier);

@@ -58,13 +58,16 @@ pub const NAME: &str = "consistent-offsets";
 /// Checks a recorded history of operations on logs.
 #[must_use]
 pub fn check(history: &[HistoryEvent], patience: Patience) -> HistoryVerdict {
-    replay(&mut Recorded(ConsistentOffsets::default(), patience), history)
+    replay(&mut RecordedOffsets { offsets: ConsistentOffsets::default(), patience }, history)
 }
 
 /// The checker for a recorded history.
-struct Recorded(ConsistentOffsets, Patience);
+struct RecordedOffsets {
+    offsets: ConsistentOffsets,
+    patience: Patience,
+}
 
-impl crate::Checker for Recorded {
+impl crate::Checker for RecordedOffsets {
     fn property(&self) -> Property {
         ENTRY.property
     }
@@ -74,16 +77,17 @@ impl crate::Checker for Recorded {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.0.add(event, &|known, poll, invoked| self.1.must_show(known, poll, invoked))
+        self.offsets
+            .add(event, &|known, poll, invoked| self.patience.must_show(known, poll, invoked))
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        self.0.verdict()
+        self.offsets.verdict()
     }
 }
 
-/// Whether an event that has been known since the first time must be returned by a poll that was
-/// invoked at the second time.
+/// Decides whether a poll must return an event. The arguments are the time since which the event is
+/// known, the poll's answer, and the time of the poll's invocation.
 type MustShow<'a> = &'a dyn Fn(Instant, &HistoryEvent, Instant) -> bool;
 
 /// Checks that each log is the same for all clients.
@@ -136,9 +140,10 @@ impl ConsistentOffsets {
         let Fact::History(history) = &event.fact else { return Ok(()) };
         let operation @ Operation { function, key, value } = &history.operation;
         if history.phase == Phase::Invoke {
-            self.begin(history);
+            self.on_invocation(history);
             return Ok(());
         }
+
         match (&**function, history.phase, self.pending.remove(&history.process)) {
             (functions::POLL, Phase::Ok, Some((invoked, at))) => {
                 self.check_poll(&invoked, at, event, must_show)
@@ -152,19 +157,26 @@ impl ConsistentOffsets {
             (functions::SEND, Phase::Fail, Some((invoked, _))) => {
                 self.log(key).fail_send(&invoked.value, event)
             }
-            (functions::LIST_COMMITTED_OFFSETS, Phase::Ok, _) => logs::offsets(operation)
-                .try_for_each(|(key, listed)| self.log(key).check_committed(listed, event)),
+            (functions::LIST_COMMITTED_OFFSETS, Phase::Ok, _) => {
+                for (key, listed) in logs::offsets(operation) {
+                    self.log(key).check_committed(listed, event)?;
+                }
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
 
-    fn begin(&mut self, history: &HistoryEvent) {
+    /// Records an invocation. Only sends and polls are kept as pending.
+    fn on_invocation(&mut self, history: &HistoryEvent) {
         let operation = &history.operation;
         match &*operation.function {
             functions::SEND => self.log(&operation.key).begin_send(&operation.value),
             functions::POLL => self.has_consumers |= logs::is_consumer_poll(operation),
             functions::COMMIT_OFFSETS => {
-                logs::offsets(operation).for_each(|(key, last)| self.log(key).begin_commit(last));
+                for (key, last) in logs::offsets(operation) {
+                    self.log(key).begin_commit(last);
+                }
                 return;
             }
             _ => return,
@@ -179,31 +191,41 @@ impl ConsistentOffsets {
         answer: &Event,
         must_show: MustShow<'_>,
     ) -> Result<(), Violation> {
-        let (history, is_consumer) = (history_of(answer), logs::is_consumer_poll(invoked));
+        let history = history_of(answer);
+        let is_consumer = logs::is_consumer_poll(invoked);
         let requested: SortedMap<&Value, i64> = logs::offsets(invoked).collect();
+
         let mut is_empty = true;
         for (key, events) in logs::by_log(&history.operation) {
             let polled: Vec<(i64, &Value)> = logs::events(events).collect();
             let Some(&(first, _)) = polled.first() else { continue };
             is_empty = false;
             self.check_origins(key, &polled, answer)?;
-            let (from, log) = (requested.get(&key).copied(), self.log(key));
+
+            let from = requested.get(&key).copied();
+            let log = self.log(key);
             log.add_polled(from, &polled, answer)?;
-            log.check_beginning((from.unwrap_or(first), first), invoked_at, is_consumer, answer)?;
+            let passed_over = from.unwrap_or(first)..first;
+            log.check_beginning(passed_over, invoked_at, is_consumer, answer)?;
         }
+
         // An answer may be limited in size, so only an empty one shows that the logs end.
         if !is_empty {
             self.has_polled = true;
             return Ok(());
         }
+
         let is_due = |known| must_show(known, history, invoked_at);
         for (key, from) in logs::offsets(invoked) {
             if is_consumer {
                 self.log(key).add_miss(from, is_due, answer);
             } else {
-                self.log(key).check_end(from, is_due, answer)?;
-                self.has_short_poll |=
-                    self.log(key).check_end(from, |known| known < invoked_at, answer).is_err();
+                let log = self.log(key);
+                log.check_end(from, is_due, answer)?;
+
+                // Missing an event that is not yet due is no violation, but needs another poll.
+                let is_short = log.check_end(from, |known| known < invoked_at, answer).is_err();
+                self.has_short_poll |= is_short;
             }
         }
         Ok(())
@@ -220,15 +242,16 @@ impl ConsistentOffsets {
         let Some((offset, value)) = polled.iter().find(|(_, value)| log.is_foreign(value)) else {
             return Ok(());
         };
-        let home = self.logs.iter().find(|(_, log)| log.has_send_of(value));
-        let origin = match home {
+
+        let actual_log = self.logs.iter().find(|(_, log)| log.has_send_of(value));
+        let origin = match actual_log {
             Some((other, _)) => format!("which was sent to log {other}"),
             None => "which nobody has sent to it".to_owned(),
         };
         let client = history_of(answer).actor();
         let message =
             format!("{client} polls log {key}, and gets {value} at offset {offset}, {origin}");
-        let witness = home.and_then(|(_, log)| log.witness_of(value));
+        let witness = actual_log.and_then(|(_, log)| log.witness_of(value));
         Err(contradiction(witness.unwrap_or(answer), answer, message))
     }
 

@@ -23,8 +23,7 @@ pub use self::sum::Sum;
 use crate::recorded::Settling;
 use crate::{Awaited, Checker, Figure, FigureValue, Patience, Property, Verdict, Violation, When};
 
-/// The classes with the history, with the phases and the nodes' starts, and with the arrival of
-/// requests.
+/// The checkers need the history, the phases and the nodes' starts, and the arrival of requests.
 const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
 
 /// An operation that has not ended.
@@ -51,8 +50,9 @@ impl Read<'_> {
     }
 }
 
-enum Step<'a> {
-    /// An update with this argument is in this phase.
+/// An event of the history that matters to a set or a counter.
+enum ClientEvent<'a> {
+    /// The invocation or the end of an update, with the update's argument.
     Update(Value, &'a HistoryEvent),
     Read(Read<'a>),
 }
@@ -70,7 +70,8 @@ struct Reads {
 }
 
 impl Reads {
-    fn observe<'a>(&mut self, update: &str, event: &'a Event) -> Option<Step<'a>> {
+    /// Tracks the pending operations. `update` is the name of the function that updates the object.
+    fn observe<'a>(&mut self, update: &str, event: &'a Event) -> Option<ClientEvent<'a>> {
         let history = match &event.fact {
             Fact::History(history) => history,
             Fact::Addressed { request, to } => {
@@ -87,21 +88,24 @@ impl Reads {
                 return None;
             }
         };
+
         let function = &*history.operation.function;
         if history.phase == Phase::Invoke {
             let argument = history.operation.value.clone();
             let pending =
                 Pending { argument: argument.clone(), invoked: event.at, nodes: SortedSet::new() };
             self.pending.insert(history.request, pending);
-            return (function == update).then_some(Step::Update(argument, history));
+            return (function == update).then_some(ClientEvent::Update(argument, history));
         }
+
         let Pending { argument, invoked, nodes } = self.pending.remove(&history.request)?;
         if function == update {
-            return Some(Step::Update(argument, history));
+            return Some(ClientEvent::Update(argument, history));
         }
-        let node = nodes.first().copied().filter(|_| nodes.len() == 1);
+
+        let node = if nodes.len() == 1 { nodes.first().copied() } else { None };
         let is_read = function == functions::READ && history.phase == Phase::Ok;
-        is_read.then_some(Step::Read(Read { answer: history, invoked, node }))
+        is_read.then_some(ClientEvent::Read(Read { answer: history, invoked, node }))
     }
 
     /// Whether a read must show what has been known since this time.
@@ -109,7 +113,7 @@ impl Reads {
         self.patience.must_show(known, read.answer, read.invoked)
     }
 
-    /// Whether it must show that in order to count as complete.
+    /// Whether a read is incomplete without an update that has been known since this time.
     fn should_show(&self, known: Instant, read: &Read<'_>) -> bool {
         self.patience.should_show(known, read.answer, read.invoked)
     }
@@ -135,6 +139,7 @@ impl Reads {
             .filter(serves)
             .filter(|node| !self.checked.contains_key(&Some(*node)));
         let unchecked: Vec<String> = unchecked.map(|node| node.to_string()).collect();
+
         if self.checked.is_empty() {
             Verdict::Vacuous(match self.patience.stated {
                 Some(Settling::FinalReads(_)) => {
@@ -156,14 +161,29 @@ impl Reads {
     }
 }
 
+/// An invocation that adds an element.
+#[derive(Debug)]
+struct ElementAddition {
+    request: RequestId,
+    /// The number of the event that invoked it.
+    invocation: u64,
+}
+
+/// The first answer that acknowledged or returned an element.
+#[derive(Debug)]
+struct ElementWitness {
+    event: Event,
+    request: RequestId,
+}
+
 #[derive(Debug, Default)]
 struct Element {
-    /// Its additions that have not failed, with the events of their invocations.
-    additions: Vec<(RequestId, u64)>,
-    /// The last one that has failed.
+    /// Its additions that have not failed.
+    additions: Vec<ElementAddition>,
+    /// The last addition that has failed.
     failed: Option<RequestId>,
-    /// The first answer that acknowledged or returned it.
-    known: Option<(Event, RequestId)>,
+    /// `None` until the element is known.
+    witness: Option<ElementWitness>,
     /// The latest invocation of a read that returned it, and of one that did not.
     last_present: Option<Instant>,
     last_absent: Option<Instant>,
@@ -173,9 +193,31 @@ impl Element {
     /// The time from when it was known until the last read that lacked it began; `None` unless a
     /// later read returned it.
     fn stable_latency(&self) -> Option<Duration> {
-        let known = self.known.as_ref()?.0.at;
+        let known_at = self.witness.as_ref()?.event.at;
         let is_stable = self.last_present.is_some() && self.last_absent <= self.last_present;
-        is_stable.then(|| self.last_absent.unwrap_or(known).since(known))
+        is_stable.then(|| self.last_absent.unwrap_or(known_at).since(known_at))
+    }
+
+    /// Records that an addition has failed. That is a violation if an earlier answer has shown the
+    /// element, and no other addition explains that answer.
+    fn fail_addition(
+        &mut self,
+        value: &Value,
+        request: RequestId,
+        failure: &Event,
+    ) -> Result<(), Violation> {
+        let index = self.additions.iter().rposition(|addition| addition.request == request);
+        self.additions.remove(index.expect("it was invoked"));
+        self.failed = Some(request);
+
+        let Some(witness) = &self.witness else { return Ok(()) };
+        if self.additions.iter().any(|addition| addition.invocation <= witness.event.number) {
+            return Ok(());
+        }
+
+        let message = format!("adding {value} fails, though a read has returned it");
+        let violation = Violation::new(failure.at, message).because_both(&witness.event, failure);
+        Err(violation.about(request).about(witness.request))
     }
 }
 
@@ -204,12 +246,15 @@ impl Union {
             Value::List(values) => values.iter().collect(),
             _ => SortedSet::new(),
         };
-        self.duplicates =
-            self.duplicates.max(read.answer.operation.value.elements().len() - returned.len());
+        let duplicates = read.answer.operation.value.elements().len() - returned.len();
+        self.duplicates = self.duplicates.max(duplicates);
+
         let request = read.answer.request;
         let violation = |problem: String| {
             Violation::new(event.at, format!("{} {problem}", read.subject())).about(request)
         };
+
+        // Each returned element must have been added.
         for &value in &returned {
             let (why, failed) = match self.elements.get(value) {
                 None => ("which nobody had added", None),
@@ -221,36 +266,48 @@ impl Union {
             let violation = violation(format!("returns {value}, {why}")).because(event);
             return Err(failed.into_iter().fold(violation, Violation::about));
         }
+
+        // Each known element must be returned, once it had time to spread.
         let mut missing = Vec::new();
-        let (mut is_checked, mut is_complete) = (false, true);
+        let mut is_any_expected = false;
+        let mut is_complete = true;
         for (value, element) in &mut self.elements {
-            let is_due =
-                element.known.as_ref().is_some_and(|it| self.reads.must_show(it.0.at, read));
-            let is_expected =
-                element.known.as_ref().is_some_and(|it| self.reads.should_show(it.0.at, read));
-            is_checked |= is_expected;
+            let known_at = element.witness.as_ref().map(|witness| witness.event.at);
+            let is_due = known_at.is_some_and(|at| self.reads.must_show(at, read));
+            let is_expected = known_at.is_some_and(|at| self.reads.should_show(at, read));
+            is_any_expected |= is_expected;
+
             if returned.contains(&value) {
-                element.known.get_or_insert_with(|| (event.clone(), request));
+                element
+                    .witness
+                    .get_or_insert_with(|| ElementWitness { event: event.clone(), request });
                 element.last_present = element.last_present.max(Some(read.invoked));
             } else {
                 is_complete &= !is_expected;
                 element.last_absent = element.last_absent.max(Some(read.invoked));
-                missing.extend(element.known.as_ref().filter(|_| is_due).map(|it| (value, it)));
+                if is_due && let Some(witness) = &element.witness {
+                    missing.push((value, witness));
+                }
             }
         }
-        self.reads.checked.extend(is_checked.then_some((read.node, is_complete)));
-        let Some((value, (known, witness))) = missing.iter().min_by_key(|it| it.1.0.number) else {
-            return Ok(());
-        };
-        let is_read =
-            matches!(&known.fact, Fact::History(it) if it.operation.function == functions::READ);
+        if is_any_expected {
+            self.reads.checked.insert(read.node, is_complete);
+        }
+
+        // Report the element that has been known the longest.
+        let oldest = missing.iter().min_by_key(|(_, witness)| witness.event.number);
+        let Some((value, witness)) = oldest else { return Ok(()) };
+        let is_read = matches!(
+            &witness.event.fact,
+            Fact::History(history) if history.operation.function == functions::READ
+        );
         let how = if is_read { "an earlier read returned" } else { "was acknowledged" };
         let more = match missing.len() as u64 - 1 {
             0 => String::new(),
             more => format!(", and {}", count_of(more, "other value")),
         };
         let violation = violation(format!("lacks {value}, which {how}{more}"));
-        Err(violation.because_both(known, event).about(*witness))
+        Err(violation.because_both(&witness.event, event).about(witness.request))
     }
 }
 
@@ -266,33 +323,24 @@ impl Checker for Union {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match self.reads.observe(self.function, event) {
-            Some(Step::Update(value, history)) => {
+            Some(ClientEvent::Update(value, history)) => {
                 let element = self.elements.entry(value.clone()).or_default();
+                let request = history.request;
                 match history.phase {
-                    Phase::Invoke => element.additions.push((history.request, event.number)),
-                    Phase::Fail => {
-                        let own =
-                            element.additions.iter().rposition(|(id, _)| *id == history.request);
-                        element.additions.remove(own.expect("it was invoked"));
-                        element.failed = Some(history.request);
-                        if let Some((read, reader)) = &element.known
-                            && element.additions.iter().all(|(_, invoked)| *invoked > read.number)
-                        {
-                            let text =
-                                format!("adding {value} fails, though a read has returned it");
-                            let violation =
-                                Violation::new(event.at, text).because_both(read, event);
-                            return Err(violation.about(history.request).about(*reader));
-                        }
+                    Phase::Invoke => {
+                        element
+                            .additions
+                            .push(ElementAddition { request, invocation: event.number });
                     }
-                    Phase::Ok if element.known.is_none() => {
-                        element.known = Some((event.clone(), history.request));
+                    Phase::Fail => element.fail_addition(&value, request, event)?,
+                    Phase::Ok if element.witness.is_none() => {
+                        element.witness = Some(ElementWitness { event: event.clone(), request });
                     }
                     Phase::Ok | Phase::Info => {}
                 }
                 Ok(())
             }
-            Some(Step::Read(read)) => self.check_read(&read, event),
+            Some(ClientEvent::Read(read)) => self.check_read(&read, event),
             None => Ok(()),
         }
     }
@@ -302,7 +350,7 @@ impl Checker for Union {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        self.reads.verdict(self.elements.values().any(|element| element.known.is_some()))
+        self.reads.verdict(self.elements.values().any(|element| element.witness.is_some()))
     }
 
     fn figures(&self) -> Vec<Figure> {
@@ -310,15 +358,16 @@ impl Checker for Union {
             self.elements.values().filter_map(Element::stable_latency).collect();
         latencies.sort_unstable();
         let Some(&max) = latencies.last() else { return Vec::new() };
+
         let median = latencies[latencies.len() / 2];
         let mut figures = vec![
             Figure { name: "median-stable-latency-ns", value: FigureValue::Time(median) },
             Figure { name: "maximum-stable-latency-ns", value: FigureValue::Time(max) },
         ];
-        let value = FigureValue::Count(self.duplicates as u64);
-        figures.extend(
-            (self.duplicates > 0).then_some(Figure { name: "duplicates-in-a-read", value }),
-        );
+        if self.duplicates > 0 {
+            let value = FigureValue::Count(self.duplicates as u64);
+            figures.push(Figure { name: "duplicates-in-a-read", value });
+        }
         figures
     }
 }

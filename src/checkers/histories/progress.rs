@@ -3,8 +3,8 @@
 //! The evidence comes from the recovery phase. There, clients repeat each pending operation until
 //! it is answered, and each final read and each probe until it *succeeds*. A probe is an update
 //! with a fresh value; there is one for each kind of update, on each key and from each client. A
-//! client that has had no success within the limit `recovery` gives up, and this checker says what
-//! it was trying to do.
+//! client that has had no success within the limit `recovery` gives up, and this checker reports
+//! what it was trying to do.
 //!
 //! Not covered: speed, and starvation under load (see `service-level`).
 
@@ -101,7 +101,7 @@ impl Progress {
     }
 
     /// The verdict on a client that gives up now.
-    fn judge(&self, client: ClientId, now: Instant, run: &RunState) -> Verdict {
+    fn verdict_on_unserved(&self, client: ClientId, now: Instant, run: &RunState) -> Verdict {
         // Between its attempts, a client may call other functions that could make them succeed.
         let own = self.attempts.values().filter(|attempts| attempts.first.client == client);
         let Some(attempts) = own.max_by_key(|attempts| (attempts.count, attempts.first.at)) else {
@@ -131,22 +131,24 @@ impl Progress {
     /// it.
     fn describe(&self, attempts: &Attempts, run: &RunState) -> Text {
         let is_clock_wrong = self.has_clock_fault && !run.options.corrects_clocks;
-        let but = if is_clock_wrong { " but those of clocks" } else { "" };
+        let except_clocks = if is_clock_wrong { " but those of clocks" } else { "" };
         let lasting_faults = run.recovery.lasting_faults();
         let though = match lasting_faults {
             Some(_) => "though enough nodes are up and connected".to_owned(),
-            None => format!("though all faults{but} are over"),
+            None => format!("though all faults{except_clocks} are over"),
         };
+
         // An explanation shows the first attempt.
         let last = if attempts.reasons_differ { ", in its last attempt" } else { "" };
-        let fate = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
+        let outcome = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
             None => format!("never gets a result, {though}"),
             Some((Phase::Fail, reason)) => format!("fails, {though}: {reason}{last}"),
             Some((_, reason)) => format!("has an unknown outcome, {though}: {reason}{last}"),
         };
 
         let HistoryEvent { client, operation, .. } = &attempts.first;
-        let text = Text::from(format!("{client}'s ")).quote(format!("{} {fate}", noun(operation)));
+        let text =
+            Text::from(format!("{client}'s ")).quote(format!("{} {outcome}", noun(operation)));
         match lasting_faults {
             Some(faults) => text.then(format!("; {faults}")),
             None => text,
@@ -162,7 +164,7 @@ impl BuiltInChecker for Progress {
             Fact::Recovery(Milestone::Unserved(client))
                 if !self.unserved.as_ref().is_some_and(Verdict::is_violation) =>
             {
-                self.unserved = Some(self.judge(*client, event.at, run));
+                self.unserved = Some(self.verdict_on_unserved(*client, event.at, run));
             }
             _ => {}
         }
@@ -173,10 +175,12 @@ impl BuiltInChecker for Progress {
         if let Some(verdict) = self.unserved.take() {
             return verdict;
         }
+
         // An update that only follows reads has no probe, such as the commit of a consumer.
         if let Some((function, _)) = self.has_succeeded.iter().find(|(_, succeeded)| !**succeeded) {
             return Verdict::Unknown(format!("`{function}` has never succeeded after the faults"));
         }
+
         let reason = "no operation was sent in the recovery phase (`\"checks\": \"safety\"` skips \
             this checker)";
         Verdict::ok_if(!self.has_succeeded.is_empty(), reason)

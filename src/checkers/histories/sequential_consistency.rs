@@ -63,11 +63,13 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     specification: &S,
     options: SearchOptions,
 ) -> HistoryVerdict {
+    // A linearizable history is sequentially consistent, and much cheaper to check.
     let for_linearizability = SearchOptions { steps: options.steps / 4 };
     let verdict = linearizability::check(history, specification, for_linearizability);
     if matches!(verdict, HistoryVerdict::Ok | HistoryVerdict::Vacuous(_)) {
         return verdict;
     }
+
     let Recording { calls, failures, .. } = Recording::from_history(history, specification);
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, &calls);
     match search.run(options.steps - for_linearizability.steps) {
@@ -81,6 +83,7 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     }
 }
 
+/// Explains why the calls have no legal order.
 fn violation<S: SequentialSpecification + ?Sized>(
     specification: &S,
     calls: &[Call],
@@ -90,6 +93,7 @@ fn violation<S: SequentialSpecification + ?Sized>(
     search.find_longest(EXPLAIN_STEPS);
     let longest =
         LongestOrder::new(specification, calls, search.longest(), &specification.initial());
+
     let unplaced = longest.unplaced();
     let first = unplaced.first().expect("without a legal order, some operation does not fit");
     let answer = first.answer.as_ref().expect("only answered operations must fit");
@@ -99,12 +103,17 @@ fn violation<S: SequentialSpecification + ?Sized>(
         count_of(unplaced.len() as u64, "operation"),
         first.sentence()
     );
+
     // Only the whole history proves the violation. An early operation may not fit because of a much
     // later fault.
-    let answers = calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at));
-    let at = answers.chain(failures.late.iter().map(|(_, at)| *at)).fold(answer.at, Ord::max);
-    let evidence = longest
-        .evidence(|later, earlier| later.process == earlier.process && earlier.line < later.line);
+    let answer_times = calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at));
+    let failure_times = failures.late.iter().map(|(_, failed_at)| *failed_at);
+    let at = answer_times.chain(failure_times).fold(answer.at, Ord::max);
+
+    let waits_for = |later: &Call, earlier: &Call| {
+        later.process == earlier.process && earlier.line < later.line
+    };
+    let evidence = longest.evidence(waits_for);
     HistoryVerdict::Violation(Counterexample {
         violation: Violation::new(at, message).because_all(evidence),
         operations: unplaced.iter().map(|call| call.line).collect(),
@@ -150,6 +159,7 @@ mod tests {
         let script = call(Script::new(), 1, write(1, 1), Value::Nil);
         let script = call(script, 2, read(1), Value::Nil);
         let script = call(script, 2, read(1), 1);
+
         assert_ok(&verdict(&script));
         assert_ok(&script.check_with(NAME, &CheckerOptions::new(3)));
         assert_violation(&script.check("linearizability"), "answered with nil");
@@ -171,6 +181,7 @@ mod tests {
         let script = call(script, 2, write(1, 2), Value::Nil);
         let script = call(call(script, 3, read(1), 1), 3, read(1), 2);
         assert_ok(&verdict(&script));
+
         let script = call(call(script, 4, read(1), 2), 4, read(1), 1);
         assert_violation(&verdict(&script), "no legal order of all operations");
         assert_violation(&verdict(&script), "its answer would be");
@@ -200,6 +211,7 @@ mod tests {
         let seen = call(lost.clone(), 2, read(1), 7);
         assert_ok(&verdict(&call(seen.clone(), 3, read(1), Value::Nil)));
         assert_violation(&verdict(&call(seen, 2, read(1), Value::Nil)), "does not fit:");
+
         let before = call(Script::new(), 1, read(1), 7).invoke(1, write(1, 7)).info(1);
         assert_violation(&verdict(&before), "does not fit:");
     }
@@ -233,6 +245,7 @@ mod tests {
             call(call(script, process, write(1, process as i64), Value::Nil), process, read(1), -1)
         });
         let script = call(script, 9, write(1, -1), Value::Nil);
+
         let few = check(&script.recorded(), &KeyValue::REGISTER, SearchOptions { steps: 8 });
         assert_unknown(&few.into(), "the budget of 8 steps is spent on 17 operations");
     }

@@ -53,8 +53,15 @@ struct ServiceLevelChecker {
     in_time: u64,
     answered: u64,
     invoked: u64,
-    /// The slowest operation and its duration.
-    slowest: Option<(Duration, RequestId, Evidence)>,
+    slowest: Option<SlowOperation>,
+}
+
+/// An operation that may be the evidence of a violation.
+#[derive(Debug)]
+struct SlowOperation {
+    latency: Duration,
+    request: RequestId,
+    evidence: Evidence,
 }
 
 impl ServiceLevelChecker {
@@ -66,13 +73,33 @@ impl ServiceLevelChecker {
         let is_in_time =
             is_answer && run.options.service_level.is_some_and(|level| latency <= level.within);
         self.in_time += u64::from(is_in_time);
-        if self.slowest.as_ref().is_none_or(|(longest, ..)| latency > *longest) {
-            self.slowest = Some((
+
+        if self.slowest.as_ref().is_none_or(|slowest| latency > slowest.latency) {
+            self.slowest = Some(SlowOperation {
                 latency,
-                invocation.request,
-                evidence(&invocation, &format!("took {latency:.1?}")),
-            ));
+                request: invocation.request,
+                evidence: evidence(&invocation, &format!("took {latency:.1?}")),
+            });
         }
+    }
+
+    /// Whether the operation is due between the start of the service and the recovery phase.
+    fn is_in_window(&self, invocation: &HistoryEvent, run: &RunState) -> bool {
+        self.started_at.is_some_and(|start| start <= invocation.due())
+            && run.recovery.phase_began().is_none_or(|recovery| invocation.due() < recovery)
+    }
+
+    /// The slowest operation, counting those that are still pending at `end`.
+    fn take_slowest(&mut self, end: Instant) -> SlowOperation {
+        let oldest_pending = self.pending.values().min_by_key(|invocation| invocation.due());
+        let unanswered = oldest_pending.map(|invocation| SlowOperation {
+            latency: end.since(invocation.due()),
+            request: invocation.request,
+            evidence: evidence(invocation, "no answer"),
+        });
+
+        let candidates = self.slowest.take().into_iter().chain(unanswered);
+        candidates.max_by_key(|operation| operation.latency).expect("an operation was invoked")
     }
 }
 
@@ -85,7 +112,8 @@ fn evidence(invocation: &HistoryEvent, outcome: &str) -> Evidence {
 
 /// The violation of the limit for outages.
 fn long_outage(outage: TimeSpan, limit: Duration, end: Instant) -> Violation {
-    let (from, to) = (outage.start(), outage.end());
+    let from = outage.start();
+    let to = outage.end();
     let at_least = if outage.is_unfinished { "at least " } else { "" };
     let message = format!(
         "no operation succeeded for {at_least}{}; the limit is {}",
@@ -106,13 +134,7 @@ impl BuiltInChecker for ServiceLevelChecker {
             Fact::History(history) if history.phase != Phase::Invoke => {
                 self.on_completion(history, run);
             }
-            Fact::History(history)
-                if self.started_at.is_some_and(|first| first <= history.due())
-                    && run
-                        .recovery
-                        .phase_began()
-                        .is_none_or(|recovery| history.due() < recovery) =>
-            {
+            Fact::History(history) if self.is_in_window(history, run) => {
                 self.invoked += 1;
                 self.pending.insert(history.client, (**history).clone());
             }
@@ -122,21 +144,24 @@ impl BuiltInChecker for ServiceLevelChecker {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let (Some(started_at), Some(promised)) =
-            (self.started_at.filter(|_| self.invoked > 0), run.options.service_level)
-        else {
-            return Verdict::Vacuous("no operation was invoked after the first answer".into());
+        let (started_at, promised) = match self.started_at.zip(run.options.service_level) {
+            Some(both) if self.invoked > 0 => both,
+            _ => return Verdict::Vacuous("no operation was invoked after the first answer".into()),
         };
         let ServiceLevel { within, share, per_second, outage } = promised;
-        let longest = run.meter.service.longest_outage(end).zip(outage);
-        if let Some((longest, limit)) = longest.filter(|(longest, limit)| longest.length() > *limit)
+
+        if let Some(longest) = run.meter.service.longest_outage(end)
+            && let Some(limit) = outage
+            && longest.length() > limit
         {
             return Verdict::Violation(long_outage(longest, limit, end));
         }
-        let (invoked, in_time) =
-            (self.invoked + run.meter.service.missed_before_recovery, self.in_time);
+
+        let invoked = self.invoked + run.meter.service.missed_before_recovery;
+        let in_time = self.in_time;
         let duration = run.recovery.phase_began().unwrap_or(end).since(started_at);
         let answers_min = duration.as_secs_f64() * per_second as f64;
+
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
             // Any share below 100 % allows a slow operation, in a run that is long enough.
@@ -153,7 +178,8 @@ impl BuiltInChecker for ServiceLevelChecker {
                  {percent:.1} %"
             )
         } else if (self.answered as f64) < answers_min {
-            let (answered, duration) = (self.answered, format_duration(duration));
+            let answered = self.answered;
+            let duration = format_duration(duration);
             format!(
                 "{answered} operations were answered in {duration}, not {per_second} per second"
             )
@@ -166,13 +192,9 @@ impl BuiltInChecker for ServiceLevelChecker {
         } else {
             return Verdict::Ok;
         };
-        let waiting = self.pending.values().min_by_key(|invocation| invocation.due());
-        let waiting = waiting
-            .map(|first| (end.since(first.due()), first.request, evidence(first, "no answer")));
-        let slowest =
-            self.slowest.take().into_iter().chain(waiting).max_by_key(|(latency, ..)| *latency);
-        let (_, request, slowest) = slowest.expect("an operation was invoked");
-        Verdict::Violation(Violation::new(end, message).because(slowest).about(request))
+
+        let SlowOperation { request, evidence, .. } = self.take_slowest(end);
+        Verdict::Violation(Violation::new(end, message).because(evidence).about(request))
     }
 }
 
@@ -190,7 +212,8 @@ mod tests {
     /// Half of the operations within 10 ms, 50 per second, and no outage above 90 ms.
     fn check(script: &Script) -> Verdict {
         let share = Probability::per_million(500_000);
-        let (within, outage) = (Duration::from_millis(10), Some(Duration::from_millis(90)));
+        let within = Duration::from_millis(10);
+        let outage = Some(Duration::from_millis(90));
         let promised = ServiceLevel { within, share, per_second: 50, outage };
         let options = CheckerOptions { service_level: Some(promised), ..CheckerOptions::new(3) };
         script.check_with("service-level", &options)
@@ -212,6 +235,7 @@ mod tests {
         let script = served().at(110).invoke(1, read()).at(120).ok(1, 5);
         let one_slow = script.at(121).invoke(1, read()).at(132).ok(1, 5);
         assert_ok(&check(&one_slow.clone().at(140).recovery_phase()));
+
         let two_slow =
             one_slow.at(133).invoke(1, write(1)).at(145).ok(1, 5).at_once().recovery_phase();
         assert_violation(

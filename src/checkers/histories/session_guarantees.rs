@@ -60,13 +60,12 @@ struct SessionGuarantees {
 
 impl SessionGuarantees {
     fn on_answer(&mut self, history: &HistoryEvent, run: &RunState) -> Result<(), Violation> {
-        let HistoryEvent { at, client, version, .. } = *history;
-        let key = (client, run.has_several_logs().then(|| history.operation.key.clone()));
-        let (request, operation) = (history.request, &history.operation);
+        let HistoryEvent { at, client, version, request, ref operation, .. } = *history;
         self.has_read |= operation.function == functions::READ_SESSION;
-        let session = request.client_session();
-        let seen = self.seen.get(&key).filter(|seen| seen.request.client_session() == session);
-        if let Some(seen) = seen
+
+        let key = (client, run.has_several_logs().then(|| operation.key.clone()));
+        if let Some(seen) = self.seen.get(&key)
+            && seen.request.client_session() == request.client_session()
             && version < seen.version
         {
             let guarantee = Guarantee::between(effect(&seen.operation), effect(operation)).name();
@@ -84,6 +83,7 @@ impl SessionGuarantees {
                 .about(request)
                 .about(seen.request));
         }
+
         let operation = operation.clone();
         self.seen.insert(key, NewestVersion { version, at, request, operation });
         Ok(())
@@ -190,6 +190,7 @@ mod tests {
         let write = |key: i64| Operation::new(functions::WRITE, key, 5);
         let other = Script::new().invoke(1, write(1)).ok_at(1, 57).invoke(1, write(2)).ok_at(1, 23);
         let same = other.clone().invoke(1, write(1)).ok_at(1, 56);
+
         let verdict = |script: &Script, groups: &[u32]| {
             let mut run = RunState::new(CheckerOptions::new(3));
             for &group in groups {
@@ -198,10 +199,14 @@ mod tests {
                 run.select_group(&claim);
                 run.observe(&claim);
             }
+
             let mut checker = SessionGuarantees::default();
             script.events().iter().try_for_each(|event| checker.observe(event, &run)).is_ok()
         };
-        assert!(!verdict(&other, &[0]) && verdict(&other, &[0, 1]) && !verdict(&same, &[0, 1]));
+
+        assert!(!verdict(&other, &[0]));
+        assert!(verdict(&other, &[0, 1]));
+        assert!(!verdict(&same, &[0, 1]));
     }
 
     #[test]
@@ -211,6 +216,7 @@ mod tests {
         let missed = verdict(&session(&[("write", 5), ("read-session", 4)]), apart);
         let missed = missed.map_err(|violation| violation.message);
         assert!(missed.is_err_and(|message| message.contains("read your writes is broken")));
+
         let script = session(&[("write", 5), ("read-session", 5), ("write", 6)]);
         assert_eq!(verdict(&script, apart), Ok(()));
     }

@@ -17,14 +17,18 @@ fn causes(accesses: &[Access]) -> Option<Vec<Vec<bool>>> {
             is_cause[earlier][later] = in_process || (reads && other.key == access.key);
         }
     }
-    for through in 0..count {
+
+    // The transitive closure (Warshall).
+    for middle in 0..count {
         for first in 0..count {
             for last in 0..count {
-                is_cause[first][last] |= is_cause[first][through] && is_cause[through][last];
+                is_cause[first][last] |= is_cause[first][middle] && is_cause[middle][last];
             }
         }
     }
-    (0..count).all(|number| !is_cause[number][number]).then_some(is_cause)
+
+    let has_cycle = (0..count).any(|index| is_cause[index][index]);
+    if has_cycle { None } else { Some(is_cause) }
 }
 
 /// The value of a key after these operations.
@@ -40,6 +44,7 @@ fn reads(accesses: &[Access]) -> impl Iterator<Item = (usize, &Access)> {
 
 fn is_causal(accesses: &[Access]) -> bool {
     let Some(is_cause) = causes(accesses) else { return false };
+
     reads(accesses).all(|(read, access)| {
         let past: Vec<usize> = (0..accesses.len()).filter(|&other| is_cause[other][read]).collect();
         let may_follow = |placed: &[usize], next: usize| {
@@ -52,11 +57,13 @@ fn is_causal(accesses: &[Access]) -> bool {
 
 fn is_convergent(accesses: &[Access]) -> bool {
     let Some(is_cause) = causes(accesses) else { return false };
+
     let writes: Vec<usize> =
         (0..accesses.len()).filter(|&number| accesses[number].writes).collect();
     let may_follow = |placed: &[usize], next: usize| {
         writes.iter().all(|&other| !is_cause[other][next] || placed.contains(&other))
     };
+
     let explains_all = |order: &[usize]| {
         reads(accesses).all(|(read, access)| {
             let seen = order.iter().copied().filter(|&write| is_cause[write][read]);
@@ -88,5 +95,6 @@ fn causal_convergence_agrees_with_its_definition() {
         only_convergence += u64::from(!found && holds(accesses, CausalStrength::Causal));
         found
     });
+
     assert!(only_convergence > 20, "{only_convergence} histories distinguish the two properties");
 }

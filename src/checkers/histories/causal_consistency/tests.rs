@@ -42,6 +42,7 @@ fn reads_in_causal_order_are_consistent() {
         (3, "read", Y, Some(2)),
         (3, "read", X, Some(1)),
     ]);
+
     assert_ok(&verdict_of_both(&script));
     assert_ok(&script.check_with(NAME, &CheckerOptions::new(3)));
 }
@@ -51,6 +52,7 @@ fn an_effect_without_its_cause_is_a_violation() {
     let begin = [(1, "write", X, Some(1)), (2, "read", X, Some(1)), (2, "write", Y, Some(2))];
     let nothing = [(3, "read", Y, Some(2)), (3, "read", X, None)];
     let script = history(&[&begin[..], &nothing].concat());
+
     assert_violation(
         &verdict_of_both(&script),
         "WriteCOInitRead: p3's read of key 1 is answered with nil",
@@ -72,6 +74,7 @@ fn a_read_of_an_overwritten_value_is_a_violation() {
         (3, "read", Y, Some(3)),
         (3, "read", X, Some(1)),
     ]);
+
     assert_violation(
         &verdict_of_both(&script),
         "WriteCORead: p3's read of key 1 is answered with 1",
@@ -80,6 +83,7 @@ fn a_read_of_an_overwritten_value_is_a_violation() {
         &verdict_of_both(&script),
         "p1's write of 2 to key 1 comes after p1's write of 1 to key 1 in its",
     );
+
     let found = check(&script.recorded(), CausalStrength::Causal);
     let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
     assert_eq!(found.operations, [0, 2, 10]);
@@ -92,9 +96,11 @@ fn a_read_of_an_unwritten_value_is_a_violation() {
         &verdict_of_both(&script),
         "ThinAirRead: p2's read of key 1 is answered with 7",
     );
+
     let failed = Script::new().invoke(1, Operation::new("write", X, 7)).fail(1);
     let failed = failed.invoke(2, Operation::new("read", X, Value::Nil)).ok(2, 7);
     assert_violation(&verdict_of_both(&failed), "ThinAirRead");
+
     let lost = Script::new().invoke(1, Operation::new("write", X, 7)).info(1);
     let lost = lost.invoke(2, Operation::new("read", X, Value::Nil)).ok(2, 7);
     assert_ok(&verdict_of_both(&lost));
@@ -123,6 +129,7 @@ fn the_evidence_shows_the_shortest_causal_chain() {
         (3, "read", 3, Some(3)),
         (3, "read", X, None),
     ]);
+
     let found = check(&script.recorded(), CausalStrength::Causal);
     let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
     let chain = [
@@ -157,6 +164,7 @@ fn only_convergence_needs_one_order_of_conflicting_writes() {
     ]);
     assert_ok(&verdict(&script, CausalStrength::Causal));
     assert_violation(&verdict(&script, CausalStrength::Convergent), "CyclicCF");
+
     let one = history(&[
         (1, "write", X, Some(1)),
         (2, "write", X, Some(2)),
@@ -171,9 +179,11 @@ fn ambiguous_reads_are_unknown() {
     let twice =
         history(&[(1, "write", X, Some(1)), (2, "write", X, Some(1)), (3, "read", X, None)]);
     assert_unknown(&verdict_of_both(&twice), "1 is written to key 1 twice");
+
     let nil = history(&[(1, "write", X, None), (3, "read", X, None)]);
     assert_unknown(&verdict_of_both(&nil), "nil is written");
     assert_unknown(&verdict_of_both(&history(&[(1, "write", X, Some(1))])), "no read was answered");
+
     let read = history(&[(1, "write", X, Some(1)), (2, "read", X, Some(1))]);
     let other = |function: &'static str| {
         read.clone().invoke(3, Operation::new(function, X, 2)).ok(3, Value::Nil)

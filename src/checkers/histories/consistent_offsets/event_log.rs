@@ -1,5 +1,7 @@
 //! The knowledge of clients about one log, and the contradictions that a new answer can add.
 
+use std::ops::Range;
+
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -14,8 +16,17 @@ struct StoredEvent {
     value: Value,
     /// The first answer that contained it.
     witness: Event,
-    /// The least offset from which a poll went straight to this event, and the answer of that poll.
-    gap: Option<(i64, Event)>,
+    /// The widest gap that a poll has passed over right before this event.
+    gap: Option<PolledGap>,
+}
+
+/// Offsets at which a poll found no event.
+#[derive(Clone, Debug)]
+struct PolledGap {
+    /// The first of the offsets.
+    from: i64,
+    /// The answer of the poll.
+    poll: Event,
 }
 
 /// The sends of one value.
@@ -28,6 +39,7 @@ struct Sends {
     offsets: Vec<i64>,
 }
 
+/// All that the answers so far have shown about one log.
 #[derive(Debug)]
 pub(super) struct EventLog {
     key: Value,
@@ -35,8 +47,7 @@ pub(super) struct EventLog {
     sends: SortedMap<Value, Sends>,
     /// The offsets that were acknowledged and that no poll has returned.
     unpolled: SortedSet<i64>,
-    /// Some of these, each with the answer of the last poll that had to return something and did
-    /// not.
+    /// The unpolled offsets that a consumer's poll had to return, each with the last empty answer.
     missed: SortedMap<i64, Event>,
     /// The offset of the last acknowledged send of each process.
     last_sent: SortedMap<u64, i64>,
@@ -55,7 +66,7 @@ pub(super) fn history_of(event: &Event) -> &HistoryEvent {
 }
 
 /// A violation that one answer proves.
-fn wrong(answer: &Event, message: String) -> Violation {
+fn wrong_answer(answer: &Event, message: String) -> Violation {
     Violation::new(answer.at, message).because(answer).about(history_of(answer).request)
 }
 
@@ -63,8 +74,9 @@ fn wrong(answer: &Event, message: String) -> Violation {
 pub(super) fn contradiction(one: &Event, other: &Event, message: String) -> Violation {
     let (first, last) = if one.number <= other.number { (one, other) } else { (other, one) };
     if first.number == last.number {
-        return wrong(last, message);
+        return wrong_answer(last, message);
     }
+
     let violation = Violation::new(last.at, message).because_both(first, last);
     violation.about(history_of(last).request).about(history_of(first).request)
 }
@@ -103,10 +115,17 @@ impl EventLog {
         if self.record(offset, value, answer)? {
             self.unpolled.insert(offset);
         }
-        let (client, key) = (history_of(answer).actor(), &self.key);
-        let before = self.last_sent.insert(history_of(answer).process, offset);
-        let Some(before) = before.filter(|before| *before > offset) else { return Ok(()) };
+
+        // The offsets of the sends of one process must increase.
+        let history = history_of(answer);
+        let Some(before) = self.last_sent.insert(history.process, offset) else { return Ok(()) };
+        if before <= offset {
+            return Ok(());
+        }
         let Some(earlier) = self.events.get(&before) else { return Ok(()) };
+
+        let client = history.actor();
+        let key = &self.key;
         let message = format!(
             "{client} sends {} and then {value} to log {key}, and their offsets decrease: \
              {before}, then {offset}",
@@ -129,15 +148,18 @@ impl EventLog {
         Some(&self.events[self.sends.get(value)?.offsets.first()?].witness)
     }
 
-    /// Records that an answer shows `value` at `offset`. Returns whether that is new, and
-    /// remembered.
+    /// Records that an answer shows `value` at `offset`. Returns whether the event is new and was
+    /// not evicted.
     fn record(&mut self, offset: i64, value: &Value, answer: &Event) -> Result<bool, Violation> {
         if Some(offset) <= self.evicted {
             return Ok(false);
         }
+
         let key = &self.key;
         let next = self.events.range(offset..).next();
-        if let Some((_, known)) = next.filter(|(next, _)| **next == offset) {
+        if let Some((&next_offset, known)) = next
+            && next_offset == offset
+        {
             if known.value == *value {
                 return Ok(false);
             }
@@ -145,16 +167,20 @@ impl EventLog {
                 format!("offset {offset} of log {key} has two events: {} and {value}", known.value);
             return Err(contradiction(&known.witness, answer, message));
         }
-        let gap = next.and_then(|(_, next)| next.gap.clone()).filter(|(from, _)| *from <= offset);
+
+        let gap_before_next = next.and_then(|(_, next)| next.gap.clone());
         let stored = StoredEvent { value: value.clone(), witness: answer.clone(), gap: None };
         self.events.insert(offset, stored);
         if let Some(sends) = self.sends.get_mut(value) {
             sends.offsets.push(offset);
             self.check_copies(value)?;
         }
-        if let Some((_, poll)) = gap {
-            return Err(self.skipped(offset, &poll));
+        if let Some(gap) = gap_before_next
+            && gap.from <= offset
+        {
+            return Err(self.skipped(offset, &gap.poll));
         }
+
         if self.events.len() > CAPACITY
             && let Some((oldest, event)) = self.events.pop_first()
         {
@@ -168,8 +194,10 @@ impl EventLog {
 
     /// Checks that the log does not have a value more often than it was sent.
     fn check_copies(&self, value: &Value) -> Result<(), Violation> {
-        let (key, Sends { possible, failure, offsets }) = (&self.key, &self.sends[value]);
+        let key = &self.key;
+        let Sends { possible, failure, offsets } = &self.sends[value];
         let witness = |offset: &i64| &self.events[offset].witness;
+
         match (&offsets[..], failure) {
             _ if offsets.len() <= *possible => Ok(()),
             ([offset], Some(failure)) => {
@@ -181,7 +209,8 @@ impl EventLog {
                 Err(contradiction(failure, witness(offset), message))
             }
             ([.., one, other], _) => {
-                let (low, high) = (one.min(other), one.max(other));
+                let low = one.min(other);
+                let high = one.max(other);
                 let message = format!(
                     "message {value} is duplicated in log {key}, at offsets {low} and {high}"
                 );
@@ -199,26 +228,36 @@ impl EventLog {
         polled: &[(i64, &Value)],
         answer: &Event,
     ) -> Result<(), Violation> {
-        let (client, key) = (history_of(answer).actor(), &self.key);
-        if let Some(&[(one, _), (next, _)]) = polled.windows(2).find(|it| it[0].0 >= it[1].0) {
+        let client = history_of(answer).actor();
+        let key = &self.key;
+
+        for (&(one, _), &(next, _)) in polled.iter().zip(polled.iter().skip(1)) {
+            if one < next {
+                continue;
+            }
             let order =
                 if one == next { "twice".to_owned() } else { format!("after offset {one}") };
             let message = format!("{client} polls log {key}, and gets offset {next} {order}");
-            return Err(wrong(answer, message));
+            return Err(wrong_answer(answer, message));
         }
+
         let Some(&(first, _)) = polled.first() else { return Ok(()) };
-        if let Some(from) = from.filter(|from| first < *from) {
+        if let Some(from) = from
+            && first < from
+        {
             let message = format!(
                 "{client} polls log {key} from offset {from} on, and gets the earlier offset \
                  {first}"
             );
-            return Err(wrong(answer, message));
+            return Err(wrong_answer(answer, message));
         }
+
         for &(offset, value) in polled {
             self.record(offset, value, answer)?;
             self.unpolled.remove(&offset);
             self.missed.remove(&offset);
         }
+
         // A log need not begin at 0, and only `check_beginning` can tell where it does.
         let mut expected = from.filter(|from| *from > 0).unwrap_or(first);
         for &(offset, _) in polled {
@@ -230,33 +269,35 @@ impl EventLog {
         Ok(())
     }
 
-    /// Records that a poll has found no event from one offset until another. None may appear there,
+    /// Records that a poll has found no event at the offsets `from..until`. None may appear there,
     /// even later.
     fn add_gap(&mut self, from: i64, until: i64, answer: &Event) -> Result<(), Violation> {
         if let Some((&offset, _)) = self.events.range(from..until).next() {
             return Err(self.skipped(offset, answer));
         }
         if let Some(end) = self.events.get_mut(&until)
-            && end.gap.as_ref().is_none_or(|(known, _)| from < *known)
+            && end.gap.as_ref().is_none_or(|known| from < known.from)
         {
-            end.gap = Some((from, answer.clone()));
+            end.gap = Some(PolledGap { from, poll: answer.clone() });
         }
         Ok(())
     }
 
+    /// The violation of a poll that has passed over the event at `offset`.
     fn skipped(&self, offset: i64, poll: &Event) -> Violation {
         let StoredEvent { value, witness, .. } = &self.events[&offset];
-        let (client, key) = (history_of(poll).actor(), &self.key);
+        let client = history_of(poll).actor();
+        let key = &self.key;
         let message = format!("{client}'s poll of log {key} skips {value} at offset {offset}");
         contradiction(witness, poll, message)
     }
 
-    /// Checks that a poll whose answer begins at `first` has left out no event that was known when
-    /// it was invoked. With `has_retention`, the log may have dropped the events that were polled
-    /// before.
+    /// Checks that the offsets before the first one that a poll returned have no event that was
+    /// known when the poll was invoked. With `has_retention`, the log may have dropped the events
+    /// that were polled before.
     pub fn check_beginning(
         &self,
-        (from, first): (i64, i64),
+        passed_over: Range<i64>,
         invoked_at: Instant,
         has_retention: bool,
         answer: &Event,
@@ -264,8 +305,10 @@ impl EventLog {
         let is_skipped = |(offset, event): &(&i64, &StoredEvent)| {
             event.witness.at < invoked_at && (!has_retention || self.unpolled.contains(offset))
         };
-        let skipped = self.events.range(from..first).find(is_skipped);
-        skipped.map_or(Ok(()), |(&offset, _)| Err(self.skipped(offset, answer)))
+        match self.events.range(passed_over).find(is_skipped) {
+            Some((&offset, _)) => Err(self.skipped(offset, answer)),
+            None => Ok(()),
+        }
     }
 
     /// Checks an empty answer to the poll of this log alone. `is_due` takes the time since which an
@@ -278,7 +321,9 @@ impl EventLog {
     ) -> Result<(), Violation> {
         let missing = self.events.range(from..).find(|(_, event)| is_due(event.witness.at));
         let Some((offset, StoredEvent { value, witness, .. })) = missing else { return Ok(()) };
-        let (client, key) = (history_of(answer).actor(), &self.key);
+
+        let client = history_of(answer).actor();
+        let key = &self.key;
         let message = format!(
             "{client} polls log {key} from offset {from} on, and does not get {value} at offset \
              {offset}"
@@ -286,7 +331,7 @@ impl EventLog {
         Err(contradiction(witness, answer, message))
     }
 
-    /// Records an empty answer to a consumer, which is wrong if no other poll returns the event
+    /// Records an empty answer to a consumer. It is a violation if no other poll returns the event
     /// that was due.
     pub fn add_miss(&mut self, from: i64, is_due: impl Fn(Instant) -> bool, answer: &Event) {
         if let Some(&offset) = self.unpolled.range(from..).next()
@@ -299,7 +344,8 @@ impl EventLog {
     /// The first event that was missed and never polled.
     pub fn unseen(&self) -> Option<Violation> {
         let (offset, poll) = self.missed.first_key_value()?;
-        let (key, StoredEvent { value, witness, .. }) = (&self.key, &self.events[offset]);
+        let key = &self.key;
+        let StoredEvent { value, witness, .. } = &self.events[offset];
         let message = format!(
             "{value} was acknowledged at offset {offset} of log {key}, and no poll ever returns it"
         );
@@ -317,12 +363,16 @@ impl EventLog {
     /// Checks that a consumer that starts at the listed offset skips only events that were
     /// committed.
     pub fn check_committed(&self, listed: i64, answer: &Event) -> Result<(), Violation> {
-        let uncommitted = self.committed.map_or(i64::MIN, |offset| offset.saturating_add(1));
-        let first = self.events.range(uncommitted..).next();
-        let Some((offset, event)) = first.filter(|(offset, _)| **offset < listed) else {
+        let first_uncommitted = self.committed.map_or(i64::MIN, |offset| offset.saturating_add(1));
+        let Some((&offset, event)) = self.events.range(first_uncommitted..).next() else {
             return Ok(());
         };
-        let (client, key) = (history_of(answer).actor(), &self.key);
+        if offset >= listed {
+            return Ok(());
+        }
+
+        let client = history_of(answer).actor();
+        let key = &self.key;
         let message = format!(
             "{client} gets {listed} as the committed offset of log {key}, but nobody has committed \
              {} at offset {offset}",

@@ -109,6 +109,7 @@ fn the_offsets_of_a_poll_increase_from_the_requested_one_on() {
 fn no_event_may_appear_later_where_a_poll_found_none() {
     let text = "c3's poll of log 0 skips 90 at offset 5";
     assert_violation(&check(&sent().polls(3, 0, &[(4, 70), (6, 80)]).sends(1, 90, 5)), text);
+
     let continued = sent().polls(3, 6, &[(6, 80)]).polls(3, 5, &[(6, 80)]);
     assert_violation(&check(&continued.clone().sends(1, 90, 5)), text);
     assert_ok(&check(&continued.sends(4, 90, 3)));
@@ -120,6 +121,7 @@ fn a_log_has_an_event_at_most_as_often_as_it_was_sent() {
     let text = "message 70 is duplicated in log 0, at offsets 4 and 7";
     assert_violation(&check(&sent().polls(3, 0, &twice)), text);
     assert_ok(&check(&sent().invoke(1, send(0, 70)).info(1).polls(3, 0, &twice)));
+
     assert_violation(&check(&sent().polls(3, 7, &[(7, 90)])), "which nobody has sent to it");
     let elsewhere = sent().invoke(1, send(1, 90)).polls(3, 7, &[(7, 90)]);
     assert_violation(&check(&elsewhere), "gets 90 at offset 7, which was sent to log 1");
@@ -145,12 +147,15 @@ fn the_offsets_of_one_producer_increase() {
 fn a_consumer_may_miss_only_what_another_poll_returns() {
     let recovery =
         sent().consumes([0, 0], [&[(4, 70)], &[]]).at(100).recovery_phase().at(115).limit_passes();
+
     let stalled = recovery.clone().consumes([5, 0], [&[], &[]]);
     let text = "80 was acknowledged at offset 6 of log 0, and no poll ever returns it";
     assert_violation(&check(&stalled), text);
     assert_ok(&check(&stalled.consumes([0, 0], [&[(6, 80)], &[]])));
+
     let lost = sent().consumes([0, 0], [&[(6, 80)], &[]]);
     assert_violation(&check(&lost), "skips 70 at offset 4");
+
     let limited = recovery.invoke(1, send(1, 90)).ok(1, 0).consumes([5, 0], [&[], &[(0, 90)]]);
     assert_unknown(&check(&limited), "no poll returned 1 acknowledged event");
 }
@@ -160,13 +165,14 @@ fn a_committed_offset_is_not_ahead_of_an_event_that_nobody_has_committed() {
     let polled = sent().polls(3, 0, &[(4, 70), (6, 80)]);
     assert_ok(&check(&polled.clone().lists(0).lists(4).commits(4).lists(6).lists(0)));
     assert_ok(&check(&polled.clone().commits(6).commits(4).lists(7)));
+
     let text = "gets 7 as the committed offset of log 0, but nobody has committed 80 at offset 6";
     assert_violation(&check(&polled.clone().commits(4).lists(7)), text);
     assert_violation(&check(&polled.lists(5)), "nobody has committed 70 at offset 4");
 }
 
 #[test]
-fn an_evicted_event_is_not_taken_for_one_that_nobody_sent() {
+fn an_evicted_event_is_not_reported_as_never_sent() {
     let count = crate::recent::CAPACITY as i64 + 1;
     let script = (0..count).fold(Script::new(), |script, event| script.sends(1, event, event));
     assert_ok(&check(&script.polls(3, 0, &[(0, 0), (1, 1)])));

@@ -6,7 +6,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 
-use super::{INTEREST, Read, Reads, Step};
+use super::{ClientEvent, INTEREST, Read, Reads};
 use crate::{Awaited, Checker, Patience, Property, Verdict, Violation, When};
 
 /// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose
@@ -14,14 +14,21 @@ use crate::{Awaited, Checker, Patience, Property, Verdict, Violation, When};
 #[derive(Debug, Default)]
 pub struct Sum {
     reads: Reads,
-    /// The additions that have not failed, each with the time of its acknowledgement.
-    additions: SortedMap<RequestId, (i64, Option<Instant>)>,
+    /// The additions that have not failed.
+    additions: SortedMap<RequestId, CounterAddition>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct CounterAddition {
+    delta: i64,
+    /// The time of its acknowledgement, if it has one.
+    acknowledged: Option<Instant>,
 }
 
 /// The number of possible sums above which only the least and the greatest are checked.
 const SUMS_MAX: usize = 100_000;
 
-/// Whether some of these numbers add up to `sum`.
+/// Whether some of these numbers add up to `sum`. Also true if there are too many sums to try.
 fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
     let mut sums = vec![0];
     for number in numbers {
@@ -43,14 +50,17 @@ impl Sum {
     }
 
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
+        // Skip a read that need not show even the oldest possible addition.
         let is_expected = |at| self.reads.should_show(at, read);
         if !is_expected(Instant::ZERO) {
             return Ok(());
         }
+
         let is_complete = self.compare(read, event, &is_expected).is_ok();
-        if self.additions.values().any(|(_, at)| at.is_some_and(is_expected)) {
+        if self.additions.values().any(|addition| addition.acknowledged.is_some_and(is_expected)) {
             self.reads.checked.insert(read.node, is_complete);
         }
+
         if is_complete || !self.reads.must_show(Instant::ZERO, read) {
             return Ok(());
         }
@@ -64,8 +74,9 @@ impl Sum {
         event: &Event,
         is_due: &dyn Fn(Instant) -> bool,
     ) -> Result<(), Violation> {
-        let (mut certain, mut optional) = (0, Vec::new());
-        for &(delta, acknowledged) in self.additions.values() {
+        let mut certain = 0;
+        let mut optional = Vec::new();
+        for &CounterAddition { delta, acknowledged } in self.additions.values() {
             if acknowledged.is_some_and(is_due) {
                 certain += i128::from(delta);
             } else {
@@ -74,6 +85,7 @@ impl Sum {
         }
         let lowest = certain + optional.iter().map(|delta| delta.min(&0)).sum::<i128>();
         let highest = certain + optional.iter().map(|delta| delta.max(&0)).sum::<i128>();
+
         let returned = &read.answer.operation.value;
         let expected = match returned.as_int().map(i128::from) {
             Some(sum) if (lowest..=highest).contains(&sum) => {
@@ -86,6 +98,7 @@ impl Sum {
             Some(sum) if sum > highest => format!("at most {highest}"),
             _ => format!("at least {lowest}"),
         };
+
         let message = format!("{} returns {returned}, but the sum is {expected}", read.subject());
         Err(Violation::new(event.at, message).because(event).about(read.answer.request))
     }
@@ -102,15 +115,15 @@ impl Checker for Sum {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match self.reads.observe("add", event) {
-            Some(Step::Update(_, history)) if history.phase == Phase::Fail => {
+            Some(ClientEvent::Update(_, history)) if history.phase == Phase::Fail => {
                 self.additions.remove(&history.request);
             }
-            Some(Step::Update(delta, history)) => {
+            Some(ClientEvent::Update(delta, history)) => {
                 let acknowledged = (history.phase == Phase::Ok).then_some(event.at);
                 let delta = delta.as_int().unwrap_or_default();
-                self.additions.insert(history.request, (delta, acknowledged));
+                self.additions.insert(history.request, CounterAddition { delta, acknowledged });
             }
-            Some(Step::Read(read)) => return self.check_read(&read, event),
+            Some(ClientEvent::Read(read)) => return self.check_read(&read, event),
             None => {}
         }
         Ok(())
@@ -121,6 +134,6 @@ impl Checker for Sum {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        self.reads.verdict(self.additions.values().any(|(_, acknowledged)| acknowledged.is_some()))
+        self.reads.verdict(self.additions.values().any(|addition| addition.acknowledged.is_some()))
     }
 }

@@ -109,6 +109,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         let key = &event.operation.key;
         let line = self.lines;
         self.lines += 1;
+
         let object = match self.objects.get_mut(key) {
             Some(object) => object,
             None if self.specification.effect(&event.operation).is_none() => {
@@ -123,13 +124,18 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         if object.is_abandoned {
             return Ok(());
         }
+
         object.recording.add(line, event, self.specification);
         if event.phase == Phase::Invoke {
-            if let Some(call) = object.recording.calls.last_mut().filter(|call| call.line == line) {
+            // The recording has no call for an operation that the model does not know.
+            if let Some(call) = object.recording.calls.last_mut()
+                && call.line == line
+            {
                 call.client = Some(event.client);
             }
             return Ok(());
         }
+
         self.answered += u64::from(event.phase == Phase::Ok);
         match object.check_segment(self.specification, self.segment_min, self.options) {
             HistoryVerdict::Violation(counterexample) => Err(counterexample.violation),
@@ -150,20 +156,26 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         if self.answered == 0 {
             return nothing_completed(self.ignored + ignored);
         }
+
         let mut failures = Failures::default();
-        let segments =
-            objects.into_values().filter(|object| !object.is_abandoned).map(|mut object| {
-                object.recording.close();
-                failures.calls.append(&mut object.recording.failures.calls);
-                failures.late.append(&mut object.recording.failures.late);
-                let ObjectHistory { recording, starts, settled, recent, .. } = object;
-                Segment { calls: recording.calls, starts, settled, recent: recent.into() }
-            });
-        let segments: Vec<_> = segments.filter(|segment| !segment.calls.is_empty()).collect();
-        match (
-            find_orders(&segments, &failures, self.specification, self.options),
-            &self.unknown_reason,
-        ) {
+        let mut segments = Vec::new();
+        for object in objects.into_values() {
+            let ObjectHistory { mut recording, starts, settled, recent, is_abandoned, .. } = object;
+            if is_abandoned {
+                continue;
+            }
+
+            recording.close();
+            failures.calls.append(&mut recording.failures.calls);
+            failures.late.append(&mut recording.failures.late);
+            if !recording.calls.is_empty() {
+                let calls = recording.calls;
+                segments.push(Segment { calls, starts, settled, recent: recent.into() });
+            }
+        }
+
+        let verdict = find_orders(&segments, &failures, self.specification, self.options);
+        match (verdict, &self.unknown_reason) {
             (HistoryVerdict::Ok, Some(reason)) => HistoryVerdict::Unknown(reason.clone()),
             (verdict, _) => verdict,
         }
@@ -198,27 +210,33 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
     ) -> HistoryVerdict {
         let failed = &mut self.recording.failures.calls;
         failed.drain(..failed.len().saturating_sub(EVIDENCE_MAX));
+
         let is_idle = self.recording.first_pending().is_none();
         if is_idle && self.try_fast_path(specification) {
             return HistoryVerdict::Ok;
         }
+
         let calls = &self.recording.calls;
-        let new = calls.len() - self.carried;
+        let new_count = calls.len() - self.carried;
         let threshold = if is_idle { self.threshold_idle } else { self.threshold_busy };
-        if new < threshold {
+        if new_count < threshold {
             return HistoryVerdict::Ok;
         }
         let Some((count, end)) = self.find_end(threshold) else {
-            return if new < UNDECIDED_MAX {
+            return if new_count < UNDECIDED_MAX {
                 HistoryVerdict::Ok
             } else {
                 self.give_up("wait for the outcome of an earlier operation")
             };
         };
+
         let calls = &calls[..count];
         let mut search = Search::starting_at(specification, &self.starts, calls, Some(end));
-        let steps =
-            if new < LONG_SEGMENT { self.steps_per_operation * count as u64 } else { STEPS_MAX };
+        let steps = if new_count < LONG_SEGMENT {
+            self.steps_per_operation * count as u64
+        } else {
+            STEPS_MAX
+        };
         match search.run(steps.min(options.steps)) {
             Some(true) => {
                 let ends = search.ends(calls);
@@ -228,15 +246,20 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
                 HistoryVerdict::Ok
             }
             Some(false) => {
-                let (calls, starts) = (calls.to_vec(), self.starts.clone());
-                let recent = self.recent.iter().cloned().collect();
-                let segment = Segment { calls, starts, settled: self.settled, recent };
+                let segment = Segment {
+                    calls: calls.to_vec(),
+                    starts: self.starts.clone(),
+                    settled: self.settled,
+                    recent: self.recent.iter().cloned().collect(),
+                };
                 let failures = &self.recording.failures;
                 HistoryVerdict::Violation(explain(specification, &segment, failures, search.steps))
             }
-            None if new >= UNDECIDED_MAX => self.give_up("are too concurrent"),
+            None if new_count >= UNDECIDED_MAX => self.give_up("are too concurrent"),
             None => {
-                (self.threshold_busy, self.threshold_idle) = (2 * new, 2 * new);
+                // The budget is spent. Retry when the segment has doubled.
+                self.threshold_busy = 2 * new_count;
+                self.threshold_idle = 2 * new_count;
                 self.steps_per_operation = RETRY_STEPS_PER_OPERATION;
                 HistoryVerdict::Ok
             }
@@ -257,15 +280,18 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
                 && specification.required_state(operation, Some(&answer.value))
                     == RequiredState::Depends
         };
-        if self.carried_has_answers || calls.len() != self.carried + 1 || unknown_may_matter() {
+        let is_only_new_call = calls.len() == self.carried + 1;
+        if self.carried_has_answers || !is_only_new_call || unknown_may_matter() {
             return false;
         }
+
         let after = |start: &Configuration<T>| {
             specification.step_with_answer(&start.state, operation, &answer.value)
         };
         let Some(states) = self.starts.iter().map(after).collect::<Option<Vec<T>>>() else {
             return false;
         };
+
         for (start, state) in self.starts.iter_mut().zip(states) {
             start.state = state;
         }
@@ -299,51 +325,59 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         let completed = self.recording.first_pending().map_or(calls.len(), |pending_line| {
             calls.partition_point(|call| call.line < pending_line)
         });
-        let new = completed.checked_sub(self.carried)?;
-        if new < threshold.min(UNDECIDED_MAX) {
+        let new_count = completed.checked_sub(self.carried)?;
+        if new_count < threshold.min(UNDECIDED_MAX) {
             return None;
         }
-        let line = |count: usize| calls.get(count).map_or(usize::MAX, |call| call.line);
+
+        let end_line = |count: usize| calls.get(count).map_or(usize::MAX, |call| call.line);
         let answers = calls[..completed].iter().filter_map(|call| call.answer.as_ref());
-        let mut answers: Vec<usize> = answers.map(|answer| answer.line).collect();
-        answers.sort_unstable();
-        let first = self.carried + new.div_ceil(2);
-        let mut answered = calls[..first].iter().filter(|call| call.answer.is_some()).count();
-        // (pending operations, distance from the last possible end): of equally good ends, the
-        // latest wins.
-        let mut best = (usize::MAX, 0);
-        for count in first..=completed {
-            let end = line(count);
-            let pending = answered - answers.partition_point(|&answer| answer < end);
-            best = best.min((pending, completed - count));
+        let mut answer_lines: Vec<usize> = answers.map(|answer| answer.line).collect();
+        answer_lines.sort_unstable();
+
+        // The segment takes at least half of the new operations. The latest of the best ends wins.
+        let min_count = self.carried + new_count.div_ceil(2);
+        let mut answered = calls[..min_count].iter().filter(|call| call.answer.is_some()).count();
+        let mut best_count = completed;
+        let mut fewest_pending = usize::MAX;
+        for count in min_count..=completed {
+            let end = end_line(count);
+            let pending = answered - answer_lines.partition_point(|&line| line < end);
+            if pending <= fewest_pending {
+                fewest_pending = pending;
+                best_count = count;
+            }
             answered += usize::from(calls.get(count).is_some_and(|call| call.answer.is_some()));
         }
-        let count = completed - best.1;
-        Some((count, line(count)))
+        Some((best_count, end_line(best_count)))
     }
 
     /// Starts the next segment in these configurations, and forgets the operations that no longer
     /// matter.
     fn start_next_segment(&mut self, count: usize, end: usize, mut starts: Vec<Configuration<T>>) {
-        let new = self.recording.calls.split_off(count);
+        let later_calls = self.recording.calls.split_off(count);
+
         let is_settled = |call: &Call| {
             let is_linearized =
                 |start: &Configuration<T>| start.linearized.binary_search(&call.line).is_ok();
             call.answer.as_ref().is_some_and(|answer| answer.line < end)
                 || starts.iter().all(is_linearized)
         };
+
         let calls = std::mem::take(&mut self.recording.calls).into_iter();
         let (settled, mut calls): (Vec<Call>, Vec<Call>) = calls.partition(is_settled);
         self.settle(settled);
+
         let is_carried = |line: &usize| calls.binary_search_by_key(line, |call| call.line).is_ok();
         for start in &mut starts {
             start.linearized.retain(is_carried);
         }
         starts.dedup();
+
         self.carried = calls.len();
         self.carried_has_answers = calls.iter().any(|call| call.answer.is_some());
         self.starts = starts;
-        calls.extend(new);
+        calls.extend(later_calls);
         self.recording.calls = calls;
         self.recording.prune_late_failures();
     }

@@ -66,6 +66,7 @@ pub(in crate::histories) fn check_recording<S: SequentialSpecification + ?Sized>
     if recording.answer_count() == 0 {
         return nothing_completed(recording.ignored);
     }
+
     let failures = std::mem::take(&mut recording.failures);
     let segment_of = |calls| {
         let starts = vec![initial_configuration(specification)];
@@ -112,13 +113,14 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
         (segment, Search::starting_at(specification, starts, calls, None))
     });
     let mut searching: Vec<_> = searches.collect();
+
     let mut steps_left = options.steps;
-    let mut round = FIRST_ROUND_STEPS;
+    let mut round_steps = FIRST_ROUND_STEPS;
     while !searching.is_empty() {
         let mut undecided = Vec::new();
         for (segment, mut search) in searching {
             let before = search.steps;
-            let verdict = search.run(round.min(steps_left));
+            let verdict = search.run(round_steps.min(steps_left));
             steps_left = steps_left.saturating_sub(search.steps - before);
             match verdict {
                 Some(true) => {}
@@ -130,16 +132,20 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
             }
         }
         searching = undecided;
-        if let (0, Some((segment, _))) = (steps_left, searching.first()) {
+
+        if steps_left == 0
+            && let Some((segment, _)) = searching.first()
+        {
             return budget_spent(options, searching.len(), &segment.calls);
         }
-        round *= 4;
+        round_steps *= 4;
     }
     HistoryVerdict::Ok
 }
 
 fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict {
-    let (steps, count) = (options.steps, calls.len());
+    let steps = options.steps;
+    let count = calls.len();
     HistoryVerdict::Unknown(match &calls[0].operation.key {
         Value::Nil if keys == 1 => {
             format!("the budget of {steps} steps is spent on {count} operations")
@@ -162,6 +168,7 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let steps = steps.saturating_mul(2).max(EXPLAIN_STEPS);
     let last = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
+
     // Choose the start that explains most of the operations.
     let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
         let is_remaining = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
@@ -174,11 +181,13 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let (order, remaining, state) =
         orders.max_by_key(|(order, ..)| order.len()).expect("a segment has at least one start");
     let longest = LongestOrder::new(specification, &remaining, order, state);
+
     let last_call =
         calls.iter().find(|call| call.answer.as_ref().is_some_and(|answer| answer.line == last));
     let last_call = last_call.expect("the prefix ends with an answer");
     let Call { operation, answer, .. } = last_call;
     let answer = answer.as_ref().expect("the operation was found by its answer");
+
     let on_key = match &operation.key {
         Value::Nil => String::new(),
         key => format!(" on key {key}"),
@@ -187,6 +196,7 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         "{}, and no legal order of the operations{on_key} explains it",
         last_call.sentence()
     );
+
     let until = format!("the history has a legal order until {}", describe(last_call));
     let mut evidence = vec![Evidence::from(until).about(last_call.request)];
     if segment.settled > 0 {
@@ -195,22 +205,20 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         evidence.push(format!("after the first {settled} operations, the state is {state}").into());
     }
     evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
+
+    // A failed write of the value that was read is a likely cause.
     let is_read_value =
         |call: &&Call| call.operation.key == operation.key && call.operation.value == answer.value;
     let failed_writes = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
-    evidence.extend(failed_writes.map(|call| {
-        let at = (!call.is_from_a_file).then_some(call.at);
-        Evidence {
-            at,
-            request: call.is_from_a_file.then_some(call.request),
-            ..format!("{} had failed", call.noun()).into()
-        }
-    }));
+    evidence.extend(failed_writes.map(failure_evidence));
+
+    // An update that was pending at the answer could explain it, until the update failed.
     let was_pending = |(call, failed_at): &&(Call, Instant)| {
         call.operation.key == operation.key && call.line < last && answer.at < *failed_at
     };
     let pending: Vec<_> = failures.late.iter().filter(was_pending).collect();
     let failed_at = last_needed_failure(specification, &segment.starts, &calls, &pending, steps);
+
     let violation = Violation::new(failed_at.unwrap_or(answer.at), message);
     let violation = violation.because_all(evidence);
     Counterexample {
@@ -218,6 +226,15 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         operations: longest.unplaced().iter().map(|call| call.line).collect(),
         prefix: Some(last),
         order: longest.order(),
+    }
+}
+
+fn failure_evidence(call: &Call) -> Evidence {
+    let text = Evidence::from(format!("{} had failed", call.noun()));
+    if call.is_from_a_file {
+        Evidence { at: None, request: Some(call.request), ..text }
+    } else {
+        Evidence { at: Some(call.at), request: None, ..text }
     }
 }
 
@@ -238,7 +255,10 @@ fn last_needed_failure<S: SequentialSpecification + ?Sized>(
         let mut search = Search::starting_at(specification, starts, &calls, None);
         search.run(steps) != Some(false)
     };
-    (0..pending.len()).take_while(is_needed).last().map(|index| pending[index].1)
+
+    let last_needed = (0..pending.len()).take_while(is_needed).last()?;
+    let (_, failed_at) = pending[last_needed];
+    Some(*failed_at)
 }
 
 fn ends_before(earlier: &Call, later: &Call) -> bool {
@@ -257,11 +277,12 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     let answers = calls.iter().filter_map(|call| call.answer.as_ref());
     let mut lines: Vec<usize> = answers.map(|answer| answer.line).collect();
     lines.sort_unstable();
-    let fails = |last: usize| {
+
+    let has_no_order = |last: usize| {
         let mut search = Search::starting_at(specification, starts, &prefix(calls, last), None);
         search.run(steps) == Some(false)
     };
-    let shortest = lines[..lines.len() - 1].partition_point(|&last| !fails(last));
+    let shortest = lines[..lines.len() - 1].partition_point(|&last| !has_no_order(last));
     lines[shortest]
 }
 
@@ -302,6 +323,7 @@ mod tests {
                  answer would be 1",
             ]
         );
+
         let Counterexample { violation, operations, prefix, order } = found;
         assert_eq!((operations, prefix, order), (vec![2], Some(3), vec![0]));
         assert_eq!(violation.at.as_nanos(), 3_000_000);
@@ -312,6 +334,7 @@ mod tests {
         let script = call(call(Script::new(), write(1), Value::Nil), write(2), Value::Nil);
         let script = call(call(script, read(), 1), read(), 9);
         assert_eq!(found(&script, &KeyValue::REGISTER).prefix, Some(5));
+
         // The operation that began first ends last.
         let script = call(Script::new().invoke(2, write(1)), read(), 7);
         let script = call(script, read(), Value::Nil).ok(2, Value::Nil);
@@ -324,6 +347,7 @@ mod tests {
         let script = Script::new().invoke(2, Operation::new("increment", 1, 1));
         let script = call(call(script, read(), 1), read(), 1);
         assert_ok(&check(&script.recorded(), &KeyValue::ALL, SearchOptions::default()).into());
+
         let found = found(&script.ok(2, 7), &KeyValue::ALL);
         assert_eq!((found.operations, found.order), (vec![0, 1, 3], vec![]));
         assert_eq!(
@@ -368,6 +392,7 @@ mod tests {
         assert_violation(&verdict_within(24_577, &hard), "answered with -1");
         let spent = "the budget of 24576 steps is spent, and 1 keys are not decided";
         assert_unknown(&verdict_within(24_576, &hard), spent);
+
         let both = additions(hard.clone(), 2, 12);
         let spent = "2 keys are not decided; the first is key 1 with 13 operations";
         assert_unknown(&verdict_within(24_577, &both), spent);
@@ -390,6 +415,7 @@ mod tests {
                 script.invoke(4, write(8)).at_once().fail(4).at_once()
             });
             let script = script.at(60).fail(3);
+
             assert_violation_at(&script.check("linearizability"), millis);
             let offline = check(&script.recorded(), &KeyValue::REGISTER, SearchOptions::default());
             assert_violation_at(&offline.into(), millis);

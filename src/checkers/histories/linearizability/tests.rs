@@ -56,6 +56,7 @@ fn a_stale_read_is_a_violation_with_evidence() {
         .call(operation(WRITE, 2), Value::Nil)
         .invoke(3, operation(WRITE, 9))
         .call(read(), 1);
+
     let verdict = script.check(NAME);
     assert_violation(&verdict, "c1's read of key 1 is answered with 1, and no legal order");
     assert_violation(&verdict, "the state of key 1 is 2");
@@ -71,6 +72,7 @@ fn concurrent_operations_may_take_effect_in_either_order() {
         .invoke(2, operation(WRITE, 2))
         .ok(1, Value::Nil)
         .ok(2, Value::Nil);
+
     assert_ok(&both.clone().call(read(), 1).check(NAME));
     assert_ok(&both.clone().call(read(), 2).check(NAME));
     assert_violation(&both.call(read(), 1).call(read(), 2).check(NAME), "answered with 2");
@@ -99,9 +101,11 @@ fn a_lost_write_may_take_effect_late_or_never_but_only_once() {
     let lost =
         Script::new().invoke(2, operation(WRITE, 2)).info(2).call(operation(WRITE, 1), Value::Nil);
     assert_ok(&lost.clone().call(read(), 1).check(NAME));
+
     let late = lost.clone().call(read(), 1).call(read(), 2);
     assert_ok(&late.check(NAME));
     assert_violation(&late.call(read(), 1).check(NAME), "answered with 1");
+
     let twice = lost.call(read(), 2).call(operation(WRITE, 1), Value::Nil).call(read(), 2);
     assert_violation(&twice.check(NAME), "answered with 2");
 }
@@ -118,6 +122,7 @@ fn a_lost_operation_may_be_used_in_one_of_two_configurations() {
         .invoke(4, read())
         .call(read(), 5);
     assert_ok(&script.clone().ok(4, 1).check(NAME));
+
     let script = script.call(read(), 6);
     assert_ok(&script.clone().ok(4, Value::Nil).check(NAME));
     assert_violation(&script.ok(4, 1).check(NAME), "c1's read of key 1 is answered with 6");
@@ -163,10 +168,12 @@ fn a_lost_operation_may_be_read_before_a_write_hides_it() {
 fn a_lost_append_may_precede_one_without_a_result() {
     let script = Script::new().invoke(2, operation(APPEND, 1)).info(2);
     let script = script.call(operation(APPEND, 2), Value::Nil);
+
     for list in [vec![2], vec![1, 2], vec![2, 1]] {
         let list = Value::list(list.into_iter().map(Value::Int));
         assert_ok(&script.clone().call(read(), list).check(NAME));
     }
+
     let once = script.call(read(), Value::list([1.into()]));
     assert_violation(&once.check(NAME), "is answered with [1]");
 }
@@ -196,6 +203,7 @@ fn a_failed_operation_has_no_effect() {
 fn a_successful_compare_and_set_must_match_the_value() {
     let script = Script::new().call(operation(WRITE, 1), 1);
     assert_violation(&script.clone().call(cas(2, 3), 3).check(NAME), "it would fail");
+
     let script = script.invoke(2, cas(1, 2)).invoke(3, cas(1, 3)).ok(2, 2);
     assert_violation(&script.ok(3, 3).check(NAME), "c3");
 }
@@ -228,17 +236,24 @@ fn a_history_of_ignored_operations_is_unknown() {
     assert_unknown(&script.clone().check(NAME), "1 others were ignored");
     let open = script.invoke(2, operation(READ_BOUNDED, Value::Nil));
     assert_unknown(&open.check(NAME), "2 others were ignored");
+
     let open = Script::new().invoke(1, operation(WRITE, 1)).info(1);
     assert_unknown(&open.check(NAME), "no operation of the model completed");
 }
 
 /// The checker after this script, and its violation with the line.
-fn runs(script: &Script) -> (Linearizability<'static, KeyValue>, Option<(usize, Violation)>) {
+fn check_online(
+    script: &Script,
+) -> (Linearizability<'static, KeyValue>, Option<(usize, Violation)>) {
     let mut checker = Linearizability::new(&KeyValue::ALL);
     let lines = script.recorded();
-    let found = (0..)
-        .zip(&lines)
-        .find_map(|(line, event)| Some((line, checker.observe_line(event).err()?)));
+    let mut found = None;
+    for (line, event) in lines.iter().enumerate() {
+        if let Err(violation) = checker.observe_line(event) {
+            found = Some((line, violation));
+            break;
+        }
+    }
     (checker, found)
 }
 
@@ -249,8 +264,10 @@ fn written(script: Script, values: std::ops::Range<i64>) -> Script {
 #[test]
 fn without_pending_operations_a_violation_is_found_at_once() {
     let script = written(written(Script::new(), 0..100).call(read(), 7), 0..100);
-    let (line, violation) = runs(&script).1.expect("the state was 99");
+    let (_, found) = check_online(&script);
+    let (line, violation) = found.expect("the state was 99");
     assert_eq!((line, violation.at), (201, script.recorded()[201].at));
+
     let explanation = violation.facts().join("\n");
     assert!(explanation.contains(
         "c1's write of 99 to key 1 is acknowledged\nafter the first 100 operations, the state is 99"
@@ -263,13 +280,18 @@ fn without_pending_operations_a_violation_is_found_at_once() {
 
 #[test]
 fn with_busy_clients_a_violation_is_found_soon() {
-    let asks = |client: u64, round: i64| operation(WRITE, round * 10 + client as i64);
-    let wrong = busy(Script::new(), 2, 100, asks).invoke(9, read()).ok(9, -7);
-    let happened = wrong.recorded().len() - 1;
-    let script = busy(wrong, 2, 200, asks);
-    let (line, violation) = runs(&script).1.expect("nobody wrote -7");
-    assert!((happened..happened + 300).contains(&line), "{line}, not soon after {happened}");
-    assert_eq!(violation.at, script.recorded()[happened].at);
+    let next_operation = |client: u64, round: i64| operation(WRITE, round * 10 + client as i64);
+    let wrong = busy(Script::new(), 2, 100, next_operation).invoke(9, read()).ok(9, -7);
+    let violation_line = wrong.recorded().len() - 1;
+    let script = busy(wrong, 2, 200, next_operation);
+
+    let (_, found) = check_online(&script);
+    let (line, violation) = found.expect("nobody wrote -7");
+    assert!(
+        (violation_line..violation_line + 300).contains(&line),
+        "{line}, not soon after {violation_line}"
+    );
+    assert_eq!(violation.at, script.recorded()[violation_line].at);
 }
 
 #[test]
@@ -279,15 +301,17 @@ fn decided_operations_are_forgotten_and_lost_ones_once_they_are_read() {
         let script = script.invoke(process, operation(WRITE, value)).info(process);
         written(script, -2..-1).call(read(), -2)
     };
+
     let script = (0..1_000).fold(Script::new(), lost);
-    let (checker, found) = runs(&script);
+    let (checker, found) = check_online(&script);
     assert_eq!(found, None);
     assert!(checker.operations_in_memory() < 1_000 + 1_100, "the lost writes, and one segment");
+
     // One write is always pending, and may hide each of the lost ones.
     let script = script.invoke(2, operation(WRITE, -3));
     let seen = (0..1_000).fold(script, |script, value| script.call(read(), value)).ok(2, -3);
     let seen = written(seen, 0..3_000);
-    let (checker, found) = runs(&seen);
+    let (checker, found) = check_online(&seen);
     assert_eq!(found, None);
     assert!(
         checker.operations_in_memory() < 1_100,
@@ -298,20 +322,27 @@ fn decided_operations_are_forgotten_and_lost_ones_once_they_are_read() {
 }
 
 /// Clients that never pause: each invokes its next operation before the others are answered.
-fn busy(script: Script, clients: u64, rounds: i64, asks: fn(u64, i64) -> Operation) -> Script {
-    let script = (0..clients).fold(script, |script, client| script.invoke(client, asks(client, 0)));
+fn busy(
+    script: Script,
+    clients: u64,
+    rounds: i64,
+    next_operation: fn(u64, i64) -> Operation,
+) -> Script {
+    let script = (0..clients)
+        .fold(script, |script, client| script.invoke(client, next_operation(client, 0)));
     (1..rounds).fold(script, |script, round| {
         (0..clients).fold(script, |script, client| {
-            script.ok(client, Value::Nil).invoke(client, asks(client, round))
+            script.ok(client, Value::Nil).invoke(client, next_operation(client, round))
         })
     })
 }
 
 #[test]
 fn operations_of_busy_clients_are_decided_and_forgotten() {
-    let asks = |client: u64, round: i64| operation(WRITE, round * 10 + client as i64);
-    let script = busy(Script::new(), 4, effort::sample_size(600, 3_000), asks);
-    let (checker, found) = runs(&script);
+    let next_operation = |client: u64, round: i64| operation(WRITE, round * 10 + client as i64);
+    let script = busy(Script::new(), 4, effort::sample_size(600, 3_000), next_operation);
+
+    let (checker, found) = check_online(&script);
     assert_eq!(found, None);
     assert!(checker.operations_in_memory() < 1_000, "{}", checker.operations_in_memory());
     assert_violation(&script.invoke(9, read()).ok(9, 1).check(NAME), "answered with 1");
@@ -320,8 +351,9 @@ fn operations_of_busy_clients_are_decided_and_forgotten() {
 #[test]
 fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
     // Every sum may occur, in any order.
-    let asks = |client: u64, _| operation(INCREMENT, 1 << client);
-    let script = busy(Script::new(), 16, 20, asks).invoke(99, read()).ok(99, -1);
+    let next_operation = |client: u64, _| operation(INCREMENT, 1 << client);
+    let script = busy(Script::new(), 16, 20, next_operation).invoke(99, read()).ok(99, -1);
+
     let verdict = |script: &Script| -> Verdict {
         let mut checker =
             Linearizability::with_options(&KeyValue::ALL, SearchOptions { steps: 1_000 });
@@ -330,6 +362,7 @@ fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
             Err(violation) => Verdict::Violation(violation),
         }
     };
+
     assert_unknown(&verdict(&script), "the budget of 1000 steps is spent");
     let other = script.invoke(98, Operation::new(READ, 2, Value::Nil)).ok(98, 5);
     assert_violation(&verdict(&other), "c98's read of key 2 is answered with 5");
@@ -337,32 +370,34 @@ fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
 
 /// Forty clients change an object concurrently, as after a stall. Later a client reads it, with
 /// these answers.
-fn burst(function: &'static str, asks: &'static str, answers: Vec<Value>) -> Script {
+fn burst(update: &'static str, query: &'static str, answers: Vec<Value>) -> Script {
     let clients = 0..40;
-    let invoke = |script: Script, one| script.invoke(one, operation(function, one as i64));
+    let invoke = |script: Script, client| script.invoke(client, operation(update, client as i64));
     let script = clients.clone().fold(Script::new(), invoke);
-    let script = clients.fold(script, |script, one| script.ok(one, Value::Nil));
+    let script = clients.fold(script, |script, client| script.ok(client, Value::Nil));
     answers.into_iter().fold(script, |script, answer| {
-        script.invoke(50, operation(asks, Value::Nil)).ok(50, answer)
+        script.invoke(50, operation(query, Value::Nil)).ok(50, answer)
     })
 }
 
 #[test]
 fn a_burst_of_changes_is_decided_in_few_steps() {
     // This order differs from that of the invocations.
-    let order: Vec<Value> = (0..40).map(|one| Value::Int(one * 7 % 40)).collect();
+    let order: Vec<Value> = (0..40).map(|index| Value::Int(index * 7 % 40)).collect();
     let mut twice = order.clone();
     twice[39] = twice[38].clone();
-    let (whole, short) = (Value::list(order.clone()), Value::list(order[..39].iter().cloned()));
+    let whole = Value::list(order.clone());
+    let short = Value::list(order[..39].iter().cloned());
     let queue: (&dyn SequentialSpecification<State = Value>, _, _) = (&Queue, "enqueue", "dequeue");
     let cases = [
         (queue, order, twice),
         ((&Set, "add", "read"), vec![whole.clone()], vec![short.clone()]),
         ((&KeyValue::ALL, "append", "read"), vec![whole], vec![short]),
     ];
-    for ((model, function, asks), right, wrong) in cases {
+
+    for ((model, update, query), right, wrong) in cases {
         let verdict = |answers| {
-            check(&burst(function, asks, answers).recorded(), model, SearchOptions { steps: 2_000 })
+            check(&burst(update, query, answers).recorded(), model, SearchOptions { steps: 2_000 })
         };
         assert!(matches!(verdict(right), HistoryVerdict::Ok), "{model:?}");
         assert!(matches!(verdict(wrong), HistoryVerdict::Violation(_)), "{model:?}");
@@ -372,7 +407,7 @@ fn a_burst_of_changes_is_decided_in_few_steps() {
 #[test]
 fn an_outcome_that_is_missing_for_too_long_makes_the_verdict_unknown() {
     let script = written(Script::new().invoke(2, operation(WRITE, -1)), 0..70_000);
-    let (mut checker, found) = runs(&script);
+    let (mut checker, found) = check_online(&script);
     assert_eq!((found, checker.operations_in_memory()), (None, 0));
     let verdict = checker.finish_history();
     assert!(

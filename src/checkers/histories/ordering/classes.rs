@@ -35,6 +35,14 @@ pub(super) struct Class {
     pub precondition: Precondition,
 }
 
+/// The arguments and the result of one call of [`Classes::step`].
+#[derive(Debug)]
+struct CachedStep {
+    before: StateId,
+    class: ClassId,
+    after: Option<StateId>,
+}
+
 /// All classes and states of a search.
 #[derive(Debug)]
 pub(super) struct Classes<'a, S: SequentialSpecification + ?Sized> {
@@ -42,10 +50,10 @@ pub(super) struct Classes<'a, S: SequentialSpecification + ?Sized> {
     objects: SortedMap<Value, usize>,
     items: Vec<Class>,
     class_index: HashIndex,
+    /// The object and the value of each state, by id.
     states: Vec<(usize, S::State)>,
     state_index: HashIndex,
-    /// The cache of [`Self::step`]: its arguments and its result.
-    steps: Vec<(StateId, ClassId, Option<StateId>)>,
+    steps: Vec<CachedStep>,
     step_index: HashIndex,
 }
 
@@ -63,6 +71,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         }
     }
 
+    /// The class of the call, which is added if it is new.
     pub fn class_of(&mut self, call: &Call) -> ClassId {
         let answer = call.answer.as_ref().map(|answer| &answer.value);
         let hash = Digest::of(&(&call.operation, answer));
@@ -73,11 +82,14 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         if let Some(class) = existing {
             return class;
         }
-        let (operation, answer) = (call.operation.clone(), answer.cloned());
-        let objects = self.objects.len();
-        let object = *self.objects.entry(operation.key.clone()).or_insert(objects);
+
+        let operation = call.operation.clone();
+        let answer = answer.cloned();
+        let next_object = self.objects.len();
+        let object = *self.objects.entry(operation.key.clone()).or_insert(next_object);
         let precondition = self.precondition(object, &operation, answer.as_ref());
         let is_read_only = call.effect == Effect::ReadOnly;
+
         let class = self.items.len() as ClassId;
         self.items.push(Class { operation, answer, object, is_read_only, precondition });
         self.class_index.insert(hash, class);
@@ -128,6 +140,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
             let (other, existing) = &self.states[id as usize];
             *other == object && *existing == state
         });
+
         existing.unwrap_or_else(|| {
             let id = self.states.len() as StateId;
             self.states.push((object, state));
@@ -140,23 +153,28 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
     pub fn step(&mut self, state: StateId, class: ClassId) -> Option<StateId> {
         match self.items[class as usize].precondition {
             Precondition::Any { after } => return Some(after),
-            Precondition::Exactly { before, after } => return after.filter(|_| before == state),
+            Precondition::Exactly { before, after } if before == state => return after,
+            Precondition::Exactly { .. } => return None,
             Precondition::Depends => {}
         }
+
         let hash = Digest::of(&(u64::from(state) << 32 | u64::from(class)));
         let existing = self.step_index.find(hash, |step| {
-            let (cached_state, cached_class, _) = self.steps[step as usize];
-            (cached_state, cached_class) == (state, class)
+            let cached = &self.steps[step as usize];
+            cached.before == state && cached.class == class
         });
         if let Some(step) = existing {
-            return self.steps[step as usize].2;
+            return self.steps[step as usize].after;
         }
+
         let Class { operation, answer, object, .. } = &self.items[class as usize];
         let object = *object;
-        let after = self.apply(&self.states[state as usize].1, operation, answer.as_ref());
+        let (_, before) = self.state(state);
+        let after = self.apply(before, operation, answer.as_ref());
         let after = after.map(|after| self.intern_state(object, after));
+
         self.step_index.insert(hash, self.steps.len() as u32);
-        self.steps.push((state, class, after));
+        self.steps.push(CachedStep { before: state, class, after });
         after
     }
 
@@ -170,7 +188,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
 
     /// Whether state-dependent operations may turn the first state into the second.
     pub fn may_reach(&self, state: StateId, goal: StateId) -> bool {
-        let ((object, state), (goal_object, goal)) = (self.state(state), self.state(goal));
+        let (object, state) = self.state(state);
+        let (goal_object, goal) = self.state(goal);
         object == goal_object && self.specification.may_reach(state, goal)
     }
 
@@ -180,17 +199,19 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         state: StateId,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'b>>,
     ) -> bool {
-        self.specification.is_dead_end(self.state(state).1, lookahead)
+        let (_, state) = self.state(state);
+        self.specification.is_dead_end(state, lookahead)
     }
 
-    pub fn objects(&self) -> usize {
+    pub fn object_count(&self) -> usize {
         self.objects.len()
     }
 
-    pub fn states(&self) -> usize {
+    pub fn state_count(&self) -> usize {
         self.states.len()
     }
 
+    /// The index of the object that has this state, and the state's value.
     pub fn state(&self, state: StateId) -> (usize, &S::State) {
         let (object, state) = &self.states[state as usize];
         (*object, state)
@@ -225,6 +246,7 @@ mod tests {
         let mut classes = Classes::new(&Kv);
         let append = classes.class_of(&calls[0]);
         let empty = classes.initial()[0];
+
         for _ in 0..3 {
             let x = classes.step(empty, append).expect("it is a text");
             let xx = classes.step(x, append).expect("it is a text");

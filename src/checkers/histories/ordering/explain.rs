@@ -32,6 +32,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let keys = calls.iter().map(|call| &call.operation.key);
         let mut states: SortedMap<&Value, S::State> =
             keys.map(|key| (key, initial.clone())).collect();
+
         for call in order.iter().map(|index| &calls[*index]) {
             let state = states.get_mut(&call.operation.key).expect("every key has a state");
             let after = match &call.answer {
@@ -65,20 +66,21 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let answered = self.calls.iter().filter(|call| call.answer.is_some()).count();
         let unplaced = self.unplaced();
         let placed = answered - unplaced.len();
-        let mut evidence: Vec<Evidence> = vec![
-            format!(
-                "the longest legal order contains {placed} of {answered} answered operations{}",
-                if self.order.len() > LISTED_MAX { "; it ends:" } else { ":" }
-            )
-            .into(),
-        ];
+        let ending = if self.order.len() > LISTED_MAX { "; it ends:" } else { ":" };
+        let heading = format!(
+            "the longest legal order contains {placed} of {answered} answered operations{ending}"
+        );
+        let mut evidence = vec![Evidence::from(heading)];
+
         let first = self.order.len().saturating_sub(LISTED_MAX);
         evidence.extend(self.order[first..].iter().map(|index| self.calls[*index].evidence()));
+
         let keys: SortedSet<&Value> = unplaced.iter().map(|call| &call.operation.key).collect();
         for key in keys.into_iter().take(LISTED_MAX) {
             let of_key = if *key == Value::Nil { String::new() } else { format!(" of key {key}") };
             evidence.push(format!("after it, the state{of_key} is {}", self.states[key]).into());
         }
+
         for call in unplaced.iter().take(LISTED_MAX) {
             let blocker = unplaced.iter().find(|other| waits_for(call, other));
             let text = format!("does not fit: {}: {}", describe(call), self.reason(call, blocker));
@@ -87,15 +89,18 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         if unplaced.len() > LISTED_MAX {
             evidence.push(format!("and {} more do not fit", unplaced.len() - LISTED_MAX).into());
         }
+
         let unknown = self.calls.iter().filter(|call| call.answer.is_none());
         evidence.extend(unknown.take(LISTED_MAX).map(Call::evidence));
         evidence
     }
 
+    /// Explains why `call` does not fit. `blocker` is an unplaced operation that must precede it.
     fn reason(&self, call: &Call, blocker: Option<&&Call>) -> String {
         if let Some(blocker) = blocker {
             return format!("it comes after {}, which does not fit", blocker.noun());
         }
+
         let Call { operation, answer, .. } = call;
         let answer = &answer.as_ref().expect("an operation that does not fit has an answer").value;
         let state = &self.states[&operation.key];
@@ -104,6 +109,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
                 "it could come next and leave the state {next}, but the others could not follow"
             );
         }
+
         match self.specification.step(state, operation) {
             Some((_, expected)) => format!("its answer would be {}", result(operation, &expected)),
             None => "it would fail".to_owned(),
@@ -117,6 +123,7 @@ impl Call {
     }
 }
 
+/// The call as a sentence, after its times if they are known.
 pub(in crate::histories) fn describe(call: &Call) -> String {
     match &call.answer {
         _ if call.is_from_a_file => call.sentence(),
@@ -159,6 +166,7 @@ mod tests {
             .invoke(2, read(1))
             .ok(2, 6)
             .invoke(3, Operation::new("write", 1, 9));
+
         assert_eq!(
             evidence(&script, vec![1]),
             [
@@ -175,6 +183,7 @@ mod tests {
                 "0.008000s to ? p3's write of 9 to key 1 has an unknown outcome",
             ]
         );
+
         let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
         assert_eq!(
             LongestOrder::new(&KeyValue::REGISTER, &calls, vec![1], &Value::Nil).order(),
@@ -201,6 +210,7 @@ mod tests {
             (&*all[LISTED_MAX + 1], all.len()),
             ("after it, the state is 8", 2 * LISTED_MAX + 2)
         );
+
         let part = facts(LISTED_MAX as i64 + 1, LISTED_MAX + 1);
         assert!(part[0].ends_with("answered operations; it ends:"), "{part:#?}");
         assert!(part[1].contains("write of 2 is acknowledged"), "{part:#?}");
@@ -217,6 +227,7 @@ mod tests {
             let script = script.invoke(1, read(key)).ok(1, 99);
             script.invoke(2, Operation::new("write", key, 1)).info(2)
         });
+
         let facts = evidence(&script, Vec::new());
         let count = |text: &str| facts.iter().filter(|fact| fact.contains(text)).count();
         assert_eq!(

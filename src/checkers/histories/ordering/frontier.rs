@@ -8,7 +8,7 @@ use elara_base::primitives::sorted::SortedMap;
 
 use crate::histories::ordering::recording::Call;
 
-/// The lines of the history on which an operation is invoked and answered.
+/// The lines of the history on which an operation is invoked and answered, in this order.
 type Span = (usize, usize);
 
 /// A line after the end of the history.
@@ -103,17 +103,23 @@ impl Frontier for RealTime {
         next.clear();
         self.horizon = NEVER;
         self.limit = self.spans.len();
-        for (call, &(from, to)) in self.spans.iter().enumerate().skip(self.base) {
-            if from > self.horizon {
+
+        for (call, &(invoked, answered)) in self.spans.iter().enumerate().skip(self.base) {
+            if invoked > self.horizon {
                 self.limit = call;
                 break;
             }
             if !self.is_placed(call) {
                 next.push(call as u32);
-                self.horizon = self.horizon.min(to);
+                self.horizon = self.horizon.min(answered);
             }
         }
-        next.sort_unstable_by_key(|&call| self.spans[call as usize].1);
+
+        // Try the operation with the earliest answer first.
+        next.sort_unstable_by_key(|&call| {
+            let (_, answered) = self.spans[call as usize];
+            answered
+        });
     }
 
     fn available(&self, optional: &[u32]) -> usize {
@@ -145,8 +151,10 @@ impl Frontier for RealTime {
     fn lookahead(&self) -> (Vec<(u32, Span)>, usize) {
         let remaining = (self.base..self.spans.len()).filter(|&call| !self.is_placed(call));
         let mut remaining = remaining.map(|call| (call as u32, self.spans[call]));
-        let next = remaining.by_ref().take(LOOKAHEAD + 2 * (self.limit - self.base)).collect();
-        (next, remaining.next().map_or(NEVER, |(_, (from, _))| from))
+        let count = LOOKAHEAD + 2 * (self.limit - self.base);
+        let next = remaining.by_ref().take(count).collect();
+        let first_omitted = remaining.next().map_or(NEVER, |(_, (invoked, _))| invoked);
+        (next, first_omitted)
     }
 
     fn earliest_line(&self, call: u32) -> usize {
@@ -166,11 +174,19 @@ pub(in crate::histories) struct ProgramOrder {
     /// The required operations of each process, in order.
     processes: Vec<Vec<u32>>,
     /// The number of required operations of each process that have taken effect.
-    placed_count: Vec<u32>,
+    placed_counts: Vec<u32>,
     /// The process of each required operation.
     process_of: Vec<u32>,
     /// The process of each optional operation, and the number of required ones before it there.
     optional_after: Vec<(u32, u32)>,
+}
+
+impl ProgramOrder {
+    /// The first remaining operation of each process that has one.
+    fn next_of_each_process(&self) -> impl Iterator<Item = u32> {
+        let processes = self.processes.iter().zip(&self.placed_counts);
+        processes.filter_map(|(calls, &placed)| calls.get(placed as usize).copied())
+    }
 }
 
 impl Frontier for ProgramOrder {
@@ -186,17 +202,19 @@ impl Frontier for ProgramOrder {
         };
         let process_of: Vec<u32> = required.iter().map(&mut process_id).collect();
         let optional_processes: Vec<u32> = optional.iter().map(&mut process_id).collect();
+
         let mut processes = vec![Vec::new(); process_ids.len()];
         for (call, process) in process_of.iter().enumerate() {
             processes[*process as usize].push(call as u32);
         }
+
         let after = |(call, process): (&&Call, u32)| {
             let earlier = |other: &u32| required[*other as usize].line < call.line;
             (process, processes[process as usize].partition_point(earlier) as u32)
         };
         Self {
             optional_after: optional.iter().zip(optional_processes).map(after).collect(),
-            placed_count: vec![0; processes.len()],
+            placed_counts: vec![0; processes.len()],
             processes,
             process_of,
         }
@@ -204,10 +222,7 @@ impl Frontier for ProgramOrder {
 
     fn next(&mut self, next: &mut Vec<u32>) {
         next.clear();
-        let processes = self.processes.iter().zip(&self.placed_count);
-        next.extend(
-            processes.filter_map(|(calls, placed_count)| calls.get(*placed_count as usize)),
-        );
+        next.extend(self.next_of_each_process());
         // Real systems nearly keep the order of time, so try that first.
         next.sort_unstable();
     }
@@ -215,29 +230,27 @@ impl Frontier for ProgramOrder {
     fn available(&self, optional: &[u32]) -> usize {
         let is_next = |call: &&u32| {
             let (process, after) = self.optional_after[**call as usize];
-            self.placed_count[process as usize] >= after
+            self.placed_counts[process as usize] >= after
         };
         optional.iter().filter(is_next).count()
     }
 
     fn place(&mut self, call: u32) {
-        self.placed_count[self.process_of[call as usize] as usize] += 1;
+        self.placed_counts[self.process_of[call as usize] as usize] += 1;
     }
 
     fn undo(&mut self, call: u32) {
-        self.placed_count[self.process_of[call as usize] as usize] -= 1;
+        self.placed_counts[self.process_of[call as usize] as usize] -= 1;
     }
 
     fn is_remaining(&self, call: u32) -> bool {
         let process = self.process_of[call as usize] as usize;
-        let next = self.processes[process].get(self.placed_count[process] as usize);
+        let next = self.processes[process].get(self.placed_counts[process] as usize);
         next.is_some_and(|next| *next <= call)
     }
 
     fn first_remaining(&self) -> u32 {
-        let processes = self.processes.iter().zip(&self.placed_count);
-        let next = processes.filter_map(|(calls, placed_count)| calls.get(*placed_count as usize));
-        next.min().copied().unwrap_or(0)
+        self.next_of_each_process().min().unwrap_or(0)
     }
 
     fn lookahead(&self) -> (Vec<(u32, Span)>, usize) {
@@ -249,7 +262,7 @@ impl Frontier for ProgramOrder {
     }
 
     fn key(&self, key: &mut Vec<u64>) {
-        key.extend(self.placed_count.iter().map(|placed_count| u64::from(*placed_count)));
+        key.extend(self.placed_counts.iter().copied().map(u64::from));
     }
 }
 
@@ -279,8 +292,9 @@ mod tests {
     }
 
     fn concurrent(operations: u64) -> Script {
-        let script = (0..operations).fold(Script::new(), |script, one| script.invoke(one, write()));
-        (0..operations).fold(script, |script, one| script.ok(one, Value::Nil))
+        let script =
+            (0..operations).fold(Script::new(), |script, process| script.invoke(process, write()));
+        (0..operations).fold(script, |script, process| script.ok(process, Value::Nil))
     }
 
     fn next(frontier: &mut impl Frontier) -> Vec<u32> {
@@ -307,6 +321,7 @@ mod tests {
         }
         let longest = keys.iter().map(Vec::len).max();
         assert!(longest <= Some(3), "where the order is known the key is short, not {longest:?}");
+
         let mut keys = SortedSet::new();
         let mut frontier: RealTime = self::frontier(&concurrent(100));
         for call in 0..100 {
@@ -323,6 +338,7 @@ mod tests {
         frontier.place(2);
         let remaining = |frontier: &RealTime| [0, 1, 2].map(|call| frontier.is_remaining(call));
         assert_eq!((remaining(&frontier), frontier.first_remaining()), ([false, true, false], 1));
+
         frontier.undo(2);
         frontier.undo(0);
         assert_eq!((remaining(&frontier), frontier.first_remaining()), ([true; 3], 0));

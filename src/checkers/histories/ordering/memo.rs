@@ -19,10 +19,24 @@ pub(super) struct Memo {
     table: HashIndex,
     /// All keys, one after the other.
     words: Vec<u64>,
-    /// For each key, its end in `words`, and its first alternative.
-    entries: Vec<(usize, u32)>,
-    /// Each alternative, with the index of the next one of the same key.
-    alternatives: Vec<(UseCounts, u32)>,
+    entries: Vec<MemoEntry>,
+    alternatives: Vec<MemoAlternative>,
+}
+
+/// A visited key.
+#[derive(Clone, Debug)]
+struct MemoEntry {
+    /// The end of the key in [`Memo::words`]. It starts at the end of the previous key.
+    key_end: usize,
+    first_alternative: u32,
+}
+
+/// The optional operations with which the search reached a key.
+#[derive(Clone, Debug)]
+struct MemoAlternative {
+    used: UseCounts,
+    /// The index of the next alternative of the same key, or [`END_OF_LIST`].
+    next: u32,
 }
 
 impl Memo {
@@ -34,38 +48,45 @@ impl Memo {
             hash.word(*word);
         }
         let hash = hash.value();
+
         let new_alternative = self.alternatives.len() as u32;
         let Some(entry) = self.table.find(hash, |entry| self.key(entry) == key) else {
             self.table.insert(hash, self.entries.len() as u32);
             self.words.extend_from_slice(key);
-            self.entries.push((self.words.len(), new_alternative));
-            self.alternatives.push((used.clone(), END_OF_LIST));
+            self.entries
+                .push(MemoEntry { key_end: self.words.len(), first_alternative: new_alternative });
+            self.alternatives.push(MemoAlternative { used: used.clone(), next: END_OF_LIST });
             return true;
         };
-        let first = &mut self.entries[entry as usize].1;
+
+        let first = &mut self.entries[entry as usize].first_alternative;
         let mut index = *first;
         while index != END_OF_LIST {
-            let (other, next) = &self.alternatives[index as usize];
-            if subsumes(other, used) {
+            let alternative = &self.alternatives[index as usize];
+            if subsumes(&alternative.used, used) {
                 return false;
             }
-            index = *next;
+            index = alternative.next;
         }
-        self.alternatives.push((used.clone(), *first));
+
+        self.alternatives.push(MemoAlternative { used: used.clone(), next: *first });
         *first = new_alternative;
         true
     }
 
     fn key(&self, entry: u32) -> &[u64] {
         let entry = entry as usize;
-        let start = if entry == 0 { 0 } else { self.entries[entry - 1].0 };
-        &self.words[start..self.entries[entry].0]
+        let start = if entry == 0 { 0 } else { self.entries[entry - 1].key_end };
+        &self.words[start..self.entries[entry].key_end]
     }
 }
 
 pub(super) fn increment(used: &mut UseCounts, group: u32) {
     match used.binary_search_by_key(&group, |&(group, _)| group) {
-        Ok(index) => used[index].1 += 1,
+        Ok(index) => {
+            let (_, uses) = &mut used[index];
+            *uses += 1;
+        }
         Err(index) => used.insert(index, (group, 1)),
     }
 }
@@ -73,15 +94,19 @@ pub(super) fn increment(used: &mut UseCounts, group: u32) {
 pub(super) fn decrement(used: &mut UseCounts, group: u32) {
     let index = used.binary_search_by_key(&group, |&(group, _)| group);
     let index = index.expect("only used operations are undone");
-    used[index].1 -= 1;
-    if used[index].1 == 0 {
+
+    let (_, uses) = &mut used[index];
+    *uses -= 1;
+    if *uses == 0 {
         used.remove(index);
     }
 }
 
+/// The number of operations of this group that have taken effect.
 pub(super) fn count(used: &UseCounts, group: u32) -> usize {
-    let index = used.binary_search_by_key(&group, |&(group, _)| group);
-    index.map_or(0, |index| used[index].1 as usize)
+    let Ok(index) = used.binary_search_by_key(&group, |&(group, _)| group) else { return 0 };
+    let (_, uses) = used[index];
+    uses as usize
 }
 
 /// Whether the first used at most as many operations of each group as the second.
@@ -119,6 +144,7 @@ mod tests {
         increment(&mut used, 2);
         increment(&mut used, 4);
         assert_eq!(used, [(2, 1), (4, 2)]);
+
         decrement(&mut used, 2);
         assert_eq!((used.len(), count(&used, 4), count(&used, 2)), (1, 2, 0));
     }

@@ -37,7 +37,8 @@ impl Optional {
         calls: &[ClassId],
     ) -> Self {
         let mut optional = Self::default();
-        optional.by_object.resize_with(classes.objects(), ObjectGroups::default);
+        optional.by_object.resize_with(classes.object_count(), ObjectGroups::default);
+
         let mut group_of: SortedMap<ClassId, u32> = SortedMap::new();
         for (call, &class) in calls.iter().enumerate() {
             let call = call as u32;
@@ -45,9 +46,11 @@ impl Optional {
                 optional.groups[*group as usize].calls.push(call);
                 continue;
             }
+
             let group = optional.groups.len() as u32;
             group_of.insert(class, group);
             optional.groups.push(Group { class, calls: vec![call] });
+
             let class = classes.class(class);
             let groups = &mut optional.by_object[class.object];
             match class.precondition {
@@ -77,6 +80,7 @@ mod tests {
         let calls = Recording::from_history(&script.recorded(), &KeyValue::ALL).calls;
         let mut classes = Classes::new(&KeyValue::ALL);
         let call_classes: Vec<ClassId> = calls.iter().map(|call| classes.class_of(call)).collect();
+
         let optional = Optional::new(&classes, &call_classes);
         let grouped: Vec<&[u32]> = optional.groups.iter().map(|group| &*group.calls).collect();
         assert_eq!(grouped, [&[0, 2][..], &[1], &[3], &[4]]);

@@ -29,7 +29,8 @@ const PAIRS_MAX: usize = 1 << 22;
 impl Reachability {
     /// Starts without any remaining operation. `classes` must already contain all classes.
     pub fn new<S: SequentialSpecification + ?Sized>(classes: &Classes<'_, S>) -> Self {
-        let (states, objects) = (classes.states(), classes.objects());
+        let states = classes.state_count();
+        let objects = classes.object_count();
         let mut counts = Self {
             needed_by: vec![0; states],
             producers: vec![0; states],
@@ -37,6 +38,7 @@ impl Reachability {
             reachable_goals: vec![Vec::new(); states],
             sources: None,
         };
+
         let mut produced = SortedSet::new();
         let mut needed = SortedSet::new();
         for class in classes.all() {
@@ -45,6 +47,7 @@ impl Reachability {
                 needed.insert(before);
             }
         }
+
         let has_state_dependent =
             classes.all().any(|class| class.precondition == Precondition::Depends);
         if has_state_dependent && produced.len() * needed.len() <= PAIRS_MAX {
@@ -81,8 +84,9 @@ impl Reachability {
         if let Some(after) = produced_by(class) {
             add(&mut self.producers[after as usize], delta);
             if let Some(sources) = &mut self.sources {
-                let goals = self.reachable_goals[after as usize].iter();
-                goals.for_each(|goal| add(&mut sources[*goal as usize], delta));
+                for &goal in &self.reachable_goals[after as usize] {
+                    add(&mut sources[goal as usize], delta);
+                }
             }
         } else if class.precondition == Precondition::Depends && !class.is_read_only {
             add(&mut self.state_dependent[class.object], delta);
@@ -102,11 +106,14 @@ impl Reachability {
         if !is_needed || state == current || self.producers[index] > 0 {
             return false;
         }
-        if self.state_dependent[classes.state(state).0] == 0 {
+
+        // Only state-dependent updates can still reach it.
+        let (object, _) = classes.state(state);
+        if self.state_dependent[object] == 0 {
             return true;
         }
-        let sources = self.sources.as_ref();
-        sources.is_some_and(|sources| sources[index] == 0) && !classes.may_reach(current, state)
+        let has_no_source = self.sources.as_ref().is_some_and(|sources| sources[index] == 0);
+        has_no_source && !classes.may_reach(current, state)
     }
 
     /// Whether a step can make other states unreachable than the one that it leaves. That is
@@ -121,8 +128,10 @@ impl Reachability {
         classes: &Classes<'_, S>,
         current: &[StateId],
     ) -> bool {
-        let mut states = 0..self.needed_by.len() as StateId;
-        states.any(|state| self.is_unreachable(classes, state, current[classes.state(state).0]))
+        (0..self.needed_by.len() as StateId).any(|state| {
+            let (object, _) = classes.state(state);
+            self.is_unreachable(classes, state, current[object])
+        })
     }
 }
 
@@ -172,10 +181,12 @@ mod tests {
         let [write, read] = [0, 1].map(|call| classes.class_of(&calls[call]));
         let nil = classes.initial()[0];
         let one = classes.step(nil, write).expect("it can always be written");
+
         let mut counts = Reachability::new(&classes);
         assert!(!counts.needs_lookahead(), "what a write leads to is known");
         counts.count_required(&classes, write, 1);
         assert!(!counts.any_is_unreachable(&classes, &[nil]), "nobody needs any state");
+
         counts.count_required(&classes, write, -1);
         counts.count_required(&classes, read, 1);
         assert!(
@@ -183,6 +194,7 @@ mod tests {
                 && counts.any_is_unreachable(&classes, &[nil])
         );
         assert!(!counts.is_unreachable(&classes, one, one), "it is there");
+
         counts.count_optional(&classes, write, 1);
         assert!(!counts.is_unreachable(&classes, one, nil), "the write is left");
         counts.count_optional(&classes, write, -1);
@@ -206,6 +218,7 @@ mod tests {
         let empty = classes.initial()[0];
         let [state_a, state_b] = [a, b].map(|put| classes.step(empty, put).expect("it is a text"));
         let ab = classes.step(state_a, append).expect("it is a text");
+
         let mut counts = Reachability::new(&classes);
         assert!(counts.needs_lookahead());
         // An answer that is not a text is no state that an operation could produce.
@@ -213,12 +226,14 @@ mod tests {
         counts.count_required(&classes, get, 1);
         assert!(counts.is_unreachable(&classes, ab, empty), "there is nothing to append");
         counts.count_required(&classes, wrong, -1);
+
         counts.count_optional(&classes, append, 1);
         assert!(
             !counts.is_unreachable(&classes, ab, empty)
                 && !counts.is_unreachable(&classes, ab, state_a)
         );
         assert!(counts.is_unreachable(&classes, ab, state_b), "a text never loses its front");
+
         counts.count_optional(&classes, b, 1);
         assert!(counts.is_unreachable(&classes, ab, state_b), "nor if it is put again");
         counts.count_optional(&classes, a, 1);
@@ -226,6 +241,7 @@ mod tests {
             !counts.is_unreachable(&classes, ab, state_b),
             "it may be replaced by the right front"
         );
+
         counts.count_optional(&classes, a, -1);
         assert!(counts.is_unreachable(&classes, ab, state_b), "it was replaced already");
         counts.count_optional(&classes, append, -1);

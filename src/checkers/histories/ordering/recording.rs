@@ -105,51 +105,57 @@ impl Recording {
         event: &HistoryEvent,
         specification: &S,
     ) {
-        let HistoryEvent { process, at, phase, request, ref operation, .. } = *event;
-        let previous = self.pending.remove(&process);
-        if phase != Phase::Invoke {
-            let Some(invoked) = previous else { return };
-            let call = self.position_of(invoked);
-            match phase {
-                Phase::Ok => {
-                    let value = operation.value.clone();
-                    self.calls[call].answer = Some(Answer { line, at, value });
-                    self.last_answer_line = line;
-                }
-                Phase::Fail => {
-                    let failed = self.calls.remove(call);
-                    if failed.effect == Effect::Update {
-                        if failed.line < self.last_answer_line {
-                            self.failures.late.push((failed.clone(), at));
-                        }
-                        self.failures.calls.push(failed);
-                    }
-                }
-                Phase::Info | Phase::Invoke => self.set_unknown(invoked),
+        let pending_line = self.pending.remove(&event.process);
+        if event.phase != Phase::Invoke {
+            if let Some(invoked) = pending_line {
+                self.complete(invoked, line, event);
             }
             return;
         }
-        if let Some(invoked) = previous {
+
+        // The previous operation of the process will never end.
+        if let Some(invoked) = pending_line {
             self.set_unknown(invoked);
         }
-        let Some(effect) = specification.effect(operation) else {
+        let Some(effect) = specification.effect(&event.operation) else {
             self.ignored += 1;
             return;
         };
-        self.pending.insert(process, line);
-        let (operation, client, answer) = (operation.clone(), None, None);
-        let is_from_a_file = event.client == ClientId::UNKNOWN;
+
+        self.pending.insert(event.process, line);
         self.calls.push(Call {
             line,
-            process,
-            client,
-            is_from_a_file,
-            request,
-            operation,
+            process: event.process,
+            client: None,
+            is_from_a_file: event.client == ClientId::UNKNOWN,
+            request: event.request,
+            operation: event.operation.clone(),
             effect,
-            at,
-            answer,
+            at: event.at,
+            answer: None,
         });
+    }
+
+    /// Ends the operation of line `invoked` with the event on `line`.
+    fn complete(&mut self, invoked: usize, line: usize, event: &HistoryEvent) {
+        let index = self.position_of(invoked);
+        match event.phase {
+            Phase::Ok => {
+                let value = event.operation.value.clone();
+                self.calls[index].answer = Some(Answer { line, at: event.at, value });
+                self.last_answer_line = line;
+            }
+            Phase::Fail => {
+                let failed = self.calls.remove(index);
+                if failed.effect == Effect::Update {
+                    if failed.line < self.last_answer_line {
+                        self.failures.late.push((failed.clone(), event.at));
+                    }
+                    self.failures.calls.push(failed);
+                }
+            }
+            Phase::Info | Phase::Invoke => self.set_unknown(invoked),
+        }
     }
 
     /// Ends the history: pending operations never get an answer.
@@ -175,11 +181,14 @@ impl Recording {
 
     /// Forgets the late failures that precede every answer in `calls`.
     pub fn prune_late_failures(&mut self) {
-        if !self.failures.late.is_empty() {
-            let first = self.calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at)).min();
-            self.failures
-                .late
-                .retain(|(_, failed_at)| first.is_some_and(|first| first < *failed_at));
+        if self.failures.late.is_empty() {
+            return;
+        }
+
+        let answers = self.calls.iter().filter_map(|call| call.answer.as_ref());
+        match answers.map(|answer| answer.at).min() {
+            Some(first_at) => self.failures.late.retain(|(_, failed_at)| first_at < *failed_at),
+            None => self.failures.late.clear(),
         }
     }
 
@@ -244,6 +253,7 @@ mod tests {
             let calls = prefix(&calls, last);
             calls.iter().map(|call| (call.process, call.answer.is_some())).collect()
         };
+
         assert_eq!(of_prefix(0), [(1, false)]);
         assert_eq!(of_prefix(2), [(1, false)]);
         assert_eq!(of_prefix(3), [(1, false), (3, true)]);

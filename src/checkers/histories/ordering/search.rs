@@ -35,12 +35,17 @@ enum Choice {
 /// A candidate for the next step.
 #[derive(Clone, Copy, Debug)]
 struct Move {
-    /// The group of an optional operation that sets the state right before (rule 6), and that
-    /// state.
-    setter: Option<(u32, StateId)>,
+    setter: Option<OptionalSetter>,
     choice: Choice,
     class: ClassId,
     after: StateId,
+}
+
+/// An optional operation that sets the state right before a step (rule 6).
+#[derive(Clone, Copy, Debug)]
+struct OptionalSetter {
+    group: u32,
+    state: StateId,
 }
 
 /// A change that backtracking undoes.
@@ -49,7 +54,7 @@ enum Change {
     /// A required operation took effect.
     Placed(u32),
     /// An optional operation of this group took effect.
-    UseCounts(u32),
+    TookOptional(u32),
     /// The object was in this state before.
     ObjectState(usize, ObjectState),
 }
@@ -127,12 +132,15 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let end = self.steps.saturating_add(steps);
         while self.verdict.is_none() {
             let Some(&Frame { trail, moves, next }) = self.stack.last() else {
+                // No step is left to try. Go on with the next start, if there is one.
                 self.verdict = match self.starts.pop() {
                     Some(start) => self.start(start).then_some(true),
                     None => Some(!self.ends.is_empty()),
                 };
                 continue;
             };
+
+            // Backtrack if all steps of the top frame were tried.
             if next == self.moves.len() {
                 self.update_longest();
                 self.moves.truncate(moves);
@@ -140,11 +148,13 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                 self.stack.pop();
                 continue;
             }
+
             if self.steps >= end {
                 return None;
             }
             self.steps += 1;
             self.stack.last_mut().expect("the top frame was read above").next += 1;
+
             let trail = self.trail.len();
             if !self.apply(self.moves[next]) {
                 self.undo(trail);
@@ -161,8 +171,9 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let object = self.classes.class(class).object;
         let before = self.states[object];
         self.trail.push(Change::ObjectState(object, before));
-        if let Some((group, _)) = setter {
-            self.take_optional(group);
+
+        if let Some(setter) = setter {
+            self.take_optional(setter.group);
         }
         let is_unobserved = match choice {
             Choice::Required(call) => {
@@ -175,10 +186,14 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             }
         };
         self.states[object] = ObjectState { state: after, is_unobserved };
-        let previous = [Some(before.state), setter.map(|(_, state)| state)];
-        let mut previous = previous.into_iter().flatten().filter(|state| *state != after);
-        self.finds_longest
-            || previous.all(|state| !self.reachability.is_unreachable(&self.classes, state, after))
+
+        if self.finds_longest {
+            return true;
+        }
+        let is_lost = |state: StateId| {
+            state != after && self.reachability.is_unreachable(&self.classes, state, after)
+        };
+        !is_lost(before.state) && setter.is_none_or(|setter| !is_lost(setter.state))
     }
 
     /// Whether one of the next operations needs an unreachable state, or the specification detects
@@ -188,28 +203,29 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         if self.finds_longest {
             return false;
         }
+
         let is_dead_end = |current: &ObjectState| {
             self.classes.is_dead_end(current.state, &mut || self.lookahead())
         };
         if self.states.len() == 1 && is_dead_end(&self.states[0]) {
             return true;
         }
+
         if !self.reachability.needs_lookahead() {
             return false;
         }
-        let from =
-            self.needs_exact_state.partition_point(|call| *call < self.frontier.first_remaining());
+        let first_remaining = self.frontier.first_remaining();
+        let from = self.needs_exact_state.partition_point(|&call| call < first_remaining);
         let remaining =
-            self.needs_exact_state[from..].iter().filter(|call| self.frontier.is_remaining(**call));
-        let mut needed = remaining.take(LOOKAHEAD).map(|call| {
-            let class = self.classes.class(self.required[*call as usize]);
+            self.needs_exact_state[from..].iter().filter(|&&call| self.frontier.is_remaining(call));
+        remaining.take(LOOKAHEAD).any(|&call| {
+            let class = self.classes.class(self.required[call as usize]);
             let Precondition::Exactly { before, .. } = class.precondition else {
                 unreachable!("`exact` lists only these operations");
             };
-            (before, self.states[class.object].state)
-        });
-        needed
-            .any(|(state, current)| self.reachability.is_unreachable(&self.classes, state, current))
+            let current = self.states[class.object].state;
+            self.reachability.is_unreachable(&self.classes, before, current)
+        })
     }
 
     /// The next operations, the optional ones last.
@@ -224,36 +240,36 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                 span,
             }
         };
-        let required = next.into_iter().map(|(call, span)| {
+
+        let required = next.into_iter().map(|(call, span @ (_, answered))| {
             let is_required =
-                span.1 <= complete_until && self.deferred.binary_search(&call).is_err();
+                answered <= complete_until && self.deferred.binary_search(&call).is_err();
             remaining_operation(self.required[call as usize], is_required, span)
         });
+
         let unused = (0..).zip(&self.optional.groups).flat_map(|(index, group)| {
             let calls = &group.calls[count(&self.used, index)..];
-            let span = |call: &u32| (self.frontier.earliest_line(*call), usize::MAX);
-            calls.iter().map(move |call| (group.class, span(call)))
+            calls.iter().map(move |&call| (group.class, self.frontier.earliest_line(call)))
         });
-        let unused = unused.filter(|(_, span)| span.0 < complete_until);
-        required
-            .chain(unused.map(|(class, span)| remaining_operation(class, false, span)))
-            .collect()
+        let optional = unused
+            .filter(|&(_, invoked)| invoked < complete_until)
+            .map(|(class, invoked)| remaining_operation(class, false, (invoked, usize::MAX)));
+        required.chain(optional).collect()
     }
 
+    /// Adds a required operation to the order.
     fn place(&mut self, call: u32) {
         self.frontier.place(call);
         self.count_remaining(call, -1);
         self.trail.push(Change::Placed(call));
     }
 
+    /// Adds an optional operation of this group to the order.
     fn take_optional(&mut self, group: u32) {
         increment(&mut self.used, group);
-        self.reachability.count_optional(
-            &self.classes,
-            self.optional.groups[group as usize].class,
-            -1,
-        );
-        self.trail.push(Change::UseCounts(group));
+        let class = self.optional.groups[group as usize].class;
+        self.reachability.count_optional(&self.classes, class, -1);
+        self.trail.push(Change::TookOptional(group));
     }
 
     /// Updates the counts after a required operation took effect (`delta` is -1) or was undone (1).
@@ -275,7 +291,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                     self.frontier.undo(call);
                     self.count_remaining(call, 1);
                 }
-                Change::UseCounts(group) => {
+                Change::TookOptional(group) => {
                     decrement(&mut self.used, group);
                     let class = self.optional.groups[group as usize].class;
                     self.reachability.count_optional(&self.classes, class, 1);
@@ -292,22 +308,26 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         if self.remaining == 0 && !self.finds_all_ends {
             return true;
         }
+
         self.key.clear();
         self.frontier.key(&mut self.key);
-        let words = self.states.iter();
-        let words =
-            words.map(|current| u64::from(current.state) << 1 | u64::from(current.is_unobserved));
-        self.key.extend(words);
+        let state_words = self
+            .states
+            .iter()
+            .map(|current| u64::from(current.state) << 1 | u64::from(current.is_unobserved));
+        self.key.extend(state_words);
         if self.needs_unreachable_state() || !self.memo.enter(&self.key, &self.used) {
             self.undo(trail);
             return false;
         }
+
         if self.remaining == 0 {
             // Operations that may take effect later are left to the next segment.
             self.ends.push((self.states[0].state, self.linearized()));
             self.undo(trail);
             return false;
         }
+
         let moves = self.moves.len();
         self.collect_moves();
         if self.moves.len() == moves {
@@ -354,25 +374,27 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         for index in 0..self.next.len() {
             let call = self.next[index];
             let class = self.required[call as usize];
+
+            // Of several equal operations, try only the first (rule 2).
             let is_equal = |other: &u32| self.required[*other as usize] == class;
             if F::CLASSES_ARE_INTERCHANGEABLE && self.next[..index].iter().any(is_equal) {
                 continue;
             }
             self.collect_moves_of(Choice::Required(call), class);
         }
-        for object in 0..self.classes.objects() {
+
+        for object in 0..self.classes.object_count() {
             for index in 0..self.optional.by_object[object].modifiers.len() {
                 let group = self.optional.by_object[object].modifiers[index];
                 if self.is_available(group) {
-                    self.collect_moves_of(
-                        Choice::Optional(group),
-                        self.optional.groups[group as usize].class,
-                    );
+                    let class = self.optional.groups[group as usize].class;
+                    self.collect_moves_of(Choice::Optional(group), class);
                 }
             }
         }
     }
 
+    /// Whether the group has an unused operation that may take effect next.
     fn is_available(&self, group: u32) -> bool {
         let calls = &self.optional.groups[group as usize].calls;
         count(&self.used, group) < self.frontier.available(calls)
@@ -383,12 +405,16 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     fn collect_moves_of(&mut self, choice: Choice, class: ClassId) {
         let &Class { precondition, object, .. } = self.classes.class(class);
         let ObjectState { state, is_unobserved } = self.states[object];
+
+        // Do not overwrite the effect of an optional operation that nothing has observed (rule 5).
         if is_unobserved && matches!(precondition, Precondition::Any { .. }) {
             return;
         }
+
         if let Some(after) = self.classes.step(state, class) {
             self.moves.push(Move { setter: None, choice, class, after });
         }
+
         let setters = &self.optional.by_object[object].setters;
         let needed: Vec<StateId> = match precondition {
             Precondition::Exactly { before, .. } if setters.contains_key(&before) => vec![before],
@@ -397,10 +423,11 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         };
         for needed in needed.into_iter().filter(|needed| *needed != state) {
             let groups = &self.optional.by_object[object].setters[&needed];
-            let setter = groups.iter().copied().find(|group| self.is_available(*group));
-            let Some(setter) = setter else { continue };
+            let available = groups.iter().copied().find(|group| self.is_available(*group));
+            let Some(group) = available else { continue };
             if let Some(after) = self.classes.step(needed, class) {
-                self.moves.push(Move { setter: Some((setter, needed)), choice, class, after });
+                let setter = Some(OptionalSetter { group, state: needed });
+                self.moves.push(Move { setter, choice, class, after });
             }
         }
     }
@@ -421,7 +448,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let mut used = vec![0; self.optional.groups.len()];
         let index = |change: &Change| match *change {
             Change::Placed(call) => self.required_indices[call as usize],
-            Change::UseCounts(group) => {
+            Change::TookOptional(group) => {
                 let uses = &mut used[group as usize];
                 *uses += 1;
                 let group = &self.optional.groups[group as usize];

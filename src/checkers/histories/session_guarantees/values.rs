@@ -90,10 +90,11 @@ fn check_together(calls: &[Call], guarantees: &[Guarantee]) -> HistoryVerdict {
     let mut keys: SortedMap<&Value, VersionGraph<'_>> = SortedMap::new();
     for call in calls {
         let graph = keys.entry(&call.operation.key).or_default();
-        if let Err(reason) = graph.add(call, guarantees) {
-            return HistoryVerdict::Unknown(reason);
+        if let Err(ambiguity) = graph.add(call, guarantees) {
+            return HistoryVerdict::Unknown(ambiguity);
         }
     }
+
     if keys.values().all(|graph| graph.compared == 0) {
         let names: Vec<&str> = guarantees.iter().map(|guarantee| guarantee.name()).collect();
         return HistoryVerdict::Vacuous(format!(
@@ -101,6 +102,7 @@ fn check_together(calls: &[Call], guarantees: &[Guarantee]) -> HistoryVerdict {
             names.join(" or ")
         ));
     }
+
     for graph in keys.values_mut() {
         graph.make_nil_oldest();
         if let Some(cycle) = graph.cycle() {
@@ -124,7 +126,7 @@ type Pair<'a> = (&'a Call, &'a Call);
 struct VersionGraph<'a> {
     nodes: SortedMap<&'a Value, usize>,
     edges: Vec<Vec<(usize, EdgeLabel<'a>)>>,
-    /// The latest summary of the writes (`true`) and of the reads (`false`) of each session.
+    /// The latest summary nodes, by session and by whether they stand for writes.
     summaries: SortedMap<(u64, bool), usize>,
     written: SortedSet<&'a Value>,
     /// The number of times that a guarantee ordered two operations. If it is 0, the check is
@@ -147,7 +149,7 @@ impl<'a> VersionGraph<'a> {
         node
     }
 
-    /// Adds an operation. The error is the reason why the history cannot be checked.
+    /// Adds an operation. The error explains why the history cannot be checked.
     fn add(&mut self, call: &'a Call, guarantees: &[Guarantee]) -> Result<(), String> {
         let is_write = call.effect == Effect::Update;
         let value = match &call.answer {
@@ -161,7 +163,9 @@ impl<'a> VersionGraph<'a> {
                  ambiguous"
             ));
         }
+
         let node = self.node_of(value);
+        // Order the value after the session's earlier reads and writes, where a guarantee says so.
         for earlier in [Effect::ReadOnly, Effect::Update] {
             let is_earlier_write = earlier == Effect::Update;
             let Some(&before) = self.summaries.get(&(call.process, is_earlier_write)) else {
@@ -172,6 +176,8 @@ impl<'a> VersionGraph<'a> {
                 self.compared += 1;
             }
         }
+
+        // The new summary stands for this operation and for the previous summary of its kind.
         let summary = self.add_node();
         self.edges[node].push((summary, Some(call)));
         if let Some(&before) = self.summaries.get(&(call.process, is_write)) {
@@ -195,6 +201,8 @@ impl<'a> VersionGraph<'a> {
                 component_of[node as usize] = Some(component);
             }
         }
+
+        // Two values in one strongly connected component lie on a cycle.
         let mut first_value = SortedMap::new();
         for &node in self.nodes.values() {
             let Some(component) = component_of[node] else { continue };
@@ -210,21 +218,22 @@ impl<'a> VersionGraph<'a> {
         let mut came_from: SortedMap<usize, (usize, EdgeLabel<'a>)> = SortedMap::new();
         let mut queue = VecDeque::from([from]);
         while let Some(node) = queue.pop_front() {
-            for &(next, reason) in &self.edges[node] {
+            for &(next, label) in &self.edges[node] {
                 if next != from && !came_from.contains_key(&next) {
-                    came_from.insert(next, (node, reason));
+                    came_from.insert(next, (node, label));
                     queue.push_back(next);
                 }
             }
         }
-        let mut reasons = Vec::new();
+
+        let mut calls = Vec::new();
         let mut node = to;
-        while let Some(&(before, reason)) = came_from.get(&node) {
-            reasons.extend(reason);
+        while let Some(&(before, label)) = came_from.get(&node) {
+            calls.extend(label);
             node = before;
         }
-        reasons.reverse();
-        reasons.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
+        calls.reverse();
+        calls.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
     }
 }
 
@@ -243,23 +252,23 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
     let guarantee = |(earlier, later): &Pair<'_>| Guarantee::between(earlier.effect, later.effect);
     let broken: SortedSet<Guarantee> = cycle.iter().map(guarantee).collect();
     let names: Vec<&str> = broken.iter().map(|guarantee| guarantee.name()).collect();
-    let key = &cycle[0].0.operation.key;
+    let (first_call, _) = cycle[0];
+    let key = &first_call.operation.key;
     let on_key = if *key == Value::Nil { String::new() } else { format!(" on key {key}") };
     let message = format!(
         "{} is broken{on_key}: no order of its values fits what the sessions saw",
         names.join(" or ")
     );
+
     let at = cycle.iter().map(|(_, later)| later.last_event_at()).max();
     let mut violation = Violation::new(at.expect("a cycle has edges"), message);
     let mut operations = SortedSet::new();
     for edge @ (earlier, later) in cycle {
         let name = guarantee(edge).name();
-        violation = violation.because(
-            Evidence::from(format!("{name}: {}", describe(earlier))).about(earlier.request),
-        );
-        violation = violation.because(
-            Evidence::from(format!("{name}: then {}", describe(later))).about(later.request),
-        );
+        let first = Evidence::from(format!("{name}: {}", describe(earlier)));
+        let second = Evidence::from(format!("{name}: then {}", describe(later)));
+        violation =
+            violation.because(first.about(earlier.request)).because(second.about(later.request));
         operations.extend([earlier.line, later.line]);
     }
     Counterexample::new(violation, operations.into_iter().collect())
@@ -297,8 +306,14 @@ mod tests {
         broken.map(|(guarantee, _)| guarantee).collect()
     }
 
+    /// The verdict on all four guarantees together.
+    fn overall_verdict(script: &Script) -> HistoryVerdict {
+        let (_, overall) = check(&script.recorded());
+        overall
+    }
+
     fn together(operations: &[(u64, &str, i64)]) -> crate::Verdict {
-        check(&history(operations).recorded()).1.into()
+        overall_verdict(&history(operations)).into()
     }
 
     #[test]
@@ -338,9 +353,11 @@ mod tests {
         let verdict = together(&operations);
         assert_violation(&verdict, "monotonic reads or monotonic writes is broken on key 1");
         assert_violation(&verdict, "monotonic reads: then");
-        let found = check(&history(&operations).recorded()).1;
+
+        let found = overall_verdict(&history(&operations));
         let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
         assert_eq!(found.operations, [0, 2, 4, 6]);
+
         let through_all =
             [(1, "write", 1), (1, "write", 2), (1, "write", 3), (2, "read", 3), (2, "read", 1)];
         assert_violation(&together(&through_all), "p1's write of 3 to key 1 is acknowledged");
@@ -357,8 +374,8 @@ mod tests {
 
     #[test]
     fn empty_histories_and_repeated_values_are_unknown() {
-        let alone = check(&history(&[(1, "write", 1), (2, "read", 1)]).recorded());
-        assert_unknown(&alone.1.into(), "no session has two operations");
+        let alone = [(1, "write", 1), (2, "read", 1)];
+        assert_unknown(&together(&alone), "no session has two operations");
         let twice = [(1, "write", 1), (2, "write", 1), (1, "read", 1)];
         assert_unknown(&together(&twice), "1 is written to key 1, which had this value before");
     }
@@ -366,7 +383,7 @@ mod tests {
     #[test]
     fn the_evidence_follows_the_cycle() {
         let operations = [(1, "write", 1), (1, "read", 2), (1, "read", 1)];
-        let found = check(&history(&operations).recorded()).1;
+        let found = overall_verdict(&history(&operations));
         let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
         assert_eq!(
             found.violation.facts(),
@@ -388,13 +405,13 @@ mod tests {
         let script = Script::new().invoke(1, write(1)).ok(1, Value::Nil);
         let script = script.invoke(1, write(2)).ok(1, Value::Nil);
         let read = Operation::new("read", 2, Value::Nil);
-        assert_ok(&check(&script.invoke(1, read).ok(1, 1).recorded()).1.into());
+        assert_ok(&overall_verdict(&script.invoke(1, read).ok(1, 1)).into());
     }
 
     #[test]
     fn a_cycle_is_dated_at_its_last_answer() {
         let read = || Operation::new("read", 1, Value::Nil);
         let both = history(&[(1, "read", 1), (2, "read", 2)]).invoke(1, read()).invoke(2, read());
-        assert_violation_at(&check(&both.ok(2, 1).at(50).ok(1, 2).recorded()).1.into(), 50);
+        assert_violation_at(&overall_verdict(&both.ok(2, 1).at(50).ok(1, 2)).into(), 50);
     }
 }

@@ -60,13 +60,11 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         let mut classes = Classes::new(specification);
         let call_classes: Vec<ClassId> = calls.iter().map(|call| classes.class_of(call)).collect();
         let initial = classes.initial();
-        let states = starts.map(|starts| {
+        let start_states: Option<Vec<StateId>> = starts.map(|starts| {
             assert!(initial.len() <= 1, "a segment belongs to one object");
-            starts
-                .iter()
-                .map(|start| vec![classes.intern_state(0, start.state.clone())])
-                .collect::<Vec<_>>()
+            starts.iter().map(|start| classes.intern_state(0, start.state.clone())).collect()
         });
+
         let (required, optional): (Vec<usize>, Vec<usize>) =
             (0..calls.len()).partition(|&call| calls[call].answer.is_some());
         let pick = |indices: &[usize]| indices.iter().map(|&call| &calls[call]).collect::<Vec<_>>();
@@ -101,12 +99,14 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             optional_indices: optional,
             classes,
         };
+
         let optional_classes: Vec<ClassId> =
             search.optional_indices.iter().map(|&call| call_classes[call]).collect();
         search.optional = Optional::new(&search.classes, &optional_classes);
         for class in &optional_classes {
             search.reachability.count_optional(&search.classes, *class, 1);
         }
+
         for (call, &index) in (0..).zip(&search.required_indices) {
             let class = search.required[call as usize];
             let answer = calls[index].answer.as_ref().expect("a required operation has an answer");
@@ -121,19 +121,21 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 search.needs_exact_state.push(call);
             }
         }
-        search.starts = match (starts, states) {
-            (Some(starts), Some(states)) => {
-                let linearized = starts.iter().map(|start| search.linearized_in(calls, start));
-                let starts = states.into_iter().zip(linearized);
-                let mut starts: Vec<Start> =
-                    starts.map(|(states, linearized)| Start { states, linearized }).collect();
+
+        search.starts = match starts.zip(start_states) {
+            Some((starts, states)) => {
+                let to_start = |(start, state)| Start {
+                    states: vec![state],
+                    linearized: search.linearized_in(calls, start),
+                };
+                let mut starts: Vec<Start> = starts.iter().zip(states).map(to_start).collect();
                 // The search pops starts from the end. It should begin with the first, which often
                 // used fewer operations of unknown outcome than later ones with the same state, and
                 // then subsumes them (rule 4 in `ordering.rs`).
                 starts.reverse();
                 starts
             }
-            _ => vec![Start { states: initial, linearized: Vec::new() }],
+            None => vec![Start { states: initial, linearized: Vec::new() }],
         };
         search
     }
@@ -143,20 +145,16 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         let position_of = |indices: &[usize], line: usize| {
             indices.binary_search_by_key(&line, |&index| calls[index].line).ok()
         };
-        let linearized = start.linearized.iter().filter_map(|&line| {
-            let required =
-                position_of(&self.required_indices, line).map(|call| Choice::Required(call as u32));
-            required.or_else(|| {
-                let call = position_of(&self.optional_indices, line)? as u32;
-                let contains_call = |group: &Group| group.calls.binary_search(&call).is_ok();
-                self.optional
-                    .groups
-                    .iter()
-                    .position(contains_call)
-                    .map(|group| Choice::Optional(group as u32))
-            })
-        });
-        linearized.collect()
+        let choice_of = |&line: &usize| {
+            if let Some(call) = position_of(&self.required_indices, line) {
+                return Some(Choice::Required(call as u32));
+            }
+            let call = position_of(&self.optional_indices, line)? as u32;
+            let contains_call = |group: &Group| group.calls.binary_search(&call).is_ok();
+            let group = self.optional.groups.iter().position(contains_call)?;
+            Some(Choice::Optional(group as u32))
+        };
+        start.linearized.iter().filter_map(choice_of).collect()
     }
 
     /// The possible ends found so far; all of them once `run` has returned `Some(true)`.
@@ -165,7 +163,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             let mut linearized: Vec<usize> =
                 indices.iter().map(|&index| calls[index].line).collect();
             linearized.sort_unstable();
-            Configuration { state: self.classes.state(*state).1.clone(), linearized }
+            let (_, state) = self.classes.state(*state);
+            Configuration { state: state.clone(), linearized }
         };
         self.ends.iter().map(end).collect()
     }
@@ -173,6 +172,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
     /// Starts the search from this configuration. Returns whether it has succeeded.
     pub(super) fn start(&mut self, start: Start) -> bool {
         assert!(self.trail.is_empty(), "all earlier changes were undone");
+
         for (current, &state) in self.states.iter_mut().zip(&start.states) {
             *current = ObjectState { state, is_unobserved: false };
         }
@@ -182,11 +182,13 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 Choice::Optional(group) => self.take_optional(group),
             }
         }
+
         if !self.finds_longest && self.reachability.any_is_unreachable(&self.classes, &start.states)
         {
             self.undo(0);
             return false;
         }
+
         self.steps += 1;
         self.enter(0)
     }

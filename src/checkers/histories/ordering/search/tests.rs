@@ -31,7 +31,10 @@ fn search<'a, S: SequentialSpecification, F: Frontier>(
 }
 
 /// Whether there is a legal order, and the number of steps to find out.
-fn found<S: SequentialSpecification>(specification: &S, script: &Script) -> (bool, u64) {
+fn verdict_and_steps<S: SequentialSpecification>(
+    specification: &S,
+    script: &Script,
+) -> (bool, u64) {
     let mut search: Search<'_, S, RealTime> = search(specification, script);
     let verdict = search.run(1_000).expect("a thousand steps are enough");
     (verdict, search.steps)
@@ -57,27 +60,36 @@ fn a_search_stops_after_its_steps_and_can_continue() {
 fn read_only_operations_take_no_steps() {
     let mut operations = vec![(read(), Value::Int(1)); 10];
     operations.push((write(1), Value::Nil));
-    assert_eq!(found(&KeyValue::REGISTER, &overlapping(Script::new(), &operations)), (true, 2));
+    assert_eq!(
+        verdict_and_steps(&KeyValue::REGISTER, &overlapping(Script::new(), &operations)),
+        (true, 2)
+    );
 }
 
 #[test]
 fn an_unreachable_answer_takes_no_steps() {
     let script = overlapping(Script::new(), &writes(1..5));
-    assert_eq!(found(&KeyValue::REGISTER, &call(script, read(), 7)), (false, 0));
+    assert_eq!(verdict_and_steps(&KeyValue::REGISTER, &call(script, read(), 7)), (false, 0));
 }
 
 #[test]
 fn a_needed_state_is_not_left_if_it_becomes_unreachable() {
     let script = overlapping(call(Script::new(), write(1), Value::Nil), &writes(2..10));
     // The first write, and one rejected step for each of the eight others.
-    assert_eq!(found(&KeyValue::REGISTER, &call(script, read(), 1)), (false, 1 + 1 + 8));
+    assert_eq!(
+        verdict_and_steps(&KeyValue::REGISTER, &call(script, read(), 1)),
+        (false, 1 + 1 + 8)
+    );
 }
 
 #[test]
 fn a_lost_write_can_be_used_only_once() {
     let script = call(Script::new().invoke(2, write(1)), read(), 1);
     let script = overlapping(script, &writes(2..10));
-    assert_eq!(found(&KeyValue::REGISTER, &call(script, read(), 1)), (false, 1 + 1 + 8));
+    assert_eq!(
+        verdict_and_steps(&KeyValue::REGISTER, &call(script, read(), 1)),
+        (false, 1 + 1 + 8)
+    );
 }
 
 #[test]
@@ -87,7 +99,7 @@ fn a_needed_state_after_a_lost_write_is_not_left_either() {
     let script = Script::new().invoke(2, write(1));
     let cas = Operation::new("cas", 1, Value::list([1.into(), 2.into()]));
     let script = overlapping(call(script, cas, Value::Nil), &writes(3..10));
-    assert_eq!(found(&KeyValue::ALL, &call(script, read(), 1)), (false, 1 + 1));
+    assert_eq!(verdict_and_steps(&KeyValue::ALL, &call(script, read(), 1)), (false, 1 + 1));
 }
 
 #[test]
@@ -100,7 +112,7 @@ fn a_text_with_a_wrong_beginning_is_not_continued() {
     let during = overlapping(script.invoke(1, get()), &appends).ok(1, "a4321");
     // The put, then the appends: the last of four attempts is right, then of three, and so on.
     for script in [after, during] {
-        assert_eq!(found(&Kv, &script), (true, 1 + 1 + 4 + 3 + 2 + 1));
+        assert_eq!(verdict_and_steps(&Kv, &script), (true, 1 + 1 + 4 + 3 + 2 + 1));
     }
 }
 
@@ -109,13 +121,14 @@ fn no_configuration_is_entered_twice() {
     let add = |by: i64| (Operation::new("add", 1, by), Value::Nil);
     let script = overlapping(Script::new(), &[1, 2, 4, 8].map(add));
     // Each of the 16 sums is visited once, and continued by each addition that is not in it.
-    assert_eq!(found(&Counter, &call(script, read(), 99)), (false, 1 + 4 * 16 / 2));
+    assert_eq!(verdict_and_steps(&Counter, &call(script, read(), 99)), (false, 1 + 4 * 16 / 2));
 }
 
 #[test]
 fn the_longest_order_may_contain_steps_to_unreachable_states() {
     let script = overlapping(Script::new(), &writes(1..3));
     assert_eq!(longest(&KeyValue::REGISTER, &call(script, read(), 9)), [0, 1]);
+
     let put = Operation::new("put", 1, "a");
     let script = call(Script::new(), put, Value::Nil);
     let script = call(script, Operation::new("append", 1, "b"), Value::Nil);
@@ -136,10 +149,13 @@ fn the_longest_order_includes_lost_operations() {
 fn try_all(search: &mut Search<'_, KeyValue, ProgramOrder>, moves: Range<usize>) {
     for index in moves {
         let before = (search.states.clone(), search.used.clone(), search.remaining);
-        let (trail, count) = (search.trail.len(), search.moves.len());
+        let trail = search.trail.len();
+        let count = search.moves.len();
+
         if search.apply(search.moves[index]) && !search.enter(trail) {
             try_all(search, count..search.moves.len());
         }
+
         search.moves.truncate(count);
         search.undo(trail);
         let after = (search.states.clone(), search.used.clone(), search.remaining);
@@ -153,6 +169,7 @@ fn backtracking_undoes_every_change() {
     let script = Script::new().invoke(2, Operation::new("increment", 1, 1));
     let script = call(script, Operation::new("write", 2, 5), Value::Nil);
     let script = overlapping(call(script, read(), 1), &writes(8..10));
+
     let mut search = search(&KeyValue::ALL, &script);
     let start = search.starts.pop().expect("it begins somewhere");
     assert!(!search.start(start));

@@ -13,20 +13,23 @@ fn holds(accesses: &[Access], guarantees: &[Guarantee]) -> bool {
         .filter(|access| access.writes)
         .map(|access| access.value as usize)
         .collect();
+
     let fits = |order: &[usize]| {
-        let age = |value: i64| {
-            order.iter().position(|other| *other == value as usize).map_or(0, |age| age + 1)
+        let rank = |value: i64| {
+            order.iter().position(|other| *other == value as usize).map_or(0, |rank| rank + 1)
         };
         (0..accesses.len()).all(|later| {
             (0..later).all(|earlier| {
-                let (earlier, later) = (&accesses[earlier], &accesses[later]);
+                let earlier = &accesses[earlier];
+                let later = &accesses[later];
                 let guarantee = Guarantee::between(effect(earlier), effect(later));
                 earlier.process != later.process
                     || !guarantees.contains(&guarantee)
-                    || age(earlier.value) <= age(later.value)
+                    || rank(earlier.value) <= rank(later.value)
             })
         })
     };
+
     any_order(&mut Vec::new(), &values, &|_, _| true, &fits)
 }
 
@@ -35,6 +38,7 @@ fn the_session_guarantees_agree_with_their_definition() {
     for_random_accesses(1, |accesses| {
         let (each, together) = check(&recorded(accesses));
         let is_kept = |verdict: &HistoryVerdict| !matches!(verdict, HistoryVerdict::Violation(_));
+
         for (guarantee, verdict) in &each {
             assert_eq!(
                 is_kept(verdict),
