@@ -167,6 +167,7 @@ impl Anomaly {
             ("internal", _) => "a read contradicts an earlier step of its own transaction",
             (other, _) => unreachable!("no level forbids {other}"),
         };
+
         format!("{meaning} ({})", self.name)
     }
 }
@@ -221,6 +222,7 @@ pub fn check(
     let mut table = TransactionTable::new(history, workload)?;
     let mut findings = Findings::new(*consistency);
     let mut graph = ordered_graph(&table, consistency.order);
+
     let analysis = match workload {
         DataType::ListAppend => {
             Analysis::Lists(ListAppend::analyse(&mut table, &mut findings, &mut graph))
@@ -232,10 +234,13 @@ pub fn check(
             consistency.order,
         )),
     };
+
     let graph = graph.build();
     for cycle in cycles(&graph, *consistency) {
         analysis.report(&cycle, &table, &mut findings);
     }
+
+    // The inferred order of a register's versions may be partial. Some complete order must fit.
     if findings.anomalies.is_empty()
         && let Analysis::Registers(registers) = &analysis
         && !is_explained_by_real_time(&mut table, *consistency)
@@ -246,18 +251,21 @@ pub fn check(
             Err(OrderError::Unknown(reason)) => return Ok(TransactionsVerdict::Unknown(reason)),
         }
     }
+
     if !findings.anomalies.is_empty() {
         let Findings { anomalies, counts, .. } = findings;
         return Ok(TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }));
     }
+
     let is_read = |operation: &MicroOperation| operation.function == MicroFunction::Read;
-    let mut committed = table.transactions.iter().filter(|t| t.status == Status::Committed);
-    Ok(if committed.any(|transaction| transaction.operations.iter().any(is_read)) {
-        TransactionsVerdict::Ok
-    } else {
-        let count = table.transactions.len();
-        TransactionsVerdict::Vacuous(format!("no read was committed in {count} transactions"))
-    })
+    let has_committed_read = table.transactions.iter().any(|transaction| {
+        transaction.status == Status::Committed && transaction.operations.iter().any(is_read)
+    });
+    if has_committed_read {
+        return Ok(TransactionsVerdict::Ok);
+    }
+    let count = table.transactions.len();
+    Ok(TransactionsVerdict::Vacuous(format!("no read was committed in {count} transactions")))
 }
 
 /// A graph with the edges of this order between the transactions.
@@ -279,10 +287,12 @@ fn is_explained_by_real_time(table: &mut TransactionTable<'_>, consistency: Cons
     if consistency.order == Order::RealTime || consistency.isolation < Isolation::Snapshot {
         return false;
     }
+
     let mut findings = Findings::new(consistency);
     let mut graph = ordered_graph(table, consistency.order);
     let registers = RwRegister::analyse(table, &mut findings, &mut graph, Order::RealTime);
     let graph = graph.build();
+
     findings.anomalies.is_empty()
         && cycles(&graph, consistency).is_empty()
         && find_version_order(&registers, table, &graph, consistency).is_ok()
@@ -320,7 +330,8 @@ fn explain_step(
     table: &TransactionTable<'_>,
     explain: impl FnOnce(u32, u32, DependencyKind) -> Option<String>,
 ) -> String {
-    let (first, second) = (table.name(step.from), table.name(step.to));
+    let first = table.name(step.from);
+    let second = table.name(step.to);
     let reason = match step.kind {
         DependencyKind::Process => {
             let process = table.transactions[step.from as usize].process_name();

@@ -40,7 +40,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 /// A vote or a decision, with its node and its time.
 #[derive(Clone, Copy, Debug)]
-struct Claimed<T> {
+struct CommitClaim<T> {
     value: T,
     node: NodeId,
     at: Moment,
@@ -52,28 +52,28 @@ struct TwoPhaseTransaction {
     participants: Option<u32>,
     /// The node that began the transaction.
     coordinator: Option<NodeId>,
-    votes: SortedMap<u64, Claimed<CommitVote>>,
-    decisions: SortedMap<u64, Claimed<Decision>>,
+    votes: SortedMap<u64, CommitClaim<CommitVote>>,
+    decisions: SortedMap<u64, CommitClaim<Decision>>,
 }
 
 impl TwoPhaseTransaction {
     /// Adds the votes as evidence.
     fn add_votes(&self, id: u64, violation: Violation) -> Violation {
         self.votes.iter().fold(violation, |violation, (participant, vote)| {
-            let Claimed { value, node, at } = vote;
+            let CommitClaim { value, node, at } = vote;
             let voted =
                 Agreement::Voted { transaction: id, participant: *participant, vote: *value };
             violation.because(Evidence::claimed(*at, *node, voted))
         })
     }
 
-    /// Checks AC3.
+    /// The reason why the votes do not allow a commit (AC3), if there is one.
     fn reason_against_commit(&self) -> Option<String> {
-        if let Some((participant, _)) =
-            self.votes.iter().find(|(_, vote)| vote.value == CommitVote::No)
-        {
+        let no_vote = self.votes.iter().find(|(_, vote)| vote.value == CommitVote::No);
+        if let Some((participant, _)) = no_vote {
             return Some(format!("participant {participant} voted No"));
         }
+
         let voted = self.votes.len();
         let needed = self.participants? as usize;
         (voted < needed).then(|| format!("only {voted} of {needed} participants have voted"))
@@ -92,33 +92,37 @@ impl AtomicCommitment {
         &mut self,
         id: u64,
         participant: u64,
-        vote: Claimed<CommitVote>,
+        vote: CommitClaim<CommitVote>,
     ) -> Result<(), Violation> {
         let transaction = self.transactions.entry(id);
         transaction.votes.insert(participant, vote);
-        let committed =
-            transaction.decisions.iter().find(|(_, claim)| claim.value == Decision::Commit);
-        if let (CommitVote::No, Some((decider, claim))) = (vote.value, committed) {
-            let message = format!(
-                "participant {participant} votes No on transaction {id:#018x}, which is committed"
-            );
-            let violation = Violation::new(vote.at, message);
-            return Err(transaction
-                .add_votes(id, violation.because(decision_evidence(id, *decider, claim))));
+        if vote.value != CommitVote::No {
+            return Ok(());
         }
-        Ok(())
+
+        let commit =
+            transaction.decisions.iter().find(|(_, claim)| claim.value == Decision::Commit);
+        let Some((&decider, commit)) = commit else { return Ok(()) };
+        let message = format!(
+            "participant {participant} votes No on transaction {id:#018x}, which is committed"
+        );
+        let violation =
+            Violation::new(vote.at, message).because(decision_evidence(id, decider, commit));
+        Err(transaction.add_votes(id, violation))
     }
 
     fn on_decision(
         &mut self,
         id: u64,
         decider: u64,
-        claim: Claimed<Decision>,
+        claim: CommitClaim<Decision>,
     ) -> Result<(), Violation> {
         self.has_decided = true;
         let transaction = self.transactions.entry(id);
-        if let Some(previous) =
-            transaction.decisions.get(&decider).filter(|previous| previous.value != claim.value)
+
+        // AC2: no node reverses its decision.
+        if let Some(previous) = transaction.decisions.get(&decider)
+            && previous.value != claim.value
         {
             let message =
                 format!("participant {decider} reverses its decision on transaction {id:#018x}");
@@ -127,6 +131,8 @@ impl AtomicCommitment {
                 decision_evidence(id, decider, &claim),
             ));
         }
+
+        // AC1: all nodes make the same decision.
         let other = transaction.decisions.iter().find(|(_, other)| other.value != claim.value);
         if let Some((participant, other)) = other {
             let message = format!(
@@ -139,34 +145,39 @@ impl AtomicCommitment {
             ));
         }
         transaction.decisions.insert(decider, claim);
-        match claim.value {
-            Decision::Commit => {
-                let Some(reason) = transaction.reason_against_commit() else { return Ok(()) };
-                let message = format!("transaction {id:#018x} is committed although {reason}");
-                let violation = Violation::new(claim.at, message)
-                    .blaming(claim.at)
-                    .because(decision_evidence(id, decider, &claim));
-                Err(transaction.add_votes(id, violation))
-            }
-            Decision::Abort => Ok(()),
+
+        // AC3: a commit needs the yes of every participant.
+        if claim.value == Decision::Commit
+            && let Some(reason) = transaction.reason_against_commit()
+        {
+            let message = format!("transaction {id:#018x} is committed although {reason}");
+            let violation = Violation::new(claim.at, message)
+                .blaming(claim.at)
+                .because(decision_evidence(id, decider, &claim));
+            return Err(transaction.add_votes(id, violation));
         }
+        Ok(())
     }
 
     /// Finds a participant that voted yes before `limit`, and has not decided (AC5).
     fn find_undecided(&self, limit: Instant, run: &RunState) -> Option<Violation> {
-        let is_overdue = |vote: &Claimed<CommitVote>, coordinator: NodeId| {
-            let live = run.recovery.live_since(vote.node).zip(run.recovery.live_since(coordinator));
-            vote.value == CommitVote::Yes
-                && live.is_some_and(|(voter, coordinator)| {
-                    voter.max(coordinator).max(vote.at.at) < limit
-                })
+        // The time to decide starts with the vote, or when the voter or the coordinator came back.
+        let is_overdue = |vote: &CommitClaim<CommitVote>, coordinator: NodeId| {
+            let Some(voter_since) = run.recovery.live_since(vote.node) else { return false };
+            let Some(coordinator_since) = run.recovery.live_since(coordinator) else {
+                return false;
+            };
+            let waiting_since = voter_since.max(coordinator_since).max(vote.at.at);
+            vote.value == CommitVote::Yes && waiting_since < limit
         };
+
         self.transactions.iter().find_map(|(&id, transaction)| {
             let undecided = transaction.votes.iter().find(|(participant, vote)| {
                 let coordinator = transaction.coordinator.unwrap_or(vote.node);
                 is_overdue(vote, coordinator) && !transaction.decisions.contains_key(participant)
             });
             let (participant, _) = undecided?;
+
             let message = format!("participant {participant} never decides transaction {id:#018x}");
             let violation = transaction.add_votes(id, Violation::new(limit, message));
             Some(transaction.decisions.iter().fold(violation, |violation, (decider, claim)| {
@@ -176,7 +187,11 @@ impl AtomicCommitment {
     }
 }
 
-fn decision_evidence(transaction: u64, participant: u64, claim: &Claimed<Decision>) -> Evidence {
+fn decision_evidence(
+    transaction: u64,
+    participant: u64,
+    claim: &CommitClaim<Decision>,
+) -> Evidence {
     let decided = Agreement::Decided { transaction, participant, decision: claim.value };
     Evidence::claimed(claim.at, claim.node, decided)
 }
@@ -193,10 +208,10 @@ impl BuiltInChecker for AtomicCommitment {
                 Ok(())
             }
             Agreement::Voted { transaction, participant, vote } => {
-                self.on_vote(transaction, participant, Claimed { value: vote, node, at })
+                self.on_vote(transaction, participant, CommitClaim { value: vote, node, at })
             }
             Agreement::Decided { transaction, participant, decision } => {
-                let claim = Claimed { value: decision, node, at };
+                let claim = CommitClaim { value: decision, node, at };
                 self.on_decision(transaction, participant, claim)
             }
             Agreement::Proposed { .. }
@@ -268,6 +283,7 @@ mod tests {
         assert_ok(&check(
             &committed().decides(7, 1, Commit).at(100).recovery_phase().at(200).limit_passes(),
         ));
+
         let refused = Script::new().began(8, 2).votes(8, 1, Yes).votes(8, 2, No);
         assert_ok(&check(&refused.decides(8, 0, Abort).decides(8, 1, Abort)));
         assert_ok(&check(&Script::new().began(8, 2).votes(8, 1, Yes).decides(8, 0, Abort)));
@@ -304,8 +320,10 @@ mod tests {
             &verdict,
             "node#1 votes yes on transaction 0x0000000000000007 for participant 1",
         );
+
         let verdict = check(&one.clone().votes(7, 2, No).decides(7, 0, Commit));
         assert_violation(&verdict, "participant 2 voted No");
+
         let unknown = Script::new().votes(7, 1, Yes).votes(7, 2, No).decides(7, 0, Commit);
         assert_violation(&check(&unknown), "participant 2 voted No");
         assert_ok(&check(&Script::new().votes(7, 1, Yes).decides(7, 0, Commit)));
@@ -319,6 +337,7 @@ mod tests {
             "participant 1 votes No on transaction 0x0000000000000007, which is committed",
         );
         assert_violation(&verdict, "node#0 commits transaction");
+
         assert_ok(&check(&committed().votes(7, 1, Yes)));
         assert_ok(&check(&Script::new().decides(7, 0, Abort).votes(7, 1, No)));
     }
@@ -335,16 +354,19 @@ mod tests {
         let verdict = check(&script.clone().at(111).limit_passes());
         assert_violation(&verdict, "participant 2 never decides transaction 0x0000000000000007");
         assert_violation(&verdict, "node#0 commits transaction");
+
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().stop(2).at(200).limit_passes()));
         assert_ok(&check(&script.clone().stop(0).at(200).limit_passes()));
         assert_ok(&check(&script.stop(2).at(195).start(2).at(205)));
+
         let late = committed().at(100).recovery_phase().at(150).began(8, 1).votes(8, 1, Yes);
         assert_ok(&check(&late.clone().at(161)));
         assert_violation(
             &check(&late.at(162).limit_passes()),
             "never decides transaction 0x0000000000000008",
         );
+
         let no =
             committed().began(8, 1).votes(8, 1, No).at(100).recovery_phase().at(200).limit_passes();
         assert_ok(&check(&no));

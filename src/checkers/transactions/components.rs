@@ -9,7 +9,7 @@ pub(crate) trait View {
     /// Nodes are `0..nodes`.
     fn nodes(&self) -> usize;
 
-    /// The edge at an index of a node's list.
+    /// The edge with this index in a node's list.
     fn edge_at(&self, node: u32, index: u32) -> ViewEdge;
 }
 
@@ -28,27 +28,31 @@ const UNVISITED: u32 = u32::MAX;
 /// The components of two or more nodes. Each is sorted, and they are sorted by their first nodes.
 pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
     let nodes = view.nodes();
-    // The order in which nodes were first visited; `nodes` once the component is known.
-    let mut preorder = vec![UNVISITED; nodes];
     let finished = u32::try_from(nodes).expect("nodes are numbered in 32 bits");
+    // The order in which nodes were first visited; `finished` once the component is known.
+    let mut preorder = vec![UNVISITED; nodes];
     let mut lowlink = vec![0_u32; nodes];
-    let mut count = 0;
+    let mut visited_count = 0;
+    // The visited nodes whose component is not known yet.
     let mut stack: Vec<u32> = Vec::new();
+    // The depth-first path: each node, and the index of its next edge.
     let mut path: Vec<(u32, u32)> = Vec::new();
     let mut found = Vec::new();
+
     for root in 0..finished {
         if preorder[root as usize] != UNVISITED {
             continue;
         }
         path.push((root, 0));
         while let Some((node, next_edge)) = path.last_mut() {
-            let at = *node as usize;
+            let current = *node as usize;
             if *next_edge == 0 {
-                preorder[at] = count;
-                lowlink[at] = count;
-                count += 1;
+                preorder[current] = visited_count;
+                lowlink[current] = visited_count;
+                visited_count += 1;
                 stack.push(*node);
             }
+
             match view.edge_at(*node, *next_edge) {
                 ViewEdge::Hidden => *next_edge += 1,
                 ViewEdge::To(target) => {
@@ -57,22 +61,29 @@ pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
                         UNVISITED => path.push((target, 0)),
                         // The nodes of finished components have the highest index, which `min`
                         // ignores.
-                        index => lowlink[at] = lowlink[at].min(index),
+                        index => lowlink[current] = lowlink[current].min(index),
                     }
                 }
                 ViewEdge::End => {
                     path.pop();
                     if let Some((parent, _)) = path.last() {
                         let parent = *parent as usize;
-                        lowlink[parent] = lowlink[parent].min(lowlink[at]);
+                        lowlink[parent] = lowlink[parent].min(lowlink[current]);
                     }
-                    if lowlink[at] == preorder[at] {
-                        pop_component(at as u32, finished, &mut stack, &mut preorder, &mut found);
+                    if lowlink[current] == preorder[current] {
+                        pop_component(
+                            current as u32,
+                            finished,
+                            &mut stack,
+                            &mut preorder,
+                            &mut found,
+                        );
                     }
                 }
             }
         }
     }
+
     found.sort_unstable_by_key(|component: &Vec<u32>| component[0]);
     found
 }
@@ -89,6 +100,7 @@ fn pop_component(
     for &node in &stack[first..] {
         preorder[node as usize] = finished;
     }
+
     if stack.len() - first > 1 {
         let mut component = stack[first..].to_vec();
         component.sort_unstable();
@@ -103,9 +115,9 @@ mod tests {
 
     use super::*;
 
-    struct Lists(Vec<Vec<u32>>);
+    struct AdjacencyLists(Vec<Vec<u32>>);
 
-    impl View for Lists {
+    impl View for AdjacencyLists {
         fn nodes(&self) -> usize {
             self.0.len()
         }
@@ -120,7 +132,7 @@ mod tests {
     }
 
     /// The components according to the transitive closure.
-    fn brute_force(lists: &Lists) -> Vec<Vec<u32>> {
+    fn brute_force(lists: &AdjacencyLists) -> Vec<Vec<u32>> {
         let nodes = lists.0.len();
         let mut reaches = vec![vec![false; nodes]; nodes];
         for (from, targets) in lists.0.iter().enumerate() {
@@ -128,12 +140,14 @@ mod tests {
                 reaches[from][to as usize] = true;
             }
         }
+
         for middle in 0..nodes {
             let onward = reaches[middle].clone();
             for row in reaches.iter_mut().filter(|row| row[middle]) {
                 row.iter_mut().zip(&onward).for_each(|(reached, more)| *reached |= more);
             }
         }
+
         let mut found: Vec<Vec<u32>> = Vec::new();
         for (node, reached) in reaches.iter().enumerate() {
             if found.iter().any(|component| component.contains(&(node as u32))) {
@@ -155,10 +169,11 @@ mod tests {
         for _ in 0..1_000 {
             let nodes = 1 + stream.below(12);
             let edges = stream.below(2 * nodes);
-            let mut lists = Lists(vec![Vec::new(); nodes as usize]);
+            let mut lists = AdjacencyLists(vec![Vec::new(); nodes as usize]);
             for _ in 0..edges {
                 lists.0[stream.below(nodes) as usize].push(stream.below(nodes) as u32);
             }
+
             let found = components(&lists);
             several += usize::from(found.len() > 1);
             assert_eq!(found, brute_force(&lists), "{:?}", lists.0);
@@ -170,6 +185,6 @@ mod tests {
     fn a_long_chain_needs_no_call_stack() {
         let mut lists: Vec<Vec<u32>> = (1..=200_000).map(|next| vec![next]).collect();
         lists.push(vec![0]);
-        assert_eq!(components(&Lists(lists)), [(0..=200_000).collect::<Vec<u32>>()]);
+        assert_eq!(components(&AdjacencyLists(lists)), [(0..=200_000).collect::<Vec<u32>>()]);
     }
 }

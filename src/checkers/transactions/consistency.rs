@@ -164,6 +164,7 @@ impl Consistency {
         } else {
             (anomaly, Order::Free)
         };
+
         let forbidden = match kind {
             // Even the weakest level forbids G0. The others leave no reliable order of versions, so
             // the history satisfies no level.

@@ -73,17 +73,20 @@ impl CycleClass {
         if kind == DependencyKind::Pass {
             return Some(state);
         }
-        let (is_anti, first) = (kind == DependencyKind::ReadWrite, state == 0);
+
+        let is_anti = kind == DependencyKind::ReadWrite;
+        let is_write_read = kind == DependencyKind::WriteRead;
+        let is_first = state == 0;
         match self {
             Self::Any => Some(1),
-            Self::G0 => (!is_anti && kind != DependencyKind::WriteRead).then_some(1),
+            Self::G0 => (!is_anti && !is_write_read).then_some(1),
             // The first edge is a write-read dependency.
-            Self::G1c => (!is_anti && (!first || kind == DependencyKind::WriteRead)).then_some(1),
+            Self::G1c => (!is_anti && (!is_first || is_write_read)).then_some(1),
             // The other classes start with an anti-dependency.
-            Self::Single => (is_anti == first).then_some(1),
+            Self::Single => (is_anti == is_first).then_some(1),
             // State 1: the last edge was an anti-dependency. State 2: it was not.
             Self::Nonadjacent if is_anti => (state != 1).then_some(1),
-            Self::Nonadjacent => (!first).then_some(2),
+            Self::Nonadjacent => (!is_first).then_some(2),
             // State 2: two anti-dependencies were adjacent.
             Self::Adjacent => (is_anti || state == 2).then_some((state + 1).min(2)),
         }
@@ -109,16 +112,19 @@ pub(super) fn cycles(graph: &Graph, consistency: Consistency) -> Vec<Cycle> {
     let mut found = Vec::new();
     let mut scratch = Vec::new();
     let mut steps_left = STEPS_MAX;
+
     for members in components(&Subgraph { graph, usable: |_| true }) {
         scratch.resize(graph.len(), 0);
-        let part = graph.induced(&members, &mut scratch);
-        let mut search = CycleSearch::new(&part, steps_left);
+        let component = graph.induced(&members, &mut scratch);
+        let mut search = CycleSearch::new(&component, steps_left);
         search.run(consistency);
         steps_left = search.bfs.steps_left;
-        let original = |node: u32| members[node as usize];
+
+        // Translate the component's node numbers back to those of the whole graph.
         for mut cycle in search.found {
             for step in &mut cycle.steps {
-                (step.from, step.to) = (original(step.from), original(step.to));
+                step.from = members[step.from as usize];
+                step.to = members[step.to as usize];
             }
             found.push(cycle);
         }
@@ -159,12 +165,12 @@ impl<F: Fn(DependencyKind) -> bool> View for ProductGraph<'_, F> {
     }
 
     fn edge_at(&self, node: u32, index: u32) -> ViewEdge {
-        let after = node % 2;
+        let copy = node % 2;
         match self.graph.edge(node / 2, index) {
             None => ViewEdge::End,
-            Some((target, DependencyKind::Pass)) => ViewEdge::To(2 * target + after),
+            Some((target, DependencyKind::Pass)) => ViewEdge::To(2 * target + copy),
             Some((_, kind)) if !(self.usable)(kind) => ViewEdge::Hidden,
-            Some((_, DependencyKind::ReadWrite)) if after == 1 => ViewEdge::Hidden,
+            Some((_, DependencyKind::ReadWrite)) if copy == 1 => ViewEdge::Hidden,
             Some((target, DependencyKind::ReadWrite)) => ViewEdge::To(2 * target + 1),
             Some((target, _)) => ViewEdge::To(2 * target),
         }
@@ -173,36 +179,42 @@ impl<F: Fn(DependencyKind) -> bool> View for ProductGraph<'_, F> {
 
 /// The search in one component.
 struct CycleSearch<'g> {
-    part: &'g Graph,
+    component: &'g Graph,
     bfs: Bfs<'g>,
     found: Vec<Cycle>,
 }
 
 impl<'g> CycleSearch<'g> {
-    fn new(part: &'g Graph, steps_left: u64) -> Self {
-        Self { part, bfs: Bfs::new(part, steps_left), found: Vec::new() }
+    fn new(component: &'g Graph, steps_left: u64) -> Self {
+        Self { component, bfs: Bfs::new(component, steps_left), found: Vec::new() }
     }
 
+    /// Searches for each class that the level forbids, with the weakest order first.
     fn run(&mut self, consistency: Consistency) {
         for order in [Order::Free, Order::Session, Order::RealTime] {
             if order > consistency.order {
                 break;
             }
+
             let is_flow = move |kind| kind != DependencyKind::ReadWrite && is_usable(kind, order);
             let is_write_write = move |kind| kind != DependencyKind::WriteRead && is_flow(kind);
             let members =
-                components(&Subgraph { graph: self.part, usable: is_write_write }).concat();
+                components(&Subgraph { graph: self.component, usable: is_write_write }).concat();
             self.search(CycleClass::G0, &members, order);
+
             if consistency.isolation >= Isolation::ReadCommitted {
-                let members = components(&Subgraph { graph: self.part, usable: is_flow }).concat();
+                let members =
+                    components(&Subgraph { graph: self.component, usable: is_flow }).concat();
                 self.search(CycleClass::G1c, &members, order);
             }
+
             if consistency.isolation >= Isolation::Snapshot {
                 self.search_nonadjacent(order);
             }
+
             if consistency.isolation >= Isolation::RepeatableRead {
                 let usable = move |kind| is_usable(kind, order);
-                let members = components(&Subgraph { graph: self.part, usable }).concat();
+                let members = components(&Subgraph { graph: self.component, usable }).concat();
                 self.search(CycleClass::Adjacent, &members, order);
                 if self.found.is_empty() {
                     self.search(CycleClass::Any, &members, order);
@@ -211,11 +223,13 @@ impl<'g> CycleSearch<'g> {
         }
     }
 
+    /// Searches for the cycles that snapshot isolation forbids, and prefers G-single.
     fn search_nonadjacent(&mut self, order: Order) {
         let usable = move |kind| is_usable(kind, order);
-        for product in components(&ProductGraph { graph: self.part, usable }) {
+        for product in components(&ProductGraph { graph: self.component, usable }) {
             let mut members: Vec<u32> = product.iter().map(|node| node / 2).collect();
             members.dedup();
+
             let before = self.found.len();
             self.search(CycleClass::Single, &members, order);
             if self.found.len() == before {
@@ -230,6 +244,7 @@ impl<'g> CycleSearch<'g> {
         let Some(steps) = self.shortest(class, members, order) else { return };
         let steps = simplify(steps, class);
         let name = name(&steps);
+
         // Cycles without edges of an order are searched for first, and take precedence.
         if !self.found.iter().any(|cycle| base_name(cycle.name) == base_name(name)) {
             self.found.push(Cycle { name, steps });
@@ -239,15 +254,15 @@ impl<'g> CycleSearch<'g> {
     fn shortest(&mut self, class: CycleClass, members: &[u32], order: Order) -> Option<Vec<Step>> {
         self.bfs.restrict(class, order, members);
         let mut best: Option<Vec<Step>> = None;
-        for &start in members.iter().filter(|&&node| !self.part.is_gate(node)) {
+        for &start in members.iter().filter(|&&node| !self.component.is_gate(node)) {
             // If a cycle is guaranteed, the step budget applies only after the first one was found.
             let may_stop = best.is_some() || !class.is_guaranteed();
             // No cycle is shorter than two edges.
-            if best.as_ref().is_some_and(|best| best.len() == 2)
-                || (may_stop && self.bfs.steps_left == 0)
-            {
+            let is_shortest_possible = best.as_ref().is_some_and(|best| best.len() == 2);
+            if is_shortest_possible || (may_stop && self.bfs.steps_left == 0) {
                 break;
             }
+
             let length_max = best.as_ref().map_or(u32::MAX, |best| best.len() as u32 - 1);
             best = self.bfs.shortest_through(start, length_max).or(best);
         }
@@ -266,7 +281,7 @@ fn is_usable(kind: DependencyKind, order: Order) -> bool {
 
 /// Breadth-first searches for cycles of a class. Edges out of gates have no length.
 struct Bfs<'g> {
-    part: &'g Graph,
+    component: &'g Graph,
     class: CycleClass,
     order: Order,
     /// The number of calls of `restrict`. A large component may contain thousands of small ones, so
@@ -276,30 +291,52 @@ struct Bfs<'g> {
     inside: Vec<u32>,
     /// For each node and state: the search that reached it, its distance, and its predecessor.
     visits: Vec<Visit>,
+    /// The number of the current search.
     search: u32,
-    queue: VecDeque<(u32, u8, u32)>,
+    /// The positions to expand, each with its distance from the start.
+    queue: VecDeque<(BfsPosition, u32)>,
     /// The number of edges that may still be followed.
     steps_left: u64,
+}
+
+/// A node, and the state in which a path to it leaves the automaton of the [`CycleClass`].
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct BfsPosition {
+    node: u32,
+    state: u8,
+}
+
+impl BfsPosition {
+    /// Its index in [`Bfs::visits`].
+    const fn index(self) -> usize {
+        self.node as usize * STATES + self.state as usize
+    }
 }
 
 #[derive(Clone, Copy)]
 struct Visit {
     search: u32,
     distance: u32,
-    from: (u32, u8),
+    from: BfsPosition,
+    /// The kind of the edge from the predecessor.
     kind: DependencyKind,
 }
 
 impl<'g> Bfs<'g> {
-    fn new(part: &'g Graph, steps_left: u64) -> Self {
-        let never = Visit { search: 0, distance: 0, from: (0, 0), kind: DependencyKind::Pass };
+    fn new(component: &'g Graph, steps_left: u64) -> Self {
+        let unvisited = Visit {
+            search: 0,
+            distance: 0,
+            from: BfsPosition::default(),
+            kind: DependencyKind::Pass,
+        };
         Self {
-            part,
+            component,
             class: CycleClass::Any,
             order: Order::Free,
             epoch: 0,
-            inside: vec![0; part.len()],
-            visits: vec![never; part.len() * STATES],
+            inside: vec![0; component.len()],
+            visits: vec![unvisited; component.len() * STATES],
             search: 0,
             queue: VecDeque::new(),
             steps_left,
@@ -308,7 +345,8 @@ impl<'g> Bfs<'g> {
 
     /// Restricts the next searches to a class of cycles among these nodes.
     fn restrict(&mut self, class: CycleClass, order: Order, members: &[u32]) {
-        (self.class, self.order) = (class, order);
+        self.class = class;
+        self.order = order;
         self.epoch += 1;
         for &member in members {
             self.inside[member as usize] = self.epoch;
@@ -319,65 +357,66 @@ impl<'g> Bfs<'g> {
     fn shortest_through(&mut self, start: u32, length_max: u32) -> Option<Vec<Step>> {
         self.search += 1;
         self.queue.clear();
-        self.queue.push_back((start, 0, 0));
-        let part = self.part;
-        while let Some((node, state, distance)) = self.queue.pop_front() {
-            let visit = &self.visits[node as usize * STATES + state as usize];
-            if distance > length_max || visit.distance < distance {
+        self.queue.push_back((BfsPosition { node: start, state: 0 }, 0));
+        let goal = BfsPosition { node: start, state: self.class.accepting_state() };
+
+        let component = self.component;
+        while let Some((position, distance)) = self.queue.pop_front() {
+            if distance > length_max || self.visits[position.index()].distance < distance {
                 continue;
             }
-            if (node, state) == (start, self.class.accepting_state()) {
+            if position == goal {
                 return Some(self.path(start));
             }
-            for (target, kind) in part.edges(node) {
+
+            for (target, kind) in component.edges(position.node) {
                 self.steps_left = self.steps_left.saturating_sub(1);
                 if self.inside[target as usize] != self.epoch || !is_usable(kind, self.order) {
                     continue;
                 }
-                let Some(next) = self.class.next(state, kind) else { continue };
+                let Some(state) = self.class.next(position.state, kind) else { continue };
                 let cost = u32::from(kind != DependencyKind::Pass);
-                self.reach((target, next), (node, state), distance + cost, kind);
+                self.reach(BfsPosition { node: target, state }, position, distance + cost, kind);
             }
         }
         None
     }
 
-    fn reach(
-        &mut self,
-        (node, state): (u32, u8),
-        from: (u32, u8),
-        distance: u32,
-        kind: DependencyKind,
-    ) {
-        let visit = &mut self.visits[node as usize * STATES + state as usize];
+    /// Records and queues a path to `to`, unless this search knows one that is at most as long.
+    fn reach(&mut self, to: BfsPosition, from: BfsPosition, distance: u32, kind: DependencyKind) {
+        let visit = &mut self.visits[to.index()];
         if visit.search == self.search && visit.distance <= distance {
             return;
         }
         *visit = Visit { search: self.search, distance, from, kind };
+
+        // An edge without a length goes to the front, so the queue stays sorted by distance.
         if kind == DependencyKind::Pass {
-            self.queue.push_front((node, state, distance));
+            self.queue.push_front((to, distance));
         } else {
-            self.queue.push_back((node, state, distance));
+            self.queue.push_back((to, distance));
         }
     }
 
     /// The path from the start back to it, without gates.
     fn path(&self, start: u32) -> Vec<Step> {
-        let mut steps: Vec<Step> = Vec::new();
-        let mut at = (start, self.class.accepting_state());
+        let origin = BfsPosition { node: start, state: 0 };
+        let mut position = BfsPosition { node: start, state: self.class.accepting_state() };
         let mut to = start;
+        let mut steps: Vec<Step> = Vec::new();
         loop {
-            let visit = self.visits[at.0 as usize * STATES + at.1 as usize];
-            at = visit.from;
+            let visit = self.visits[position.index()];
+            position = visit.from;
             // A dependency through gates has the kind of its first edge.
-            if !self.part.is_gate(at.0) {
-                steps.push(Step { from: at.0, to, kind: visit.kind });
-                to = at.0;
-                if at == (start, 0) {
+            if !self.component.is_gate(position.node) {
+                steps.push(Step { from: position.node, to, kind: visit.kind });
+                to = position.node;
+                if position == origin {
                     break;
                 }
             }
         }
+
         steps.reverse();
         steps
     }
@@ -391,9 +430,11 @@ fn simplify(mut steps: Vec<Step>, class: CycleClass) -> Vec<Step> {
             Some((first, end))
         });
         let Some((first, end)) = repeated else { return steps };
+
         let inner = steps[first..end].to_vec();
         let mut outer = steps[..first].to_vec();
         outer.extend_from_slice(&steps[end..]);
+
         // If a walk without adjacent anti-dependencies is cut, one of the parts has none either.
         let keeps_outer = match class {
             CycleClass::Nonadjacent => has_adjacent(&inner),
@@ -406,9 +447,9 @@ fn simplify(mut steps: Vec<Step>, class: CycleClass) -> Vec<Step> {
 /// Whether a cycle has two adjacent anti-dependencies. A cycle has at least two edges, so none is
 /// adjacent to itself.
 fn has_adjacent(steps: &[Step]) -> bool {
-    let anti = |step: &Step| step.kind == DependencyKind::ReadWrite;
+    let is_anti = |step: &Step| step.kind == DependencyKind::ReadWrite;
     let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
-    pairs.any(|(one, next)| anti(one) && anti(next))
+    pairs.any(|(one, next)| is_anti(one) && is_anti(next))
 }
 
 #[cfg(test)]

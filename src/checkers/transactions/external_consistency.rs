@@ -59,13 +59,17 @@ impl ExternalConsistency {
         } else {
             self.latest_before.remove(&history.process)
         };
-        let committed =
-            self.transactions.observe(history).filter(|committed| committed.timestamp > 0);
-        let Some(committed) = committed else { return Ok(()) };
+
+        let Some(committed) = self.transactions.observe(history) else { return Ok(()) };
+        if committed.timestamp == 0 {
+            return Ok(());
+        }
+
         self.checked += 1;
         if let Some(earlier) = earlier {
             check_order(&earlier, committed)?;
         }
+
         let is_later = |latest: &StampedTransaction| latest.timestamp < committed.timestamp;
         if !committed.is_read_only() && self.latest.as_ref().is_none_or(is_later) {
             self.latest = Some(committed.clone());
@@ -76,6 +80,7 @@ impl ExternalConsistency {
     /// Finds a transaction that began after another one had read a write, but has an earlier
     /// timestamp than that write.
     fn find_early_timestamp(&self) -> Option<Violation> {
+        // For each key and value, the writer with the lowest timestamp.
         let mut writers: SortedMap<&KeyValuePair, &StampedTransaction> = SortedMap::new();
         for writer in self.transactions.committed() {
             for access in &writer.accesses.writes {
@@ -85,6 +90,7 @@ impl ExternalConsistency {
                 }
             }
         }
+
         // The end of each reader, and the latest write that had been read by then.
         let mut visible_writes: Vec<(Instant, &StampedTransaction)> = Vec::new();
         for reader in self.transactions.committed() {
@@ -95,8 +101,11 @@ impl ExternalConsistency {
             let sources = sources.filter(|writer| writer.timestamp <= reader.timestamp);
             let before = visible_writes.last().map(|(_, writer)| *writer);
             let latest = sources.chain(before).max_by_key(|writer| writer.timestamp);
-            visible_writes.extend(latest.map(|writer| (reader.ended, writer)));
+            if let Some(writer) = latest {
+                visible_writes.push((reader.ended, writer));
+            }
         }
+
         let mut stamped = self.transactions.committed().filter(|later| later.timestamp > 0);
         stamped.find_map(|later| {
             let before = visible_writes.partition_point(|(ended, _)| *ended < later.invoked);
@@ -113,6 +122,7 @@ fn check_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Resu
     if later.timestamp >= minimum {
         return Ok(());
     }
+
     let message = format!(
         "request {} began after request {} had taken effect, but its timestamp {} is not after {}",
         later.request, earlier.request, later.timestamp, earlier.timestamp
@@ -166,6 +176,7 @@ mod tests {
         let script = written().transaction(2, &[("r", "x", 5), ("w", "x", 6)], 20);
         assert_ok(&check(&script.clone().transaction(1, &[("r", "x", 6)], 20)));
         assert_ok(&check(&script.clone().transaction(3, &[("w", "y", 1)], 21)));
+
         let ahead = script.transaction(3, &[("r", "x", 6)], 30);
         assert_ok(&check(&ahead.transaction(1, &[("w", "y", 1)], 25)));
     }
@@ -185,6 +196,7 @@ mod tests {
     fn a_later_read_of_an_earlier_state_is_a_violation() {
         let verdict = check(&written().transaction(2, &[("r", "y", 0)], 9));
         assert_violation(&verdict, "c2 request s1.2 at timestamp 9: reads k\"y\" = nil");
+
         let script =
             written().transaction(2, &[("w", "y", 6)], 30).transaction(3, &[("w", "z", 1)], 20);
         assert_violation(&check(&script), "20 is not after 30");
@@ -196,6 +208,7 @@ mod tests {
         let read = written.transaction(2, &[("r", "x", 5)], 30);
         let back = read.clone().transaction(3, &[("r", "x", 0)], 20);
         assert_violation(&check(&back.answered(1, &[("w", "x", 5)], 28)), "20 is not after 28");
+
         let same = read.transaction(3, &[("r", "x", 5)], 29);
         assert_ok(&check(&same.answered(1, &[("w", "x", 5)], 28)));
     }
@@ -223,6 +236,7 @@ mod tests {
         let script = both.answered(1, &[("w", "x", 5)], 10).answered(2, &[("w", "x", 6)], 9);
         assert_ok(&check(&script));
         assert_violation(&check(&script.transaction(1, &[("r", "x", 6)], 10)), "an older value");
+
         let invoked = written().invoke(2, Script::steps_of(&[("r", "x", 0), ("w", "y", 1)]));
         let same = invoked.transaction(1, &[("w", "x", 7)], 20);
         let verdict = check(&same.answered(2, &[("r", "x", 7), ("w", "y", 1)], 20));
@@ -241,8 +255,10 @@ mod tests {
     fn without_timestamps_there_is_nothing_to_check() {
         let script = Script::new().transaction(1, &[("w", "x", 5)], 0);
         assert_unknown(&check(&script), "no transaction was answered with a timestamp");
+
         let other = Script::new().invoke(1, Operation::new(functions::WRITE, 1, 1)).ok_at(1, 7);
         assert_unknown(&check(&other), "no transaction");
+
         let odd = Script::new()
             .invoke(1, Operation::new(functions::TRANSACTION, Value::Nil, 1))
             .ok_at(1, 7);

@@ -46,11 +46,13 @@ impl Findings {
         if !self.consistency.forbids(name) {
             return;
         }
+
         let count = self.counts.entry(name).or_default();
         *count += 1;
         if *count > DESCRIBED_MAX {
             return;
         }
+
         let (message, reasons) = explain();
         let descriptions = transactions.iter().map(|&transaction| describe(table, transaction));
         let operations = transactions.iter().map(|&id| table.transactions[id as usize].index);
@@ -76,10 +78,12 @@ fn describe(table: &TransactionTable<'_>, id: u32) -> String {
             MicroFunction::Write => format!("w {} {value}", operation.key),
         }
     });
+
     let mut text = operations.collect::<Vec<_>>().join(", ");
     if transaction.operations.len() > SHOWN_MAX {
         text.push_str(", ...");
     }
+
     let outcome = match transaction.status {
         Status::Committed => "",
         Status::Unknown => ", outcome unknown",

@@ -100,10 +100,12 @@ impl GraphBuilder {
             }
             return;
         }
+
         // A node in both lists must not precede itself, so there are two chains of gates:
         // `upward[i]` leads to `after[i..]`, and `downward[i]` to `after[..=i]`.
         let upward: Vec<u32> = after.iter().map(|_| self.gate()).collect();
         let downward: Vec<u32> = after.iter().map(|_| self.gate()).collect();
+
         for (index, &to) in after.iter().enumerate() {
             self.edge(upward[index], to, DependencyKind::Pass);
             self.edge(downward[index], to, DependencyKind::Pass);
@@ -112,6 +114,7 @@ impl GraphBuilder {
                 self.edge(downward[index], downward[index - 1], DependencyKind::Pass);
             }
         }
+
         for &from in before {
             match after.binary_search(&from) {
                 Err(_) => self.edge(from, upward[0], kind),
@@ -127,6 +130,7 @@ impl GraphBuilder {
         }
     }
 
+    /// Groups the edges by their source, with a counting sort.
     pub fn build(self) -> Graph {
         let mut starts = vec![0_u32; self.nodes as usize + 1];
         for (from, _) in &self.edges {
@@ -135,6 +139,7 @@ impl GraphBuilder {
         for node in 1..starts.len() {
             starts[node] += starts[node - 1];
         }
+
         let mut next = starts.clone();
         let mut edges = vec![PackedEdge(0); self.edges.len()];
         for (from, edge) in self.edges {
@@ -186,9 +191,11 @@ impl Graph {
     /// The subgraph of these nodes, which are renumbered in their order; transactions precede
     /// gates. `scratch` has a zero for each node, before the call and after it.
     pub fn induced(&self, members: &[u32], scratch: &mut [u32]) -> Self {
+        // `scratch` gets the new number of each member plus 1.
         for (index, &node) in members.iter().enumerate() {
             scratch[node as usize] = index as u32 + 1;
         }
+
         let transactions = members.partition_point(|&node| !self.is_gate(node));
         let mut part =
             Self { transactions: transactions as u32, starts: vec![0], edges: Vec::new() };
@@ -200,6 +207,7 @@ impl Graph {
             }
             part.starts.push(part.edges.len() as u32);
         }
+
         for &node in members {
             scratch[node as usize] = 0;
         }
@@ -240,6 +248,7 @@ mod tests {
             let mut builder = GraphBuilder::new(60);
             builder.all_to_all(&before, &after, DependencyKind::ReadWrite);
             assert!(builder.edges.len() <= 6 * (before.len() + after.len()), "linear");
+
             let expected = before
                 .iter()
                 .flat_map(|&from| after.iter().map(move |&to| (from, to)))
@@ -266,7 +275,9 @@ mod tests {
         builder.edge(gate, 0, DependencyKind::Pass);
         builder.edge(3, 3, DependencyKind::Process);
         let graph = builder.build();
+
         assert_eq!(graph.edges(3).count(), 0);
+
         let mut scratch = vec![0; graph.len()];
         let part = graph.induced(&[0, 2, gate], &mut scratch);
         assert_eq!(scratch, [0; 5]);

@@ -12,6 +12,7 @@ use crate::hash_index::HashIndex;
 /// Equal values in different scopes (keys, for example) get different ids.
 #[derive(Debug, Default)]
 pub(super) struct Interner<'a> {
+    /// The scope and the value of each id.
     entries: Vec<(u32, &'a Value)>,
     index: HashIndex,
 }
@@ -22,11 +23,13 @@ impl<'a> Interner<'a> {
     }
 
     pub fn value(&self, id: u32) -> &'a Value {
-        self.entries[id as usize].1
+        let (_, value) = self.entries[id as usize];
+        value
     }
 
     pub fn scope(&self, id: u32) -> u32 {
-        self.entries[id as usize].0
+        let (scope, _) = self.entries[id as usize];
+        scope
     }
 
     pub fn intern(&mut self, scope: u32, value: &'a Value) -> u32 {
@@ -64,9 +67,11 @@ mod tests {
         let values: Vec<Value> = (0..1_000).map(Value::Int).collect();
         let mut interner = Interner::default();
         assert_eq!(interner.find(0, &values[0]), None);
+
         for (id, value) in values.iter().enumerate() {
             assert_eq!(interner.intern(7, value), id as u32);
         }
+
         assert_eq!(interner.intern(7, &values[500]), 500);
         assert_eq!(interner.len(), 1_000);
         assert_eq!(interner.find(7, &values[999]), Some(999));
@@ -80,6 +85,7 @@ mod tests {
         for (id, value) in values.iter().enumerate() {
             assert_eq!(interner.intern(0, value), id as u32);
         }
+
         assert_eq!(interner.find(1, &values[0]), None);
         assert_eq!(interner.intern(1, &values[0]), 4);
         assert_eq!(interner.find(0, &values[0]), Some(0));

@@ -55,6 +55,16 @@ struct Read<'a> {
     list: &'a [Value],
 }
 
+/// A read of a key that an append of the same transaction follows. The order of the fields is the
+/// sort order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ListUpdate {
+    key: u32,
+    /// The length of the list that was read.
+    read_length: u32,
+    transaction: u32,
+}
+
 /// The list that a read returned; nil stands for the empty list.
 fn list(operation: &MicroOperation) -> &[Value] {
     match &operation.value {
@@ -65,7 +75,9 @@ fn list(operation: &MicroOperation) -> &[Value] {
 
 /// All reads of committed transactions.
 fn reads<'t, 'a>(table: &'t TransactionTable<'a>) -> impl Iterator<Item = Read<'a>> + use<'t, 'a> {
-    let committed = (0..).zip(&table.transactions).filter(|(_, t)| t.status == Status::Committed);
+    let committed = (0..)
+        .zip(&table.transactions)
+        .filter(|(_, transaction)| transaction.status == Status::Committed);
     committed.flat_map(|(id, transaction)| {
         let operations: &'a [MicroOperation] = transaction.operations;
         let keys = &table.key_ids[transaction.first_operation..];
@@ -93,10 +105,12 @@ impl<'a> ListAppend<'a> {
                 versions.witness = read.transaction;
             }
         }
+
         for (key, versions) in (0..).zip(&mut keys) {
             versions.order =
                 versions.longest.iter().map(|element| table.intern_version(key, element)).collect();
         }
+
         let mut lists = Self { keys, positions: vec![NONE; table.versions.len()] };
         lists.set_positions(table, findings);
         lists.check_prefixes(table, findings);
@@ -109,6 +123,7 @@ impl<'a> ListAppend<'a> {
         lists
     }
 
+    /// Finds the position of each version in its key's order, and reports duplicate elements.
     fn set_positions(&mut self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for versions in &mut self.keys {
             for (position, &version) in versions.order.iter().enumerate() {
@@ -118,12 +133,13 @@ impl<'a> ListAppend<'a> {
                     versions.is_reliable = false;
                 }
             }
+
             let is_invalid = |version: &u32| table.unaborted_writer(*version).is_none();
             versions.first_invalid =
                 versions.order.iter().position(is_invalid).unwrap_or(versions.order.len());
             if !versions.is_reliable {
-                let (key, witness) = (table.versions.scope(versions.order[0]), versions.witness);
-                let read = Read { transaction: witness, key, list: versions.longest };
+                let key = table.versions.scope(versions.order[0]);
+                let read = Read { transaction: versions.witness, key, list: versions.longest };
                 messages::duplicate_elements(read, table, findings);
             }
         }
@@ -136,11 +152,14 @@ impl<'a> ListAppend<'a> {
             if versions.longest.starts_with(read.list) {
                 continue;
             }
+
             versions.is_reliable = false;
-            let (longest, witness) = (versions.longest, versions.witness);
+            let VersionOrder { longest, witness, .. } = *versions;
             findings.add("incompatible-order", table, &[read.transaction, witness], || {
-                let (reader, other) = (table.name(read.transaction), table.name(witness));
-                let (list, other_list) = (format_list(read.list), format_list(longest));
+                let reader = table.name(read.transaction);
+                let other = table.name(witness);
+                let list = format_list(read.list);
+                let other_list = format_list(longest);
                 let key = table.key(read.key);
                 format!(
                     "{reader} read {key} = {list} and {other} read {key} = {other_list}: neither \
@@ -154,32 +173,37 @@ impl<'a> ListAppend<'a> {
     /// If a transaction appends two elements to a key, lists contain them in this order, and never
     /// the second one alone.
     fn check_append_orders(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
-        // The versions of a writer have consecutive ids. `last` has its latest version of each key.
-        let mut last: Vec<(u32, u32)> = Vec::new();
-        let mut current = NONE;
+        // The versions of a writer have consecutive ids, so one writer is tracked at a time.
+        let mut current_writer = NONE;
+        let mut latest_by_key: Vec<(u32, u32)> = Vec::new();
         for version in 0..table.writers.len() as u32 {
             let Some(writer) = table.unaborted_writer(version) else { continue };
-            if writer != current {
-                last.clear();
-                current = writer;
+            if writer != current_writer {
+                latest_by_key.clear();
+                current_writer = writer;
             }
-            let (key, position) = (table.versions.scope(version), self.positions[version as usize]);
-            let Some(previous) = last.iter_mut().find(|(other, _)| *other == key) else {
-                last.push((key, version));
+
+            let key = table.versions.scope(version);
+            let Some((_, latest)) = latest_by_key.iter_mut().find(|(other, _)| *other == key)
+            else {
+                latest_by_key.push((key, version));
                 continue;
             };
-            let before = std::mem::replace(&mut previous.1, version);
+            let before = std::mem::replace(latest, version);
+
             let versions = &self.keys[key as usize];
-            if !versions.is_reliable
-                || position == NONE
-                || self.positions[before as usize] < position
-            {
+            let position = self.positions[version as usize];
+            let is_in_order = position == NONE || self.positions[before as usize] < position;
+            if is_in_order || !versions.is_reliable {
                 continue;
             }
+
             findings.add("cyclic-versions", table, &[writer, versions.witness], || {
-                let (name, reader) = (table.name(writer), table.name(versions.witness));
+                let name = table.name(writer);
+                let reader = table.name(versions.witness);
                 let [first, second] = [before, version].map(|id| table.versions.value(id));
-                let (list, key) = (format_list(versions.longest), table.key(key));
+                let list = format_list(versions.longest);
+                let key = table.key(key);
                 format!(
                     "{name} appended {first} to {key} and then {second}, but {reader} read {key} = \
                      {list}"
@@ -188,11 +212,14 @@ impl<'a> ListAppend<'a> {
         }
     }
 
+    /// Collects the transactions whose appends no read has returned.
     fn find_unread(&mut self, table: &TransactionTable<'a>) {
         for (version, &position) in (0..).zip(&self.positions) {
-            let Some(writer) = table.unaborted_writer(version).filter(|_| position == NONE) else {
+            if position != NONE {
                 continue;
-            };
+            }
+            let Some(writer) = table.unaborted_writer(version) else { continue };
+
             let unread = &mut self.keys[table.versions.scope(version) as usize].unread;
             if unread.last() != Some(&writer) {
                 unread.push(writer);
@@ -231,14 +258,17 @@ impl<'a> ListAppend<'a> {
                 }
                 last = Some(writer);
             }
-            for &writer in &versions.unread {
-                if let Some(last) = last {
+
+            // Appends that were never read come after all others.
+            if let Some(last) = last {
+                for &writer in &versions.unread {
                     graph.edge(last, writer, DependencyKind::WriteWrite);
                 }
             }
         }
     }
 
+    /// Adds the write-read and read-write dependencies, and reports reads of invalid elements.
     fn add_read_dependencies(
         &self,
         table: &TransactionTable<'a>,
@@ -248,22 +278,27 @@ impl<'a> ListAppend<'a> {
         // For each key, the transactions that saw all appends that were ever read.
         let mut newest_readers: Vec<Vec<u32>> = vec![Vec::new(); self.keys.len()];
         let mut reported = SortedSet::new();
+
         for read in reads(table) {
             let Read { transaction, key, list } = read;
             let versions = &self.keys[key as usize];
-            let compatible = versions.is_reliable || versions.longest.starts_with(list);
-            if !compatible || list.len() > versions.first_invalid {
+            let is_prefix = versions.is_reliable || versions.longest.starts_with(list);
+            if !is_prefix || list.len() > versions.first_invalid {
                 messages::bad_elements(read, table, findings, &mut reported);
             }
-            let last = list.last().and_then(|last| table.versions.find(key, last));
-            if let Some((last, writer)) =
-                last.zip(last.and_then(|last| table.unaborted_writer(last)))
+
+            // The reader follows the writer of the list's last element.
+            if let Some(element) = list.last()
+                && let Some(last) = table.versions.find(key, element)
+                && let Some(writer) = table.unaborted_writer(last)
             {
                 graph.edge(writer, transaction, DependencyKind::WriteRead);
                 if writer != transaction && !table.is_final[last as usize] {
                     messages::intermediate_read(read, writer, table, findings);
                 }
             }
+
+            // The reader precedes the writer of the next element.
             if !versions.is_reliable {
                 continue;
             }
@@ -276,6 +311,7 @@ impl<'a> ListAppend<'a> {
                 None => newest_readers[key as usize].push(transaction),
             }
         }
+
         for (readers, versions) in newest_readers.iter().zip(&self.keys) {
             graph.all_to_all(readers, &versions.unread, DependencyKind::ReadWrite);
         }
@@ -283,33 +319,36 @@ impl<'a> ListAppend<'a> {
 
     /// Checks the reads of a transaction against its own writes, and finds lost updates.
     fn check_accesses(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
-        // (key, length of the list that was read, transaction) of each read that an append follows.
-        let mut updates: Vec<(u32, u32, u32)> = Vec::new();
+        let mut updates: Vec<ListUpdate> = Vec::new();
         table.for_each_access(Status::Committed, |access| {
             check_access(access, table, findings);
-            let function = |position: u32| table.operation(access.transaction, position).function;
-            let first = access.positions[0];
-            if function(first) == MicroFunction::Read
-                && access
-                    .positions
-                    .iter()
-                    .any(|&position| function(position) == MicroFunction::Append)
-            {
-                let read = list(table.operation(access.transaction, first));
-                let versions = &self.keys[access.key as usize];
+
+            let Access { transaction, key, positions } = access;
+            let is_append = |&position: &u32| {
+                table.operation(transaction, position).function == MicroFunction::Append
+            };
+            let first = table.operation(transaction, positions[0]);
+            if first.function == MicroFunction::Read && positions.iter().any(is_append) {
+                let read = list(first);
+                let versions = &self.keys[key as usize];
                 if versions.is_reliable || versions.longest.starts_with(read) {
-                    updates.push((access.key, read.len() as u32, access.transaction));
+                    updates.push(ListUpdate { key, read_length: read.len() as u32, transaction });
                 }
             }
         });
+
+        // Prefixes of the same length are the same list.
         updates.sort_unstable();
-        for group in updates.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)).filter(|g| g.len() > 1) {
-            let transactions: Vec<u32> = group.iter().map(|update| update.2).collect();
+        let groups = updates
+            .chunk_by(|one, next| one.key == next.key && one.read_length == next.read_length);
+        for group in groups.filter(|group| group.len() > 1) {
+            let transactions: Vec<u32> = group.iter().map(|update| update.transaction).collect();
             findings.add("lost-update", table, &transactions, || {
-                let names: Vec<String> = transactions.iter().map(|&t| table.name(t)).collect();
-                let (key, length) = (group[0].0, group[0].1 as usize);
-                let list = format_list(&self.keys[key as usize].longest[..length]);
-                let (names, key) = (names.join(" and "), table.key(key));
+                let ListUpdate { key, read_length, .. } = group[0];
+                let names: Vec<String> = transactions.iter().map(|&id| table.name(id)).collect();
+                let names = names.join(" and ");
+                let list = format_list(&self.keys[key as usize].longest[..read_length as usize]);
+                let key = table.key(key);
                 format!("{names} all read {key} = {list} and then appended to it")
             });
         }
@@ -319,17 +358,19 @@ impl<'a> ListAppend<'a> {
     /// (Kingsbury and Alvaro 2020, 4.1.5.)
     fn find_dirty_updates(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for versions in &self.keys {
+            // The first aborted version since the last committed one, and its writer.
             let mut aborted = None;
             for &version in &versions.order {
                 let Some(writer) = table.writer(version) else { continue };
                 match (table.status(writer), aborted) {
                     (Status::Aborted, None) => aborted = Some((version, writer)),
-                    (Status::Committed, Some((before, other))) => {
-                        findings.add("dirty-update", table, &[other, writer], || {
+                    (Status::Committed, Some((aborted_version, aborted_writer))) => {
+                        findings.add("dirty-update", table, &[aborted_writer, writer], || {
                             let key = table.key(table.versions.scope(version));
-                            let (first, second) = (table.name(other), table.name(writer));
-                            let (dirty, element) =
-                                (table.versions.value(before), table.versions.value(version));
+                            let first = table.name(aborted_writer);
+                            let second = table.name(writer);
+                            let dirty = table.versions.value(aborted_version);
+                            let element = table.versions.value(version);
                             format!(
                                 "{first} aborted, but its {dirty} stayed in {key}, and {second} \
                                  committed {element} after it"
@@ -358,11 +399,13 @@ fn check_access(access: Access<'_>, table: &TransactionTable<'_>, findings: &mut
             appended.push(&operation.value);
             continue;
         }
+
+        // The read must return the previous read, followed by the appends since then.
         let found = list(operation);
-        let before = found.len().saturating_sub(appended.len());
-        let has_prefix = last_read.is_none_or(|earlier| found[..before] == *earlier);
-        if !has_prefix || !found[before..].iter().eq(appended.iter().copied()) {
-            messages::internal(access, (last_read, &appended, found), table, findings);
+        let (prefix, suffix) = found.split_at(found.len().saturating_sub(appended.len()));
+        let has_prefix = last_read.is_none_or(|earlier| prefix == earlier);
+        if !has_prefix || !suffix.iter().eq(appended.iter().copied()) {
+            messages::internal(access, last_read, &appended, found, table, findings);
             break;
         }
         last_read = Some(found);

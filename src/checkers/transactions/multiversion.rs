@@ -35,6 +35,7 @@ impl Accesses {
         if operation.function != functions::TRANSACTION {
             return None;
         }
+
         let mut accesses = Self::default();
         for MicroOperation { function, key, value } in parse_operations(&operation.value)? {
             let written_index = accesses.writes.iter().position(|(written, _)| *written == key);
@@ -42,7 +43,7 @@ impl Accesses {
                 (MicroFunction::Read, None) => accesses.reads.push((key, value)),
                 (MicroFunction::Read, Some(_)) => {}
                 (MicroFunction::Write, None) => accesses.writes.push((key, value)),
-                (MicroFunction::Write, Some(index)) => accesses.writes[index].1 = value,
+                (MicroFunction::Write, Some(index)) => accesses.writes[index] = (key, value),
                 (MicroFunction::Append, _) => return None,
             }
         }
@@ -91,6 +92,7 @@ impl From<&StampedTransaction> for Evidence {
 /// The last [`CAPACITY`] transactions of a run.
 #[derive(Debug, Default)]
 pub(super) struct MultiversionHistory {
+    /// The time and the operation of each process's pending invocation.
     pending: SortedMap<u64, (Instant, Operation)>,
     committed: VecDeque<StampedTransaction>,
     /// The writes of unknown outcome or timestamp, which may have happened at any time.
@@ -116,6 +118,7 @@ impl MultiversionHistory {
             self.pending.insert(history.process, (history.at, history.operation.clone()));
             return None;
         }
+
         let (invoked, operation) = self.pending.remove(&history.process)?;
         let is_committed = history.phase == Phase::Ok;
         if history.phase == Phase::Info || (is_committed && history.version == 0) {
@@ -128,6 +131,7 @@ impl MultiversionHistory {
         if !is_committed {
             return None;
         }
+
         let &HistoryEvent { client, request, version: timestamp, at: ended, .. } = history;
         let accesses = Accesses::parse(&history.operation)?;
         if self.committed.len() >= CAPACITY
@@ -135,6 +139,7 @@ impl MultiversionHistory {
         {
             self.evicted_timestamp = self.evicted_timestamp.max(oldest.timestamp);
         }
+
         let transaction =
             StampedTransaction { client, request, timestamp, invoked, ended, accesses };
         self.committed.push_back(transaction);
@@ -160,14 +165,16 @@ impl MultiversionHistory {
         let pending_writes = self.pending.values().flat_map(|(_, operation)| writes(operation));
         let unknown_writes: SortedSet<KeyValuePair> =
             self.unknown_writes.iter().cloned().chain(pending_writes).collect();
+
+        // The versions of each key, by timestamp. Writes without one are in `unknown_writes`.
         let mut versions: SortedMap<&Value, SortedMap<u64, (&Value, &StampedTransaction)>> =
             SortedMap::new();
-        // Writes without a timestamp are in `unknown_writes`.
         for writer in self.committed.iter().filter(|transaction| transaction.timestamp > 0) {
             for (key, value) in &writer.accesses.writes {
                 versions.entry(key).or_default().insert(writer.timestamp, (value, writer));
             }
         }
+
         let checked = self.committed.iter().filter(|transaction| {
             transaction.timestamp > self.evicted_timestamp && is_selected(transaction)
         });
@@ -178,24 +185,26 @@ impl MultiversionHistory {
                 if unknown_writes.contains(access) || matches!(value, Value::List(_)) {
                     continue;
                 }
+
                 // In a transaction that also writes, reads return the state just before its
                 // timestamp.
                 let snapshot = reader.timestamp - u64::from(!reader.is_read_only());
-                let before =
-                    versions.get(key).and_then(|versions| versions.range(..=snapshot).next_back());
+                let of_key = versions.get(key);
+                let before = of_key.and_then(|of_key| of_key.range(..=snapshot).next_back());
                 let expected = before.map(|(_, version)| *version);
-                // An evicted transaction may have written a newer version than the newest that is
-                // left.
-                let newest = expected.map_or(0, |(_, writer)| writer.timestamp);
-                if expected.map_or(&Value::Nil, |(value, _)| value) == value
-                    || newest < self.evicted_timestamp
-                {
+                if expected.map_or(&Value::Nil, |(value, _)| value) == value {
                     continue;
                 }
-                let source = versions
-                    .get(key)
-                    .and_then(|versions| versions.values().find(|(v, _)| *v == value));
-                let source = source.map(|(_, writer)| *writer);
+
+                // An evicted transaction may have written a newer version than the expected one.
+                let expected_timestamp = expected.map_or(0, |(_, writer)| writer.timestamp);
+                if expected_timestamp < self.evicted_timestamp {
+                    continue;
+                }
+
+                let source = of_key
+                    .and_then(|of_key| of_key.values().find(|(written, _)| *written == value))
+                    .map(|(_, writer)| *writer);
                 return Some(self.violation(reader, access, expected, source));
             }
         }
@@ -220,10 +229,12 @@ impl MultiversionHistory {
             None if *value == Value::Nil => "as if nobody had written it",
             None => "which no known transaction wrote",
         };
+
         let message = format!(
             "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected \
              {expected_value}"
         );
+
         // The proof needs the outcome of the expected write, and of every write that could explain
         // the read.
         let ends = self.ends_of_writers(access).chain(expected_writer.map(|writer| writer.ended));
@@ -279,10 +290,9 @@ mod tests {
                 script.invoke(1, Script::steps_of(&[("w", "x", value as i64)])).info(1)
             })
         };
-        let (few, many) = (
-            transactions_of(&unknown_writes(CAPACITY)),
-            transactions_of(&unknown_writes(CAPACITY + 1)),
-        );
+        let few = transactions_of(&unknown_writes(CAPACITY));
+        let many = transactions_of(&unknown_writes(CAPACITY + 1));
+
         assert_eq!((few.unknown_writes.len(), few.evicted_timestamp), (CAPACITY, 0));
         assert_eq!((many.unknown_writes.len(), many.evicted_timestamp), (0, u64::MAX));
     }
@@ -294,6 +304,7 @@ mod tests {
             let writing = Script::new().invoke(1, Script::steps_of(&write));
             writing.transaction(2, &[("r", "x", value)], 20).at(50)
         };
+
         let missed = read(0).answered(1, &write, 10);
         let too_new = read(5).answered(1, &write, 30);
         let aborted = read(5).fail(1);
@@ -303,6 +314,7 @@ mod tests {
                 50,
             );
         }
+
         let unrelated = read(7).fail(1);
         assert_violation_at(&unrelated.check("snapshot-read"), 2);
     }

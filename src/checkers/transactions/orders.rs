@@ -29,6 +29,7 @@ pub(super) fn add_process_edges(table: &TransactionTable<'_>, graph: &mut GraphB
 
 /// A committed transaction precedes those that are invoked after its completion.
 pub(super) fn add_real_time_edges(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
+    // The transaction that is invoked or committed by each event.
     let mut events = vec![NONE; table.events];
     for (id, transaction) in (0..).zip(&table.transactions) {
         if transaction.status != Status::Aborted {
@@ -38,17 +39,20 @@ pub(super) fn add_real_time_edges(table: &TransactionTable<'_>, graph: &mut Grap
             events[transaction.completed as usize] = id;
         }
     }
+
     // Consecutive completions share a gate, which the next invocation closes.
     let mut gate = None;
     let mut is_closed = true;
     for (index, &id) in (0..).zip(&events).filter(|(_, id)| **id != NONE) {
-        if table.transactions[id as usize].invoked == index {
+        let is_invocation = table.transactions[id as usize].invoked == index;
+        if is_invocation {
             if let Some(gate) = gate {
                 graph.edge(gate, id, DependencyKind::Pass);
             }
             is_closed = true;
             continue;
         }
+
         if is_closed {
             let next = graph.gate();
             if let Some(gate) = gate {

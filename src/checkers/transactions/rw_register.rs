@@ -40,15 +40,29 @@ struct KeyAccess {
     write: Option<u32>,
 }
 
+/// Two versions of a key, in their order.
+#[derive(Clone, Copy, Debug)]
+struct VersionPair {
+    older: u32,
+    newer: u32,
+}
+
+/// A read of a version by a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct VersionRead {
+    version: u32,
+    reader: u32,
+}
+
 /// The known order of versions, and their readers.
 #[derive(Debug)]
 pub(super) struct RwRegister {
     /// The order of transactions with which the order of their writes agrees.
     write_order: Order,
-    /// Sorted pairs (older version, newer version).
-    version_order: Vec<(u32, u32)>,
-    /// The reads of other transactions' versions, as sorted pairs (version, reader).
-    reads: Vec<(u32, u32)>,
+    /// Sorted by the older version, and then by the newer one.
+    version_order: Vec<VersionPair>,
+    /// The reads of other transactions' versions, sorted.
+    reads: Vec<VersionRead>,
 }
 
 static NIL: Value = Value::Nil;
@@ -66,6 +80,7 @@ impl RwRegister {
         let initial: Vec<u32> =
             (0..table.keys.len() as u32).map(|key| table.intern_version(key, &NIL)).collect();
         intern_reads(table);
+
         let mut key_accesses = Vec::new();
         let mut reads = Vec::new();
         table.for_each_access(Status::Committed, |access| {
@@ -73,9 +88,11 @@ impl RwRegister {
             key_accesses.push(key_access(access, table));
         });
         find_lost_updates(&key_accesses, table, findings);
+
         table.for_each_access(Status::Unknown, |access| {
             key_accesses.push(key_access(access, table));
         });
+
         reads.sort_unstable();
         reads.dedup();
         let version_order =
@@ -85,15 +102,16 @@ impl RwRegister {
         registers
     }
 
-    /// The readers of a version.
-    fn readers(&self, version: u32) -> &[(u32, u32)] {
-        let first = self.reads.partition_point(|read| read.0 < version);
+    /// The readers of a version, in ascending order.
+    fn readers(&self, version: u32) -> Vec<u32> {
+        let first = self.reads.partition_point(|read| read.version < version);
         let rest = &self.reads[first..];
-        &rest[..rest.partition_point(|read| read.0 == version)]
+        let count = rest.partition_point(|read| read.version == version);
+        rest[..count].iter().map(|read| read.reader).collect()
     }
 
-    fn has_read(&self, version: u32, transaction: u32) -> bool {
-        self.reads.binary_search(&(version, transaction)).is_ok()
+    fn has_read(&self, version: u32, reader: u32) -> bool {
+        self.reads.binary_search(&VersionRead { version, reader }).is_ok()
     }
 
     fn add_dependencies(
@@ -102,17 +120,20 @@ impl RwRegister {
         isolation: Isolation,
         graph: &mut GraphBuilder,
     ) {
-        for &(version, reader) in &self.reads {
+        for &VersionRead { version, reader } in &self.reads {
             if let Some(writer) = table.unaborted_writer(version) {
                 graph.edge(writer, reader, DependencyKind::WriteRead);
             }
         }
-        for group in self.version_order.chunk_by(|a, b| a.0 == b.0) {
-            let version = group[0].0;
+
+        // The writer and the readers of a version precede the writers of newer versions.
+        for group in self.version_order.chunk_by(|one, next| one.older == next.older) {
+            let version = group[0].older;
             // Version ids are in the order of their writers.
             let mut writers: Vec<u32> =
-                group.iter().filter_map(|&(_, newer)| table.unaborted_writer(newer)).collect();
+                group.iter().filter_map(|pair| table.unaborted_writer(pair.newer)).collect();
             writers.dedup();
+
             if let Some(before) = table.unaborted_writer(version) {
                 // A writer that has read the version already depends on it, but read uncommitted
                 // ignores that dependency.
@@ -123,8 +144,8 @@ impl RwRegister {
                     graph.edge(before, writer, DependencyKind::WriteWrite);
                 }
             }
-            let readers: Vec<u32> = self.readers(version).iter().map(|read| read.1).collect();
-            graph.all_to_all(&readers, &writers, DependencyKind::ReadWrite);
+
+            graph.all_to_all(&self.readers(version), &writers, DependencyKind::ReadWrite);
         }
     }
 
@@ -136,43 +157,50 @@ impl RwRegister {
         to: u32,
         kind: DependencyKind,
     ) -> Option<String> {
-        let (first, second) = (table.name(from), table.name(to));
-        let value =
+        let first = table.name(from);
+        let second = table.name(to);
+        let key_and_value =
             |version| (table.key(table.versions.scope(version)), table.versions.value(version));
+
         if kind == DependencyKind::WriteRead {
             let read = self
                 .reads
                 .iter()
-                .find(|read| read.1 == to && table.writer(read.0) == Some(from))?;
-            let (key, value) = value(read.0);
+                .find(|read| read.reader == to && table.writer(read.version) == Some(from))?;
+            let (key, value) = key_and_value(read.version);
             return Some(format!("{second} read {key} = {value}, which {first} wrote"));
         }
+
         let is_accessed_by_first = |version: u32| match kind {
             DependencyKind::WriteWrite => table.writer(version) == Some(from),
             _ => self.has_read(version, from),
         };
-        let (older, newer) = self.version_order.iter().find(|(older, newer)| {
-            table.writer(*newer) == Some(to) && is_accessed_by_first(*older)
+        let pair = self.version_order.iter().find(|pair| {
+            table.writer(pair.newer) == Some(to) && is_accessed_by_first(pair.older)
         })?;
-        let verb = if kind == DependencyKind::WriteWrite { "wrote" } else { "read" };
-        let is_update = kind == DependencyKind::WriteWrite && self.has_read(*older, to);
-        let ((key, older), (_, newer)) = (value(*older), value(*newer));
-        if is_update {
+
+        let (key, older) = key_and_value(pair.older);
+        let newer = table.versions.value(pair.newer);
+        if kind == DependencyKind::WriteWrite && self.has_read(pair.older, to) {
             return Some(format!(
                 "{first} wrote {key} = {older}, and {second} read that and wrote {newer}"
             ));
         }
+        let verb = if kind == DependencyKind::WriteWrite { "wrote" } else { "read" };
         Some(format!("{first} {verb} {key} = {older}, and {second} wrote {newer}, which is newer"))
     }
 }
 
+/// Gives an id to each version that a committed transaction read.
 fn intern_reads(table: &mut TransactionTable<'_>) {
     for id in 0..table.transactions.len() {
         let transaction = &table.transactions[id];
         if transaction.status != Status::Committed {
             continue;
         }
-        let (first, operations) = (transaction.first_operation, transaction.operations);
+
+        let first = transaction.first_operation;
+        let operations = transaction.operations;
         for (index, operation) in operations.iter().enumerate() {
             if operation.function == MicroFunction::Read {
                 table.intern_version(table.key_ids[first + index], &operation.value);
@@ -189,6 +217,7 @@ fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
     let is_committed = table.status(access.transaction) == Status::Committed;
     let first = access.positions[0];
     let last_write = access.positions.iter().rfind(|&&position| !is_read(position));
+
     KeyAccess {
         key: access.key,
         transaction: access.transaction,
@@ -198,40 +227,47 @@ fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
 }
 
 /// Compares the reads of a key with the earlier operations of the transaction, and with the writers
-/// of the values.
+/// of the values. Adds the reads of other transactions' versions to `reads`.
 fn check_access(
     access: Access<'_>,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
-    reads: &mut Vec<(u32, u32)>,
+    reads: &mut Vec<VersionRead>,
 ) {
     let Access { transaction, key, positions } = access;
-    let mut last = None;
-    let (reader, name) = (|| table.name(transaction), table.key(key));
+    let reader = || table.name(transaction);
+    let name = table.key(key);
+
+    let mut last_version = None;
     for &position in positions {
         let operation = table.operation(transaction, position);
         let version = table.version(access, position);
-        let value = &operation.value;
-        if operation.function == MicroFunction::Read {
-            if let Some(last) = last.filter(|last| *last != version) {
-                findings.add("internal", table, &[transaction], || {
-                    let expected = table.versions.value(last);
-                    format!(
-                        "{} read {name} = {value} after it had seen or written {expected}",
-                        reader()
-                    )
-                });
-            }
-            if table.writer(version) != Some(transaction) {
-                reads.push((version, transaction));
-                check_writer(access, version, table, findings);
-            } else if last.is_none() {
-                findings.add("future-read", table, &[transaction], || {
-                    format!("{} read {name} = {value} before it wrote that itself", reader())
-                });
-            }
+        let previous = last_version.replace(version);
+        if operation.function != MicroFunction::Read {
+            continue;
         }
-        last = Some(version);
+
+        let value = &operation.value;
+        if let Some(previous) = previous
+            && previous != version
+        {
+            findings.add("internal", table, &[transaction], || {
+                let expected = table.versions.value(previous);
+                format!(
+                    "{} read {name} = {value} after it had seen or written {expected}",
+                    reader()
+                )
+            });
+        }
+
+        if table.writer(version) != Some(transaction) {
+            reads.push(VersionRead { version, reader: transaction });
+            check_writer(access, version, table, findings);
+        } else if previous.is_none() {
+            findings.add("future-read", table, &[transaction], || {
+                format!("{} read {name} = {value} before it wrote that itself", reader())
+            });
+        }
     }
 }
 
@@ -243,8 +279,10 @@ fn check_writer(
     findings: &mut Findings,
 ) {
     let Access { transaction, key, .. } = access;
-    let (value, key) = (table.versions.value(version), table.key(key));
+    let value = table.versions.value(version);
+    let key = table.key(key);
     let reader = || format!("{} read {key} = {value}", table.name(transaction));
+
     match table.writer(version) {
         None if *value == Value::Nil => {}
         None => findings.add("garbage-read", table, &[transaction], || {
@@ -270,16 +308,23 @@ fn find_lost_updates(
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) {
-    let updates = key_accesses.iter().filter(|key_access| key_access.write.is_some());
-    let mut updates: Vec<(u32, u32)> =
-        updates.filter_map(|key_access| Some((key_access.read?, key_access.transaction))).collect();
+    let mut updates: Vec<VersionRead> = Vec::new();
+    for access in key_accesses {
+        if access.write.is_some()
+            && let Some(version) = access.read
+        {
+            updates.push(VersionRead { version, reader: access.transaction });
+        }
+    }
     updates.sort_unstable();
-    for group in updates.chunk_by(|a, b| a.0 == b.0).filter(|group| group.len() > 1) {
-        let transactions: Vec<u32> = group.iter().map(|update| update.1).collect();
+
+    let groups = updates.chunk_by(|one, next| one.version == next.version);
+    for group in groups.filter(|group| group.len() > 1) {
+        let transactions: Vec<u32> = group.iter().map(|update| update.reader).collect();
         findings.add("lost-update", table, &transactions, || {
-            let names: Vec<String> = transactions.iter().map(|&t| table.name(t)).collect();
-            let key = table.key(table.versions.scope(group[0].0));
-            let value = table.versions.value(group[0].0);
+            let names: Vec<String> = transactions.iter().map(|&id| table.name(id)).collect();
+            let key = table.key(table.versions.scope(group[0].version));
+            let value = table.versions.value(group[0].version);
             format!("{} all read {key} = {value} and then wrote it", names.join(" and "))
         });
     }

@@ -46,14 +46,16 @@ struct SnapshotRead {
 /// The sum of all accounts, as a client read them; an account that was never used counts as 0.
 fn total(balances: &Value) -> Option<i64> {
     let Value::List(balances) = balances else { return None };
-    balances.iter().try_fold(0_i64, |sum, account| match account {
-        Value::List(pair) => match &pair[..] {
-            [_, Value::Nil] => Some(sum),
-            [_, balance] => sum.checked_add(balance.as_int()?),
-            _ => None,
-        },
-        _ => None,
-    })
+
+    let mut sum = 0_i64;
+    for account in balances.iter() {
+        let Value::List(pair) = account else { return None };
+        let [_, balance] = &pair[..] else { return None };
+        if *balance != Value::Nil {
+            sum = sum.checked_add(balance.as_int()?)?;
+        }
+    }
+    Some(sum)
 }
 
 impl SnapshotRead {
@@ -65,6 +67,7 @@ impl SnapshotRead {
             Some(sum) => format!("balances that add up to {sum}, and not to 0"),
             None => "something else than balances".to_owned(),
         };
+
         let message = format!("request {} is answered with {problem}", history.request);
         let text = format_args!("reads the balances {balances}");
         let read = Evidence::at(history.at, history.client, text).about(history.request);
@@ -82,11 +85,13 @@ impl BuiltInChecker for SnapshotRead {
         if history.operation.function == functions::BALANCES && history.phase == Phase::Ok {
             return self.check_balances(history);
         }
-        let committed = self.transactions.observe(history);
-        self.checked +=
-            u64::from(committed.is_some_and(|transaction| {
-                transaction.is_read_only() && transaction.timestamp > 0
-            }));
+
+        if let Some(committed) = self.transactions.observe(history)
+            && committed.is_read_only()
+            && committed.timestamp > 0
+        {
+            self.checked += 1;
+        }
         Ok(())
     }
 
@@ -165,11 +170,14 @@ mod tests {
         let write = Script::steps_of(&[("w", "x", 9)]);
         let unknown = written().invoke(3, write.clone()).info(3);
         let reads = |script: Script, value| check(&script.transaction(2, &[("r", "x", value)], 30));
+
         assert_ok(&reads(unknown.clone(), 9));
         assert_ok(&reads(unknown.clone(), 6));
         assert_violation(&reads(unknown, 5), "an older value");
+
         assert_ok(&reads(written().invoke(3, write.clone()), 9));
         assert_violation(&reads(written().invoke(3, write).fail(3), 9), "no known transaction");
+
         let unstamped = written().transaction(3, &[("w", "x", 9)], 0);
         assert_ok(&reads(unstamped.clone(), 9));
         assert_ok(&reads(unstamped, 6));
@@ -181,6 +189,7 @@ mod tests {
         let own = written().transaction(2, &[("w", "x", 7), ("r", "x", 9), ("w", "x", 8)], 30);
         assert_ok(&check(&own.clone().transaction(2, &[("r", "x", 8)], 30)));
         assert_violation(&check(&own.transaction(2, &[("r", "x", 7)], 30)), "no known transaction");
+
         let mixed = written().transaction(2, &[("r", "x", 99), ("w", "y", 2)], 30);
         assert_ok(&check(&mixed.transaction(2, &[("r", "y", 2)], 30)));
     }
@@ -190,9 +199,10 @@ mod tests {
         let read = |balances: [Value; 2]| {
             let pairs =
                 (0..).zip(balances).map(|(key, balance)| Value::list([key.into(), balance]));
-            let asked = Operation::new(functions::BALANCES, Value::Nil, Value::list([]));
-            check(&Script::new().invoke(2, asked).ok(2, Value::list(pairs)))
+            let request = Operation::new(functions::BALANCES, Value::Nil, Value::list([]));
+            check(&Script::new().invoke(2, request).ok(2, Value::list(pairs)))
         };
+
         assert_ok(&read([Value::Int(-5), Value::Int(5)]));
         assert_ok(&read([Value::Nil, Value::Int(0)]));
         assert_violation(&read([Value::Int(-5), Value::Nil]), "add up to -5, and not to 0");
@@ -207,6 +217,7 @@ mod tests {
     fn only_transactions_of_reads_and_writes_are_checked() {
         let append = Script::new().transaction(1, &[("append", "x", 5), ("r", "x", 9)], 10);
         assert_unknown(&check(&append), "no read-only transaction");
+
         let other = Operation::new(functions::READ, 1, Value::list([]));
         assert_unknown(&check(&Script::new().invoke(1, other).ok_at(1, 5)), "no read-only");
         assert_unknown(&check(&written()), "no read-only");
@@ -219,6 +230,7 @@ mod tests {
         let script = many.transaction(2, &[("r", "x", 5)], 15);
         assert_ok(&check(&script.clone().transaction(2, &[("r", "x", 4)], 50)));
         assert_ok(&check(&script.clone().transaction(2, &[("r", "x", 6)], 1 << 20)));
+
         let fresh = script.transaction(2, &[("r", "z", 2)], 1 << 20);
         assert_violation(&check(&fresh), "no known transaction wrote");
     }

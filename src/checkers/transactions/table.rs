@@ -83,6 +83,7 @@ impl<'a> TransactionTable<'a> {
     pub fn new(history: &'a [TransactionEvent], workload: DataType) -> Result<Self, Malformed> {
         let mut table = Self { events: history.len(), ..Self::default() };
         table.pair_events(history)?;
+
         table.key_ids = vec![0; table.operation_count()];
         let operations = (0..table.transactions.len()).flat_map(|id| {
             let transaction = &table.transactions[id];
@@ -91,6 +92,7 @@ impl<'a> TransactionTable<'a> {
         for (position, operation) in operations {
             table.key_ids[position] = table.keys.intern(0, &operation.key);
         }
+
         for id in 0..table.transactions.len() {
             table.check_workload(id, workload)?;
             table.intern_writes(id)?;
@@ -103,6 +105,7 @@ impl<'a> TransactionTable<'a> {
         self.transactions.last().map_or(0, |last| last.first_operation + last.operations.len())
     }
 
+    /// Adds a transaction for each invocation, with the outcome from its completion.
     fn pair_events(&mut self, history: &'a [TransactionEvent]) -> Result<(), Malformed> {
         let mut pending: SortedMap<u64, u32> = SortedMap::new();
         for (position, event) in history.iter().enumerate() {
@@ -132,6 +135,7 @@ impl<'a> TransactionTable<'a> {
                 });
                 continue;
             }
+
             let Some(id) = pending.remove(&process) else {
                 let phase = event.phase;
                 return Err(Malformed::new(
@@ -142,6 +146,7 @@ impl<'a> TransactionTable<'a> {
                     ),
                 ));
             };
+
             let transaction = &mut self.transactions[id as usize];
             transaction.index = event.index;
             transaction.status = match event.phase {
@@ -156,6 +161,7 @@ impl<'a> TransactionTable<'a> {
                 transaction.completed = position;
             }
         }
+
         let mut first = 0;
         for transaction in &mut self.transactions {
             transaction.first_operation = first;
@@ -202,26 +208,29 @@ impl<'a> TransactionTable<'a> {
         Ok(())
     }
 
+    /// Gives an id to each version that a transaction wrote. Fails if one was written before.
     fn intern_writes(&mut self, id: usize) -> Result<(), Malformed> {
         let Transaction { first_operation: first, operations, .. } = self.transactions[id];
         for (position, operation) in operations.iter().enumerate() {
             if operation.function == MicroFunction::Read {
                 continue;
             }
+
             let key = self.key_ids[first + position];
             let version = self.versions.intern(key, &operation.value) as usize;
             if version < self.writers.len() {
                 let other = &self.transactions[self.writers[version] as usize];
-                let (index, other) = (self.transactions[id].index, other.index);
+                let other = other.index;
                 return Err(Malformed {
-                    index,
+                    index: self.transactions[id].index,
                     message: format!(
                         "{} is written to {} here and by the transaction of index {other}; \
-                     write unique values, so that each read shows its writer",
+                         write unique values, so that each read shows its writer",
                         operation.value, operation.key
                     ),
                 });
             }
+
             self.writers.push(id as u32);
         }
         Ok(())
@@ -287,17 +296,19 @@ impl<'a> TransactionTable<'a> {
             if transaction.status != status {
                 continue;
             }
-            let range = transaction.first_operation
-                ..transaction.first_operation + transaction.operations.len();
+
+            // Sort the operations by key, and then by position.
+            let key_ids =
+                &self.key_ids[transaction.first_operation..][..transaction.operations.len()];
             by_key.clear();
-            by_key.extend(
-                self.key_ids[range].iter().zip(0..).map(|(&key, position)| (key, position)),
-            );
+            by_key.extend(key_ids.iter().copied().zip(0..));
             by_key.sort_unstable();
-            for group in by_key.chunk_by(|a, b| a.0 == b.0) {
+
+            for group in by_key.chunk_by(|(key, _), (next_key, _)| key == next_key) {
+                let (key, _) = group[0];
                 positions.clear();
                 positions.extend(group.iter().map(|(_, position)| position));
-                visit(Access { transaction: id as u32, key: group[0].0, positions: &positions });
+                visit(Access { transaction: id as u32, key, positions: &positions });
             }
         }
     }

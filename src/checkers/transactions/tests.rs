@@ -55,18 +55,25 @@ pub(super) fn history(lines: &str) -> Vec<TransactionEvent> {
 /// outcome. The indices of n transactions are n, n + 1 and so on.
 pub(super) fn concurrent(lines: &str) -> Vec<TransactionEvent> {
     let lines: Vec<&str> = lines.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let event = |phase: Option<Phase>, process: usize, line: &str| {
-        let (end, text) = match (line.strip_prefix("fail:"), line.strip_prefix("info:")) {
+    let mut invocations = Vec::new();
+    let mut completions = Vec::new();
+    for (process, line) in (0..).zip(&lines) {
+        let (outcome, text) = match (line.strip_prefix("fail:"), line.strip_prefix("info:")) {
             (Some(text), _) => (Phase::Fail, text),
             (_, Some(text)) => (Phase::Info, text),
-            _ => (Phase::Ok, line),
+            _ => (Phase::Ok, *line),
         };
-        let index = if phase.is_some() { process } else { process + lines.len() } as u64;
-        let (phase, process) = (phase.unwrap_or(end), process as u64);
-        TransactionEvent { index, process, client: None, phase, operations: operations(text) }
-    };
-    let invoked = lines.iter().enumerate().map(|(n, line)| event(Some(Phase::Invoke), n, line));
-    invoked.chain(lines.iter().enumerate().map(|(n, line)| event(None, n, line))).collect()
+        let event = |index, phase| TransactionEvent {
+            index,
+            process,
+            client: None,
+            phase,
+            operations: operations(text),
+        };
+        invocations.push(event(process, Phase::Invoke));
+        completions.push(event(process + lines.len() as u64, outcome));
+    }
+    [invocations, completions].concat()
 }
 
 fn verdict(history: &[TransactionEvent], workload: DataType, level: &str) -> TransactionsVerdict {
@@ -96,9 +103,9 @@ fn names(history: &[TransactionEvent], workload: DataType, level: &str) -> Vec<&
 }
 
 /// Checks that a level forbids exactly these anomalies of concurrent transactions on lists, and
-/// that a weaker level allows them.
+/// that the level `weaker` allows them. An empty `weaker` skips the second check.
 #[track_caller]
-fn lists(lines: &str, level: &str, expected: &[&str], weaker: &str) {
+fn assert_lists(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     let history = concurrent(lines);
     assert_eq!(names(&history, DataType::ListAppend, level), expected);
     if !weaker.is_empty() {
@@ -106,8 +113,9 @@ fn lists(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     }
 }
 
+/// Like [`assert_lists`], for registers.
 #[track_caller]
-fn registers(lines: &str, level: &str, expected: &[&str], weaker: &str) {
+fn assert_registers(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     let history = concurrent(lines);
     assert_eq!(names(&history, DataType::RwRegister, level), expected);
     if !weaker.is_empty() {
@@ -117,31 +125,42 @@ fn registers(lines: &str, level: &str, expected: &[&str], weaker: &str) {
 
 #[test]
 fn cycles_of_writes_are_g0() {
-    lists("a x 1; a y 1\n a x 2; a y 2\n r x [1,2]; r y [2,1]", "read-uncommitted", &["G0"], "");
-    lists("a x 1; a y 1\n a x 2; a y 2\n r x [1,2]; r y [1,2]", "strict-serializable", &[], "");
+    assert_lists(
+        "a x 1; a y 1\n a x 2; a y 2\n r x [1,2]; r y [2,1]",
+        "read-uncommitted",
+        &["G0"],
+        "",
+    );
+    assert_lists(
+        "a x 1; a y 1\n a x 2; a y 2\n r x [1,2]; r y [1,2]",
+        "strict-serializable",
+        &[],
+        "",
+    );
 }
 
 #[test]
 fn appends_that_were_never_read_come_last() {
     // T5 appends to y before T6, and T6's append to x was read without T5's.
     let lines = "a x 1; a y 1\n a x 2; a y 2\n r x [2]\n r y [1,2]";
-    lists(lines, "read-uncommitted", &["G0"], "");
+    assert_lists(lines, "read-uncommitted", &["G0"], "");
 }
 
 #[test]
 fn cycles_of_information_flow_are_g1c() {
     let lines = "a x 1; r y [1]\n a y 1; r x [1]";
-    lists(lines, "read-committed", &["G1c"], "read-uncommitted");
-    registers("w x 1; r y 1\n w y 1; r x 1", "read-committed", &["G1c"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["G1c"], "read-uncommitted");
+    assert_registers("w x 1; r y 1\n w y 1; r x 1", "read-committed", &["G1c"], "read-uncommitted");
 }
 
 #[test]
 fn aborted_reads_are_g1a() {
-    lists("fail: a x 1\n r x [1]", "read-committed", &["G1a"], "read-uncommitted");
-    registers("fail: w x 1\n r x 1", "read-committed", &["G1a"], "read-uncommitted");
+    assert_lists("fail: a x 1\n r x [1]", "read-committed", &["G1a"], "read-uncommitted");
+    assert_registers("fail: w x 1\n r x 1", "read-committed", &["G1a"], "read-uncommitted");
+
     // Its outcome is unknown, but since it was read, it took effect.
-    lists("info: a x 1\n r x [1]", "strict-serializable", &[], "");
-    registers("info: w x 1\n r x 1", "strict-serializable", &[], "");
+    assert_lists("info: a x 1\n r x [1]", "strict-serializable", &[], "");
+    assert_registers("info: w x 1\n r x 1", "strict-serializable", &[], "");
 }
 
 #[test]
@@ -161,36 +180,41 @@ fn each_aborted_element_is_reported_once() {
 #[test]
 fn intermediate_reads_are_g1b() {
     let lines = "a x 1; a x 2\n r x [1]\n r x [1,2]";
-    lists(lines, "read-committed", &["G1b"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["G1b"], "read-uncommitted");
+
     // Also with another operation between the two.
     let lines = "a x 1; a y 1; a x 2\n r x [1]\n r x [1,2]";
-    lists(lines, "read-committed", &["G1b"], "read-uncommitted");
-    lists("a x 1; r x [1]; a x 2\n r x [1,2]", "strict-serializable", &[], "");
-    registers("w x 1; w x 2\n r x 1", "read-committed", &["G1b"], "read-uncommitted");
-    registers("w x 1; r x 1; w x 2\n r x 2", "strict-serializable", &[], "");
+    assert_lists(lines, "read-committed", &["G1b"], "read-uncommitted");
+    assert_lists("a x 1; r x [1]; a x 2\n r x [1,2]", "strict-serializable", &[], "");
+    assert_registers("w x 1; w x 2\n r x 1", "read-committed", &["G1b"], "read-uncommitted");
+    assert_registers("w x 1; r x 1; w x 2\n r x 2", "strict-serializable", &[], "");
 }
 
 #[test]
 fn updates_of_aborted_writes_are_dirty() {
     let lines = "fail: a x 1\n a x 2\n r x [1,2]";
-    lists(lines, "read-committed", &["G1a", "dirty-update"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["G1a", "dirty-update"], "read-uncommitted");
+
     // With a write of unknown outcome between them.
     let lines = "fail: a x 1\n info: a x 2\n a x 3\n r x [1,2,3]";
-    lists(lines, "read-committed", &["G1a", "dirty-update"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["G1a", "dirty-update"], "read-uncommitted");
+
     // The aborted element came last, so nothing builds on it.
-    lists("fail: a x 1\n a x 2\n r x [2,1]", "read-committed", &["G1a"], "read-uncommitted");
+    assert_lists("fail: a x 1\n a x 2\n r x [2,1]", "read-committed", &["G1a"], "read-uncommitted");
 }
 
 #[test]
 fn read_skew_is_g_single() {
     let lines = "r x nil; r y [1]\n a x 1; a y 1";
-    lists(lines, "snapshot-isolation", &["G-single"], "read-committed");
-    lists(lines, "repeatable-read", &["G-single"], "cursor-stability");
+    assert_lists(lines, "snapshot-isolation", &["G-single"], "read-committed");
+    assert_lists(lines, "repeatable-read", &["G-single"], "cursor-stability");
+
     let lines = "r x nil; r y 1\n w x 1; w y 1";
-    registers(lines, "snapshot-isolation", &["G-single"], "read-committed");
+    assert_registers(lines, "snapshot-isolation", &["G-single"], "read-committed");
+
     // The outcome of the writes is unknown, but one of them was read.
     let lines = "r x nil; r y 1\n info: w x 1; w y 1";
-    registers(lines, "snapshot-isolation", &["G-single"], "read-committed");
+    assert_registers(lines, "snapshot-isolation", &["G-single"], "read-committed");
 }
 
 #[test]
@@ -225,6 +249,7 @@ fn reasons_mention_appends_that_were_never_read() {
              unless that append is lost, it came later",
         ]
     );
+
     let history = concurrent("r x nil; a y 1\n r y nil; a x 1");
     let found = anomalies(&history, DataType::ListAppend, "serializable");
     assert_eq!(
@@ -254,34 +279,39 @@ fn reasons_of_registers_name_both_versions() {
 #[test]
 fn write_skew_is_g2_item() {
     let lines = "r x nil; a y 1\n r y nil; a x 1";
-    lists(lines, "serializable", &["G2-item"], "strong-snapshot-isolation");
-    lists(lines, "repeatable-read", &["G2-item"], "snapshot-isolation");
+    assert_lists(lines, "serializable", &["G2-item"], "strong-snapshot-isolation");
+    assert_lists(lines, "repeatable-read", &["G2-item"], "snapshot-isolation");
+
     let lines = "r x nil; w y 1\n r y nil; w x 1";
-    registers(lines, "serializable", &["G2-item"], "strong-snapshot-isolation");
+    assert_registers(lines, "serializable", &["G2-item"], "strong-snapshot-isolation");
 }
 
 #[test]
 fn a_long_fork_is_g_nonadjacent() {
     let lines = "a x 1\n a y 1\n r x [1]; r y nil\n r x nil; r y [1]";
-    lists(lines, "snapshot-isolation", &["G-nonadjacent"], "read-committed");
-    lists(lines, "serializable", &["G-nonadjacent"], "read-committed");
+    assert_lists(lines, "snapshot-isolation", &["G-nonadjacent"], "read-committed");
+    assert_lists(lines, "serializable", &["G-nonadjacent"], "read-committed");
+
     let lines = "w x 1\n w y 1\n r x 1; r y nil\n r x nil; r y 1";
-    registers(lines, "snapshot-isolation", &["G-nonadjacent"], "read-committed");
+    assert_registers(lines, "snapshot-isolation", &["G-nonadjacent"], "read-committed");
 }
 
 #[test]
 fn two_updates_of_one_version_are_a_lost_update() {
     let lines = "r x nil; a x 1\n r x nil; a x 2\n r x [1,2]";
-    lists(lines, "snapshot-isolation", &["G-single", "lost-update"], "read-committed");
+    assert_lists(lines, "snapshot-isolation", &["G-single", "lost-update"], "read-committed");
+
     // Without the last read the order of the updates is unknown, but one of them was lost.
     let lines = "r x nil; a x 1\n r x nil; a x 2";
-    lists(lines, "snapshot-isolation", &["lost-update"], "read-committed");
+    assert_lists(lines, "snapshot-isolation", &["lost-update"], "read-committed");
+
     let lines = "r x nil; w x 1\n r x nil; w x 2";
-    registers(lines, "snapshot-isolation", &["lost-update"], "read-committed");
+    assert_registers(lines, "snapshot-isolation", &["lost-update"], "read-committed");
+
     // A transaction that writes before it reads, or only reads, has not updated its reads.
-    lists("a x 1; r x [1]\n r x [1]; a x 2\n r x [1,2]", "strict-serializable", &[], "");
-    lists("r x nil\n r x nil; a x 1\n r x [1]", "strict-serializable", &[], "");
-    registers("r x nil\n r x nil; w x 1", "strict-serializable", &[], "");
+    assert_lists("a x 1; r x [1]\n r x [1]; a x 2\n r x [1,2]", "strict-serializable", &[], "");
+    assert_lists("r x nil\n r x nil; a x 1\n r x [1]", "strict-serializable", &[], "");
+    assert_registers("r x nil\n r x nil; w x 1", "strict-serializable", &[], "");
 }
 
 #[test]
@@ -294,10 +324,11 @@ fn lost_updates_are_found_for_each_key() {
             found.iter().map(|anomaly| (anomaly.name, &anomaly.operations[..])).collect();
         assert_eq!(found, [("lost-update", &[2, 3][..]), ("lost-update", &[2, 3])]);
     }
+
     // Also if the lists contradict each other later.
     let lines = "r x nil; a x 1\n r x nil; a x 2\n a x 3\n r x [1,3]\n r x [3,1]";
     let expected = ["incompatible-order", "lost-update"];
-    lists(lines, "snapshot-isolation", &expected, "read-uncommitted");
+    assert_lists(lines, "snapshot-isolation", &expected, "read-uncommitted");
 }
 
 #[test]
@@ -309,6 +340,7 @@ fn a_transaction_that_writes_a_register_twice_does_not_precede_itself() {
     let completed: Vec<String> = lines.iter().map(|line| line.replace("invoke", "ok")).collect();
     lines.push("9 invoke r x nil\n 9 ok r x nil\n 9 invoke r x 6\n 9 ok r x 6".into());
     let history = history(&[lines, completed].concat().join("\n"));
+
     let found = |level| names(&history, DataType::RwRegister, level);
     assert_eq!(found("strong-session-snapshot-isolation"), ["G1b", "lost-update"]);
     assert_eq!(found("strong-session-serializable"), ["G1b", "G2-item", "lost-update"]);
@@ -329,41 +361,44 @@ fn a_transaction_that_contradicts_itself_is_internal() {
         let found = names(&history, DataType::ListAppend, "repeatable-read");
         assert!(!found.contains(&"internal"), "{lines}: {found:?}");
     }
+
     let lines = "r x [1]; a x 2; a x 3; r x [1,2,3]; a x 4; r x [1,2,3,4]\n a x 1";
-    lists(lines, "strict-serializable", &[], "");
-    registers("w x 1; r x 2\n w x 2", "snapshot-isolation", &["internal"], "");
-    registers("w x 1; w x 2; r x 1", "serializable", &["internal"], "");
-    registers("w x 1; w x 2; r x 2; w x 3; r x 3", "serializable", &[], "");
+    assert_lists(lines, "strict-serializable", &[], "");
+    assert_registers("w x 1; r x 2\n w x 2", "snapshot-isolation", &["internal"], "");
+    assert_registers("w x 1; w x 2; r x 1", "serializable", &["internal"], "");
+    assert_registers("w x 1; w x 2; r x 2; w x 3; r x 3", "serializable", &[], "");
 }
 
 #[test]
 fn a_read_of_a_later_write_of_the_same_transaction_is_a_future_read() {
-    lists("r x [1]; a x 1", "read-committed", &["future-read"], "read-uncommitted");
-    registers("r x 1; w x 1", "read-committed", &["future-read"], "read-uncommitted");
+    assert_lists("r x [1]; a x 1", "read-committed", &["future-read"], "read-uncommitted");
+    assert_registers("r x 1; w x 1", "read-committed", &["future-read"], "read-uncommitted");
 }
 
 #[test]
 fn elements_without_a_writer_are_garbage() {
-    lists("r x [7]", "read-uncommitted", &["garbage-read"], "");
-    lists("a x 1\n r x [7,1]", "read-uncommitted", &["garbage-read"], "");
-    registers("r x 7", "read-uncommitted", &["garbage-read"], "");
+    assert_lists("r x [7]", "read-uncommitted", &["garbage-read"], "");
+    assert_lists("a x 1\n r x [7,1]", "read-uncommitted", &["garbage-read"], "");
+    assert_registers("r x 7", "read-uncommitted", &["garbage-read"], "");
 }
 
 #[test]
 fn repeated_elements_are_duplicates() {
-    lists("a x 1\n r x [1,1]", "read-uncommitted", &["duplicate-elements"], "");
+    assert_lists("a x 1\n r x [1,1]", "read-uncommitted", &["duplicate-elements"], "");
+
     // Also in a list that contradicts another one.
     let lines = "a x 1\n a x 2\n a x 3\n r x [1,2,3]\n r x [2,2]";
-    lists(lines, "read-committed", &["duplicate-elements", "incompatible-order"], "");
+    assert_lists(lines, "read-committed", &["duplicate-elements", "incompatible-order"], "");
 }
 
 #[test]
 fn lists_that_contradict_each_other_have_an_incompatible_order() {
     let lines = "a x 1\n a x 2\n r x [1,2]\n r x [2]";
-    lists(lines, "read-committed", &["incompatible-order"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["incompatible-order"], "read-uncommitted");
+
     // Aborted elements of such a key are still reported.
     let lines = "fail: a x 1\n a x 2\n a x 3\n r x [2,3]\n r x [1]";
-    lists(lines, "read-committed", &["G1a", "incompatible-order"], "read-uncommitted");
+    assert_lists(lines, "read-committed", &["G1a", "incompatible-order"], "read-uncommitted");
 }
 
 #[test]
@@ -380,6 +415,7 @@ fn process_order_counts_from_the_strong_session_levels_on() {
     assert_eq!(found("strong-session-snapshot-isolation"), ["G-single-process"]);
     assert_eq!(found("strong-session-read-committed"), [""; 0]);
     assert_eq!(found("strict-serializable"), ["G-single-process"]);
+
     let found = anomalies(&history, DataType::ListAppend, "strong-session-serializable");
     let reason = "T1 -> T3: process 0 executed T1 first";
     assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
@@ -396,9 +432,11 @@ fn real_time_counts_from_the_strong_levels_on() {
     assert_eq!(found("strict-serializable"), ["G-single-realtime"]);
     assert_eq!(found("strong-snapshot-isolation"), ["G-single-realtime"]);
     assert_eq!(found("strong-read-committed"), [""; 0]);
+
     let found = anomalies(&history(stale), DataType::ListAppend, "strict-serializable");
     let reason = "T1 -> T3: T1 completed before T3 was invoked";
     assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
+
     // Without a violation while the write is pending.
     let concurrent = "0 invoke a x 1
                       1 invoke r x nil
@@ -415,6 +453,7 @@ fn real_time_order_reaches_over_other_transactions() {
         .collect();
     let others = others.concat();
     let lines = format!("0 invoke a x 1\n 0 ok a x 1\n {others} 20 invoke r x nil\n 20 ok r x nil");
+
     let found = anomalies(&history(&lines), DataType::ListAppend, "strict-serializable");
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].name, &found[0].operations[..]), ("G-single-realtime", &[41, 1][..]));
@@ -431,9 +470,11 @@ fn writes_against_an_order_are_g0_with_the_name_of_that_order() {
     let found = |level| names(&history(lines), DataType::ListAppend, level);
     assert_eq!(found("strong-read-uncommitted"), ["G0-realtime"]);
     assert_eq!(found("serializable"), [""; 0]);
+
     let one_process = lines.replace("1 invoke a", "0 invoke a").replace("1 ok a", "0 ok a");
     let found = |level| names(&history(&one_process), DataType::ListAppend, level);
     assert_eq!(found("strong-session-read-uncommitted"), ["G0-process"]);
+
     // Reads against the order of a process matter from read committed on.
     let lines = "0 invoke r x [1]
                  0 ok r x [1]
@@ -466,6 +507,7 @@ fn unknown_transactions_may_take_effect_later_or_never() {
                 "{lines}"
             );
         }
+
         // But not before their invocation.
         let lines =
             format!("0 invoke {written}\n 0 ok {written}\n 0 invoke {write}\n 0 info {write}");
@@ -481,6 +523,7 @@ fn a_history_may_end_while_transactions_are_open() {
         verdict(&history(lines), DataType::ListAppend, "strict-serializable"),
         TransactionsVerdict::Ok
     );
+
     // Results in invocations mean nothing.
     let lines = "0 invoke r x 7\n 1 invoke r x nil\n 1 ok r x nil";
     assert_eq!(
@@ -518,6 +561,7 @@ fn the_level_determines_the_order_of_register_versions() {
     assert_eq!(found("strong-session-serializable"), [""; 0]);
     // Below snapshot isolation, reads may be stale.
     assert_eq!(found("strong-read-committed"), [""; 0]);
+
     let one_process = stale.replace("1 invoke", "0 invoke").replace("1 ok", "0 ok");
     let one_process = one_process.replace("2 invoke", "0 invoke").replace("2 ok", "0 ok");
     let found = |level| names(&history(&one_process), DataType::RwRegister, level);
@@ -543,6 +587,7 @@ fn reads_reveal_the_order_of_register_versions() {
     assert_eq!(found("strong-session-snapshot-isolation"), ["cyclic-versions"]);
     assert_eq!(found("strong-read-committed"), [""; 0]);
     assert_eq!(found("serializable"), [""; 0]);
+
     let found = anomalies(&history(lines), DataType::RwRegister, "strict-serializable");
     assert_eq!(found[0].message, "the versions 1, 2 of \"x\" come before each other");
 }
@@ -550,7 +595,7 @@ fn reads_reveal_the_order_of_register_versions() {
 #[test]
 fn register_updates_that_replace_each_other_are_cyclic() {
     let lines = "r x 1; w x 2\n r x 2; w x 1";
-    registers(lines, "read-committed", &["G1c", "cyclic-versions"], "");
+    assert_registers(lines, "read-committed", &["G1c", "cyclic-versions"], "");
 }
 
 #[test]
@@ -593,10 +638,11 @@ fn malformed_histories_are_rejected_with_an_explanation() {
             "index 0: 1 is written to \"x\" here and by the transaction of index 0",
         ),
     ];
+
     let level = Consistency::named("serializable").expect("the level is known");
-    for (lines, workload, says) in cases {
+    for (lines, workload, expected) in cases {
         let malformed = check(&history(lines), workload, level).expect_err("it is malformed");
-        assert!(malformed.to_string().starts_with(says), "{malformed}");
+        assert!(malformed.to_string().starts_with(expected), "{malformed}");
     }
 }
 
@@ -605,6 +651,7 @@ fn long_lists_and_transactions_are_shortened() {
     let writes: Vec<String> = (0..20).map(|element| format!("a x {element}")).collect();
     let elements: Vec<String> = (0..20).map(|element| element.to_string()).collect();
     let lines = format!("fail: {}\n r x [{}]", writes.join("; "), elements.join(","));
+
     let verdict = verdict(&concurrent(&lines), DataType::ListAppend, "read-committed");
     let TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }) = verdict else {
         panic!("{verdict:?}")
@@ -630,8 +677,9 @@ fn blind_writes_without_a_possible_order_are_found_through_other_keys() {
     // The later one of the first two transactions wrote both keys.
     let fractured = "w a 1; w b 1\n w a 2; w b 2\n r a 1; r b 2";
     for level in ["snapshot-isolation", "repeatable-read", "serializable", "strict-serializable"] {
-        registers(fractured, level, &["G-single"], "read-committed");
+        assert_registers(fractured, level, &["G-single"], "read-committed");
     }
+
     let report = report(fractured, "serializable");
     for part in [
         r#"neither "b" = 1 nor "b" = 2 can be the older version"#,
@@ -642,15 +690,17 @@ fn blind_writes_without_a_possible_order_are_found_through_other_keys() {
     ] {
         assert!(report.contains(part), "{part}: {report}");
     }
+
     // Either may have come last if no transaction saw a mixture.
-    registers("w a 1; w b 1\n w a 2; w b 2\n r a 1; r b 1", "strict-serializable", &[], "");
+    assert_registers("w a 1; w b 1\n w a 2; w b 2\n r a 1; r b 1", "strict-serializable", &[], "");
 }
 
 #[test]
 fn the_order_of_one_pair_may_determine_that_of_another() {
     // T5 read c from T4, so its b = 2 is newer than 1. T6 read b = 1, so its a = 3 is older than 2.
     let lines = "w b 1; w c 1; w a 1\n r c 1; w b 2; w a 2\n r b 1; w a 3; r d 1\n r a 3; w d 1";
-    registers(lines, "serializable", &["G1c"], "read-uncommitted");
+    assert_registers(lines, "serializable", &["G1c"], "read-uncommitted");
+
     let lines = "w b 1; w c 1\n r c 1; w b 2; w a 2\n r b 1; w a 3";
-    registers(lines, "snapshot-isolation", &[], "");
+    assert_registers(lines, "snapshot-isolation", &[], "");
 }

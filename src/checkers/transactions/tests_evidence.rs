@@ -21,6 +21,7 @@ fn read_uncommitted_orders_registers_by_the_committed_versions_that_writers_read
         let found = anomalies(&concurrent(lines), RwRegister, "read-uncommitted");
         found.iter().map(|anomaly| anomaly.name).collect()
     };
+
     assert_eq!(found("w x 1; r y 1; w y 2\n w y 1; r x 1; w x 2"), ["G0"]);
     assert_eq!(found("r x 2; w x 1\n r x 1; w x 2"), ["cyclic-versions"]);
     // The version 2 of x may be older than 3.
@@ -36,6 +37,7 @@ fn reads_of_uncommitted_transactions_are_not_shown() {
         found[0].evidence,
         ["T2 of process 0, aborted: append \"x\" 1, r \"y\" ?", "T3 of process 1: r \"x\" [1]"]
     );
+
     let history = concurrent("info: w x 1; w x 2; r y nil\n r x 1");
     let found = anomalies(&history, RwRegister, "read-committed");
     assert_eq!(
@@ -52,9 +54,11 @@ fn twelve_operations_and_elements_are_shown() {
         let lines = format!("fail: {}\n r x [{}]", appends.join("; "), elements.join(","));
         anomalies(&concurrent(&lines), ListAppend, "read-committed").swap_remove(0).evidence
     };
+
     let all = found(12);
     assert!(all[0].ends_with("append \"x\" 11, append \"x\" 12"), "{}", all[0]);
     assert!(all[1].ends_with("r \"x\" [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]"), "{}", all[1]);
+
     let cut = found(13);
     assert!(cut[0].ends_with("append \"x\" 11, append \"x\" 12, ..."), "{}", cut[0]);
     assert!(cut[1].ends_with("[..., 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]"), "{}", cut[1]);
@@ -109,8 +113,10 @@ fn a_transaction_with_cyclic_versions_is_named_once() {
                  1 ok r x 2
                  1 invoke r x 1
                  1 ok r x 1";
+
     let found = anomalies(&history(lines), RwRegister, "strict-serializable");
-    let cyclic: Vec<&Anomaly> = found.iter().filter(|a| a.name == "cyclic-versions").collect();
+    let cyclic: Vec<&Anomaly> =
+        found.iter().filter(|anomaly| anomaly.name == "cyclic-versions").collect();
     assert_eq!(cyclic.len(), 1);
     assert_eq!(cyclic[0].operations, [0]);
 }
@@ -127,6 +133,7 @@ fn write_dependencies_of_registers_name_both_versions() {
                  0 ok w z 9
                  1 ok w x 1; r z 9; r y 2
                  3 ok w x 2; w z 10; w y 2";
+
     let found = anomalies(&history(lines), RwRegister, "strong-read-committed");
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, "G1c");

@@ -62,13 +62,17 @@ impl TransactionChecker {
         if has_writes { DataType::RwRegister } else { DataType::ListAppend }
     }
 
-    /// Returns whether the registers begin with 0.
+    /// Replaces 0 by nil if the registers begin with 0, and returns whether they do.
     fn replace_initial_zeros(&mut self) -> bool {
         let begin_with_zero =
             registers_begin_with_zero(self.history.iter().flat_map(|event| &event.operations));
         if begin_with_zero {
             let operations = self.history.iter_mut().flat_map(|event| &mut event.operations);
-            operations.filter(|it| it.value == Value::Int(0)).for_each(|it| it.value = Value::Nil);
+            for operation in operations {
+                if operation.value == Value::Int(0) {
+                    operation.value = Value::Nil;
+                }
+            }
         }
         begin_with_zero
     }
@@ -91,18 +95,21 @@ impl TransactionChecker {
             Ok(TransactionsVerdict::Violation(found)) => found.counts.contains_key(&anomaly.name),
             _ => false,
         };
+
         let mut last = anomaly.operations.iter().max().map_or(0, |&index| index as usize);
         if !proves(last) {
             let longer: Vec<usize> = (last + 1..self.history.len() - 1).collect();
             last += 1 + longer.partition_point(|&last| !proves(last));
         }
-        self.requests[last].0
+        let (at, _) = self.requests[last];
+        at
     }
 
     fn add(&mut self, event: &HistoryEvent, index: u64) -> Result<(), Violation> {
         if event.operation.function != TRANSACTION {
             return Ok(());
         }
+
         let value = &event.operation.value;
         let operations = match event.phase {
             // The invocation contains the operations, and there are no results.
@@ -114,8 +121,14 @@ impl TransactionChecker {
                     .about(event.request)
             })?,
         };
-        let (process, client, phase) = (event.process, Some(event.client), event.phase);
-        self.history.push(TransactionEvent { index, process, client, phase, operations });
+
+        self.history.push(TransactionEvent {
+            index,
+            process: event.process,
+            client: Some(event.client),
+            phase: event.phase,
+            operations,
+        });
         self.requests.push((event.at, event.request));
         Ok(())
     }
@@ -134,6 +147,7 @@ pub fn simplest_anomaly(
             return Verdict::Unknown(malformed.message.to_string());
         }
     }
+
     checker.replace_initial_zeros();
     checker.simplest()
 }
@@ -143,36 +157,36 @@ pub fn simplest_anomaly(
 /// accepts that.
 #[must_use]
 pub fn registers_begin_with_zero<'a>(operations: impl Iterator<Item = &'a MicroOperation>) -> bool {
-    let (mut is_read, mut has_registers) = (false, false);
+    let mut is_zero_read = false;
+    let mut has_registers = false;
     for MicroOperation { function, value, .. } in operations {
         match (function, value) {
             (MicroFunction::Write, Value::Int(0)) => return false,
             (MicroFunction::Write, _) => has_registers = true,
-            (MicroFunction::Read, Value::Int(0)) => is_read = true,
+            (MicroFunction::Read, Value::Int(0)) => is_zero_read = true,
             _ => {}
         }
     }
-    is_read && has_registers
+    is_zero_read && has_registers
 }
 
 /// The operations in a value, if it has the form of a transaction.
 #[must_use]
 pub fn parse_operations(value: &Value) -> Option<Vec<MicroOperation>> {
     let Value::List(operations) = value else { return None };
-    operations
-        .iter()
-        .map(|operation| {
-            let Value::List(parts) = operation else { return None };
-            let [Value::Text(function), key, value] = &**parts else { return None };
-            let function = match &**function {
-                "r" => MicroFunction::Read,
-                "append" => MicroFunction::Append,
-                "w" => MicroFunction::Write,
-                _ => return None,
-            };
-            Some(MicroOperation { function, key: key.clone(), value: value.clone() })
-        })
-        .collect()
+    operations.iter().map(parse_operation).collect()
+}
+
+fn parse_operation(operation: &Value) -> Option<MicroOperation> {
+    let Value::List(parts) = operation else { return None };
+    let [Value::Text(function), key, value] = &**parts else { return None };
+    let function = match &**function {
+        "r" => MicroFunction::Read,
+        "append" => MicroFunction::Append,
+        "w" => MicroFunction::Write,
+        _ => return None,
+    };
+    Some(MicroOperation { function, key: key.clone(), value: value.clone() })
 }
 
 impl Checker for TransactionChecker {
@@ -194,20 +208,26 @@ impl Checker for TransactionChecker {
 
     fn finish(&mut self, _: Instant) -> Verdict {
         let begin_with_zero = self.replace_initial_zeros();
-        let (mut verdict, workload) = (self.simplest(), self.workload());
+        let mut verdict = self.simplest();
+
+        let workload = self.workload();
         let is_violated = |part: &[TransactionEvent]| {
             check(part, workload, self.consistency).is_ok_and(|verdict| verdict.is_violation())
         };
         if verdict.is_violation() && self.losses.shorten(&mut self.history, is_violated) {
             verdict = self.simplest();
         }
+
         verdict.map(|anomaly| {
             let violation = Violation::new(self.proved_at(&anomaly), anomaly.summary());
             let Anomaly { message, evidence, operations, .. } = anomaly;
             let note = begin_with_zero.then(|| INITIAL_ZERO.to_owned());
             let violation =
                 violation.because_all(evidence.into_iter().chain([message]).chain(note));
-            let requests = operations.iter().map(|&index| self.requests[index as usize].1);
+            let requests = operations.iter().map(|&index| {
+                let (_, request) = self.requests[index as usize];
+                request
+            });
             requests.fold(violation, Violation::about)
         })
     }
@@ -223,7 +243,7 @@ mod tests {
 
     /// The verdict on transactions of a run: process, invocation and completion.
     fn verdict(transactions: &[(u64, &str, &str)]) -> Verdict {
-        let form = |text: &str| {
+        let to_value = |text: &str| {
             Value::list(parsed(text).into_iter().map(|operation| {
                 let function = match operation.function {
                     MicroFunction::Read => "r",
@@ -233,16 +253,19 @@ mod tests {
                 Value::list([Value::from(function), operation.key, operation.value])
             }))
         };
+
         let mut script = Script::new();
-        for (process, asked, got) in transactions {
-            script = script.invoke(*process, Operation::new(TRANSACTION, Value::Nil, form(asked)));
-            script = match *got {
+        for (process, invocation, completion) in transactions {
+            script = script
+                .invoke(*process, Operation::new(TRANSACTION, Value::Nil, to_value(invocation)));
+            script = match *completion {
                 "fail" => script.fail(*process),
                 "info" => script.info(*process),
-                _ => script.ok(*process, form(got)),
+                _ => script.ok(*process, to_value(completion)),
             };
         }
         script = script.invoke(9, Operation::new("read", 1, Value::Nil)).ok(9, 7);
+
         let level = Consistency::named("strict-serializable").expect("the level is known");
         let mut checker = TransactionChecker::new(level);
         for event in script.events() {
@@ -262,17 +285,22 @@ mod tests {
     fn a_run_is_checked_by_its_own_history() {
         let good = [(0, "a x 1", "a x 1"), (1, "r x nil", "r x [1]")];
         assert_eq!(verdict(&good), Verdict::Ok);
+
         let stale = verdict(&[(0, "a x 1", "a x 1"), (1, "r x nil; r y nil", "r x nil; r y nil")]);
         assert_violation(&stale, "misses a write that precedes it (G-single-realtime)");
         let Verdict::Violation(violation) = stale else { unreachable!("it was one") };
         assert_eq!(violation.at, Instant::from_nanos(3_000_000));
+
         assert_violation(&verdict(&[(0, "a x 1", "fail"), (1, "r x nil", "r x [1]")]), "aborted");
         let unknown = [(0, "a x 1", "info"), (1, "r x nil", "r x [1]")];
         assert_eq!(verdict(&unknown), Verdict::Ok);
+
         assert_unknown(&verdict(&[(0, "a x 1", "a x 1")]), "no read was committed");
         assert_unknown(&verdict(&[(0, "r x nil", "r x 7")]), "not a list");
+
         let stale = [(0, "w x 1", "w x 1"), (1, "r x nil", "r x nil")];
         assert_violation(&verdict(&stale), "versions 1, nil of \"x\"");
+
         let mut checker = TransactionChecker::new(&CONSISTENCIES[0]);
         let script = Script::new().invoke(0, Operation::new(TRANSACTION, Value::Nil, 7));
         let refused = checker.observe(&script.events()[0]).expect_err("7 is no transaction");
@@ -288,7 +316,8 @@ mod tests {
 
     #[test]
     fn zero_is_the_initial_value_unless_it_is_written() {
-        let (read, write) = ((0, "r x nil", "r x 0"), (1, "w x 1", "w x 1"));
+        let read = (0, "r x nil", "r x 0");
+        let write = (1, "w x 1", "w x 1");
         assert_eq!(verdict(&[read, write]), Verdict::Ok);
         assert_violation(&verdict(&[write, read]), "versions 1, nil");
         assert_eq!(verdict(&[write, (1, "w x 0", "w x 0"), read]), Verdict::Ok);
@@ -299,6 +328,7 @@ mod tests {
     fn an_anomaly_is_dated_at_the_read_that_shows_the_order_of_versions() {
         let stale = [(0, "w x 1", "w x 1"), (1, "r x nil", "r x nil"), (2, "w y 1", "w y 1")];
         assert_violation_at(&verdict(&stale), 3);
+
         let swapped = [
             (0, "a x 1", "a x 1"),
             (1, "a x 2", "a x 2"),

@@ -18,7 +18,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("strict-serializable", &["PL-SS", "strong-serializable"]),
 ];
 
-/// Models without a checker, after the strongest level that they imply.
+/// Models without a checker. Each row begins with the strongest level that its models imply.
 const UNCHECKED: &[(&str, &[&str])] = &[
     (
         "read-committed",
@@ -50,7 +50,8 @@ const UNCHECKED: &[(&str, &[&str])] = &[
     ("serializable", &["session-serializable"]),
 ];
 
-/// Models of single operations, after the level that gives transactions their guarantee.
+/// Models of single operations. Each row begins with the level that gives transactions their
+/// guarantee.
 const OF_SINGLE_OPERATIONS: &[(&str, &[&str])] = &[
     ("strict-serializable", &["linearizable"]),
     ("strong-session-serializable", &["sequential"]),
@@ -76,8 +77,10 @@ impl Consistency {
     pub fn of_model(name: &str) -> Result<Option<&'static Self>, String> {
         let is_named = |known: &str| known.eq_ignore_ascii_case(name);
         let level_in = |table: &[(&'static str, &[&str])]| {
-            table.iter().find(|(_, names)| names.iter().copied().any(is_named)).map(|row| row.0)
+            let (level, _) = table.iter().find(|(_, names)| names.iter().copied().any(is_named))?;
+            Some(*level)
         };
+
         if let Some(weaker) = level_in(UNCHECKED) {
             return Err(format!(
                 "elara cannot check `{name}`; use `{weaker}`, the nearest weaker model that it \
@@ -90,6 +93,7 @@ impl Consistency {
                  which implies it"
             ));
         }
+
         let synonym = level_in(SYNONYMS).and_then(Self::named);
         Ok(synonym.or_else(|| CONSISTENCIES.iter().find(|level| is_named(level.name))))
     }

@@ -22,26 +22,29 @@ pub(super) fn name(steps: &[Step]) -> &'static str {
 pub(in crate::transactions) fn common_name<'s>(
     cycles: impl Iterator<Item = &'s [Step]>,
 ) -> &'static str {
-    let indices = cycles.map(name_index);
-    let (kind, order) =
-        indices.fold((0, 0), |(kind, order), other| (kind.max(other.0), order.max(other.1)));
+    let mut kind = 0;
+    let mut order = 0;
+    for (cycle_kind, cycle_order) in cycles.map(name_index) {
+        kind = kind.max(cycle_kind);
+        order = order.max(cycle_order);
+    }
     NAMES[kind][order]
 }
 
-/// The position of a cycle's name in [`NAMES`].
+/// The row and the column of a cycle's name in [`NAMES`].
 fn name_index(steps: &[Step]) -> (usize, usize) {
     let count = |kind| steps.iter().filter(|step| step.kind == kind).count();
     let kind = match count(DependencyKind::ReadWrite) {
-        0 if count(DependencyKind::WriteRead) == 0 => 0,
-        0 => 1,
-        1 => 2,
-        _ if !has_adjacent(steps) => 3,
-        _ => 4,
+        0 if count(DependencyKind::WriteRead) == 0 => 0, // G0
+        0 => 1,                                          // G1c
+        1 => 2,                                          // G-single
+        _ if !has_adjacent(steps) => 3,                  // G-nonadjacent
+        _ => 4,                                          // G2-item
     };
     let order = match (count(DependencyKind::RealTime), count(DependencyKind::Process)) {
-        (0, 0) => 0,
-        (0, _) => 1,
-        _ => 2,
+        (0, 0) => 0, // no suffix
+        (0, _) => 1, // -process
+        _ => 2,      // -realtime
     };
     (kind, order)
 }

@@ -9,7 +9,7 @@ use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::DependencyKind;
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};
 
-/// An element is in a list more than once.
+/// Reports an element that is in a list more than once, if there is one.
 pub(super) fn duplicate_elements(
     read: Read<'_>,
     table: &TransactionTable<'_>,
@@ -18,8 +18,10 @@ pub(super) fn duplicate_elements(
     let mut sorted: Vec<&Value> = read.list.iter().collect();
     sorted.sort_unstable();
     let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) else { return };
+
     findings.add("duplicate-elements", table, &[read.transaction], || {
-        let (reader, key) = (table.name(read.transaction), table.key(read.key));
+        let reader = table.name(read.transaction);
+        let key = table.key(read.key);
         let list = format_list(read.list);
         format!(
             "{reader} read {key} = {list}, which contains {} twice, though it was appended once",
@@ -28,7 +30,7 @@ pub(super) fn duplicate_elements(
     });
 }
 
-/// Elements were rolled back or never appended. Each is reported once.
+/// Reports the elements of a list that were rolled back or never appended, each only once.
 pub(super) fn bad_elements(
     read: Read<'_>,
     table: &TransactionTable<'_>,
@@ -36,15 +38,17 @@ pub(super) fn bad_elements(
     reported: &mut SortedSet<(u32, Value)>,
 ) {
     for element in read.list {
-        let writer = table.versions.find(read.key, element).and_then(|v| table.writer(v));
-        let aborted = writer.filter(|&writer| table.status(writer) == Status::Aborted);
-        if (writer.is_some() && aborted.is_none()) || !reported.insert((read.key, element.clone()))
-        {
+        let writer =
+            table.versions.find(read.key, element).and_then(|version| table.writer(version));
+        let is_valid = writer.is_some_and(|writer| table.status(writer) != Status::Aborted);
+        if is_valid || !reported.insert((read.key, element.clone())) {
             continue;
         }
-        let (reader, key) = (table.name(read.transaction), table.key(read.key));
+
+        let reader = table.name(read.transaction);
+        let key = table.key(read.key);
         let list = format_list(read.list);
-        if let Some(writer) = aborted {
+        if let Some(writer) = writer {
             findings.add("G1a", table, &[writer, read.transaction], || {
                 let writer = table.name(writer);
                 format!(
@@ -59,7 +63,7 @@ pub(super) fn bad_elements(
     }
 }
 
-/// A transaction read an intermediate version of another one.
+/// Reports that a transaction read an intermediate version of another one.
 pub(super) fn intermediate_read(
     read: Read<'_>,
     writer: u32,
@@ -67,15 +71,17 @@ pub(super) fn intermediate_read(
     findings: &mut Findings,
 ) {
     findings.add("G1b", table, &[writer, read.transaction], || {
-        let (reader, writer) = (table.name(read.transaction), table.name(writer));
-        let (key, list) = (table.key(read.key), format_list(read.list));
+        let reader = table.name(read.transaction);
+        let writer = table.name(writer);
+        let key = table.key(read.key);
+        let list = format_list(read.list);
         format!(
             "{reader} read {key} = {list}, in the middle of {writer}, which appended more to it"
         )
     });
 }
 
-/// A transaction read an element that it appended only later.
+/// Reports that a transaction read an element that it appended only later.
 pub(super) fn future_read(
     access: Access<'_>,
     read: &[Value],
@@ -84,21 +90,26 @@ pub(super) fn future_read(
     findings: &mut Findings,
 ) {
     findings.add("future-read", table, &[access.transaction], || {
-        let (reader, key) = (table.name(access.transaction), table.key(access.key));
+        let reader = table.name(access.transaction);
+        let key = table.key(access.key);
         let list = format_list(read);
         format!("{reader} read {key} = {list} before it appended {element} itself")
     });
 }
 
-/// A transaction read a list that contradicts its earlier operations.
+/// Reports that a transaction read the list `found`, which contradicts its last read and its
+/// appends since then.
 pub(super) fn internal(
     access: Access<'_>,
-    (last_read, appended, found): (Option<&[Value]>, &[&Value], &[Value]),
+    last_read: Option<&[Value]>,
+    appended: &[&Value],
+    found: &[Value],
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) {
     findings.add("internal", table, &[access.transaction], || {
-        let (reader, key) = (table.name(access.transaction), table.key(access.key));
+        let reader = table.name(access.transaction);
+        let key = table.key(access.key);
         let elements: Vec<String> = appended.iter().map(ToString::to_string).collect();
         let elements = elements.join(", ");
         let expected = match last_read {
@@ -126,54 +137,58 @@ impl ListAppend<'_> {
         let witness = if kind == DependencyKind::ReadWrite { from } else { to };
         let transaction = &table.transactions[witness as usize];
         let keys = &table.key_ids[transaction.first_operation..];
+
         transaction.operations.iter().zip(keys).find_map(|(operation, &key)| {
             match (kind, operation.function) {
                 (DependencyKind::WriteWrite, MicroFunction::Append) => {
-                    self.explain_write_write(table, (from, to), key, &operation.value)
+                    self.explain_write_write(table, from, to, key, &operation.value)
                 }
                 (DependencyKind::WriteRead, MicroFunction::Read) => {
-                    let last = list(operation).last()?;
-                    let version = table.versions.find(key, last)?;
-                    (table.writer(version) == Some(from)).then(|| {
-                        let (reader, writer) = (table.name(to), table.name(from));
-                        let (key, list_text) = (table.key(key), format_list(list(operation)));
-                        format!(
-                            "{reader} read {key} = {list_text}, whose last element, {last}, \
-                            was appended by {writer}"
-                        )
-                    })
+                    explain_write_read(table, from, to, key, list(operation))
                 }
                 (DependencyKind::ReadWrite, MicroFunction::Read) => {
-                    self.explain_read_write(table, (from, to), key, list(operation))
+                    self.explain_read_write(table, from, to, key, list(operation))
                 }
                 _ => None,
             }
         })
     }
 
+    /// `to` appended `element`. Explains the dependency, if `from` wrote the previous version.
     fn explain_write_write(
         &self,
         table: &TransactionTable<'_>,
-        (from, to): (u32, u32),
+        from: u32,
+        to: u32,
         key: u32,
         element: &Value,
     ) -> Option<String> {
         let versions = &self.keys[key as usize];
+        if !versions.is_reliable {
+            return None;
+        }
+
         let version = table.versions.find(key, element)?;
         let position = self.positions[version as usize];
-        let before = if position == NONE { versions.order.len() } else { position as usize };
-        let previous =
-            self.previous_version(table, key, before).filter(|_| versions.is_reliable)?;
-        (table.writer(previous) == Some(from)).then(|| {
-            let (first, second) = (table.name(from), table.name(to));
-            let (earlier, witness) = (table.versions.value(previous), table.name(versions.witness));
-            let (key, longest) = (table.key(key), format_list(versions.longest));
-            if position == NONE {
-                return format!(
-                    "{witness} read {key} = {longest}, with the {earlier} of {first} and without \
-                     the {element} of {second}: unless that append is lost, it came later"
-                );
-            }
+        let is_unread = position == NONE;
+        let before = if is_unread { versions.order.len() } else { position as usize };
+        let previous = self.previous_version(table, key, before)?;
+        if table.writer(previous) != Some(from) {
+            return None;
+        }
+
+        let first = table.name(from);
+        let second = table.name(to);
+        let witness = table.name(versions.witness);
+        let earlier = table.versions.value(previous);
+        let key = table.key(key);
+        let longest = format_list(versions.longest);
+        Some(if is_unread {
+            format!(
+                "{witness} read {key} = {longest}, with the {earlier} of {first} and without the \
+                 {element} of {second}: unless that append is lost, it came later"
+            )
+        } else {
             format!(
                 "{first} appended {earlier} to {key} before {second} appended {element}: \
                  {witness} read {longest}"
@@ -181,10 +196,12 @@ impl ListAppend<'_> {
         })
     }
 
+    /// `from` read `list`. Explains the dependency, if `to` wrote the next version.
     fn explain_read_write(
         &self,
         table: &TransactionTable<'_>,
-        (from, to): (u32, u32),
+        from: u32,
+        to: u32,
         key: u32,
         list: &[Value],
     ) -> Option<String> {
@@ -192,21 +209,50 @@ impl ListAppend<'_> {
         if !versions.is_reliable {
             return None;
         }
-        let (reader, writer) = (table.name(from), table.name(to));
-        let (name, list_text) = (table.key(key), format_list(list));
+
+        let reader = table.name(from);
+        let writer = table.name(to);
+        let name = table.key(key);
+        let list_text = format_list(list);
         let Some(next) = self.next_version(table, key, list.len()) else {
-            let unread = versions.unread.binary_search(&to).is_ok();
-            return unread.then(|| {
+            let is_unread = versions.unread.binary_search(&to).is_ok();
+            return is_unread.then(|| {
                 format!("{reader} read {name} = {list_text}, without the append of {writer}")
             });
         };
-        (table.writer(next) == Some(to)).then(|| {
-            let (element, witness) = (table.versions.value(next), table.name(versions.witness));
-            let longest = format_list(versions.longest);
-            format!(
-                "{reader} read {name} = {list_text}, without the {element} that {writer} appended \
-                 next: {witness} read {longest}"
-            )
-        })
+        if table.writer(next) != Some(to) {
+            return None;
+        }
+
+        let element = table.versions.value(next);
+        let witness = table.name(versions.witness);
+        let longest = format_list(versions.longest);
+        Some(format!(
+            "{reader} read {name} = {list_text}, without the {element} that {writer} appended \
+             next: {witness} read {longest}"
+        ))
     }
+}
+
+/// `to` read `list`. Explains the dependency, if `from` appended the last element.
+fn explain_write_read(
+    table: &TransactionTable<'_>,
+    from: u32,
+    to: u32,
+    key: u32,
+    list: &[Value],
+) -> Option<String> {
+    let last = list.last()?;
+    let version = table.versions.find(key, last)?;
+    if table.writer(version) != Some(from) {
+        return None;
+    }
+
+    let reader = table.name(to);
+    let writer = table.name(from);
+    let key = table.key(key);
+    let list_text = format_list(list);
+    Some(format!(
+        "{reader} read {key} = {list_text}, whose last element, {last}, was appended by {writer}"
+    ))
 }

@@ -31,12 +31,13 @@ use super::RwRegister;
 use crate::transactions::components::{View, ViewEdge, components};
 use crate::transactions::consistency::{Consistency, Isolation, Order};
 use crate::transactions::graph::{DependencyKind, Graph};
-use crate::transactions::table::{NONE, Status, TransactionTable};
+use crate::transactions::table::{NONE, Status, Transaction, TransactionTable};
 
 /// The memory limit for the dependencies of one part, in words: 256 MB.
 const WORDS_MAX: usize = 1 << 25;
 /// The maximum number of undecided pairs of versions in one part.
 const PAIRS_MAX: usize = 1 << 24;
+/// The budget of the backtracking search in one part.
 const STEPS_MAX: usize = 1 << 28;
 
 pub(in crate::transactions) enum OrderError {
@@ -78,24 +79,29 @@ pub(in crate::transactions) fn find_version_order(
         // writers.
         return Ok(());
     }
+
+    // Divide the history into parts, and keep only the writes in them.
     let mut writes = writes(registers, table);
     let possible = PossibleEdges::new(graph, &writes, |one, next| {
         let [one, next] = [one, next].map(|writer| &table.transactions[writer as usize]);
         registers.write_order == Order::RealTime && one.completed < next.invoked
     });
     let parts = components(&possible);
+
     let mut part_of = vec![NONE; graph.len()];
     for (part, members) in (0..).zip(&parts) {
         for &node in members {
             part_of[node as usize] = part;
         }
     }
-    writes.retain(|write| part_of[write.writer as usize] != NONE);
-    writes.sort_by_key(|write| part_of[write.writer as usize]);
-    let states = if consistency.isolation == Isolation::Snapshot { 2 } else { 1 };
+    let part_of_write = |write: &Write| part_of[write.writer as usize];
+    writes.retain(|write| part_of_write(write) != NONE);
+    writes.sort_by_key(part_of_write);
+
+    let state_count = if consistency.isolation == Isolation::Snapshot { 2 } else { 1 };
     let mut scratch = vec![0; graph.len()];
-    for writes in writes.chunk_by(|a, b| part_of[a.writer as usize] == part_of[b.writer as usize]) {
-        let members = &parts[part_of[writes[0].writer as usize] as usize];
+    for writes in writes.chunk_by(|one, next| part_of_write(one) == part_of_write(next)) {
+        let members = &parts[part_of_write(&writes[0]) as usize];
         let local_id = |node: &u32| members.binary_search(node).ok().map(|index| index as u32);
         let writes = writes.iter().map(|write| Write {
             writer: local_id(&write.writer).expect("a part contains the writers of its writes"),
@@ -103,15 +109,17 @@ pub(in crate::transactions) fn find_version_order(
             ..write.clone()
         });
         let transactions = members.iter().filter(|&&node| !graph.is_gate(node));
-        let transactions = transactions.map(|&node| &table.transactions[node as usize]);
+        let times = transactions.map(|&node| {
+            let Transaction { invoked, completed, .. } = table.transactions[node as usize];
+            TransactionTimes { invoked, completed }
+        });
+
         let mut part = Polygraph {
             members,
             graph: graph.induced(members, &mut scratch),
-            states,
+            state_count,
             writes: writes.collect(),
-            times: transactions
-                .map(|transaction| (transaction.invoked, transaction.completed))
-                .collect(),
+            times: times.collect(),
         };
         part.infer_completions();
         part.solve()?;
@@ -127,11 +135,13 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
         .iter()
         .map(|transaction| transaction.status == Status::Committed)
         .collect();
-    for &(version, _) in &registers.reads {
-        if let Some(writer) = table.unaborted_writer(version) {
+    // A transaction of unknown outcome took effect if another one read its write.
+    for read in &registers.reads {
+        if let Some(writer) = table.unaborted_writer(read.version) {
             took_effect[writer as usize] = true;
         }
     }
+
     let versions = (0..table.is_final.len() as u32).filter(|&version| {
         let writer = table.writer(version);
         table.is_final[version as usize]
@@ -145,7 +155,7 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
                 key: table.versions.scope(version),
                 writer,
                 completed: table.transactions[writer as usize].completed,
-                readers: registers.readers(version).iter().map(|read| read.1).collect(),
+                readers: registers.readers(version),
             }
         })
         .collect();
@@ -158,7 +168,9 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
 /// writes.
 struct PossibleEdges<'g> {
     graph: &'g Graph,
+    /// For each node, the index of its first edge in `extra`.
     starts: Vec<u32>,
+    /// The edges that `graph` lacks, sorted.
     extra: Vec<(u32, u32)>,
 }
 
@@ -172,7 +184,9 @@ impl<'g> PossibleEdges<'g> {
             let mut last = &versions[0];
             for pair in versions.windows(2) {
                 let [one, next] = pair else { unreachable!("windows of two") };
-                last = if one.completed > last.completed { one } else { last };
+                if one.completed > last.completed {
+                    last = one;
+                }
                 if comes_first(last.writer, next.writer) {
                     continue;
                 }
@@ -184,6 +198,7 @@ impl<'g> PossibleEdges<'g> {
         }
         extra.sort_unstable();
         extra.dedup();
+
         let mut starts = vec![0; graph.len() + 1];
         for (from, _) in &extra {
             starts[*from as usize + 1] += 1;
@@ -204,6 +219,7 @@ impl View for PossibleEdges<'_> {
         if let Some((target, _)) = self.graph.edge(node, index) {
             return ViewEdge::To(target);
         }
+
         let index = index - self.graph.degree(node);
         let extra = &self.extra[self.starts[node as usize] as usize..];
         match extra.get(index as usize) {
@@ -217,23 +233,30 @@ impl View for PossibleEdges<'_> {
 ///
 /// Under snapshot isolation, a cycle is forbidden unless it has two adjacent anti-dependencies. So
 /// each node has two states: 1 if it was reached by an anti-dependency, so that no other may
-/// follow, and 0 otherwise. Under the other levels, each node has one state.
+/// follow, and 0 otherwise. Under the other levels, each node has one state. A *vertex* is a node
+/// in one state, and has the number `node * state_count + state`.
 struct Polygraph<'m> {
     /// The part's nodes in the whole history.
     members: &'m [u32],
     graph: Graph,
-    states: u32,
+    state_count: u32,
     /// Sorted by key.
     writes: Vec<Write>,
-    /// The invocation and the completion of each transaction.
-    times: Vec<(u32, u32)>,
+    times: Vec<TransactionTimes>,
+}
+
+/// The positions of a transaction's invocation and completion in the history.
+#[derive(Clone, Copy)]
+struct TransactionTimes {
+    invoked: u32,
+    completed: u32,
 }
 
 /// A partial solution of the constraints.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Assignment {
     decided: Vec<Decision>,
-    /// The dependencies that follow from the decisions, without those that others imply.
+    /// The edges between vertices that follow from the decisions, without those that others imply.
     edges: Vec<(u32, u32)>,
     /// Pairs of writes whose order is not decided.
     constraints: Vec<(u32, u32)>,
@@ -244,49 +267,58 @@ impl Polygraph<'_> {
     /// its writes completed.
     fn infer_completions(&mut self) {
         for write in &self.writes {
-            let read = write.readers.iter().map(|&reader| self.times[reader as usize].1).min();
-            if let Some(read) = read.filter(|_| write.completed == NONE) {
-                let completed = &mut self.times[write.writer as usize].1;
-                *completed = read.min(*completed);
+            if write.completed != NONE {
+                continue;
+            }
+            let completions =
+                write.readers.iter().map(|&reader| self.times[reader as usize].completed);
+            if let Some(first_read) = completions.min() {
+                let completed = &mut self.times[write.writer as usize].completed;
+                *completed = first_read.min(*completed);
             }
         }
     }
 
-    /// The number of nodes, counting each state.
-    fn node_count(&self) -> usize {
-        self.graph.len() * self.states as usize
+    /// The number of vertices.
+    fn vertex_count(&self) -> usize {
+        self.graph.len() * self.state_count as usize
     }
 
     /// The state after an edge of this kind; `None` if no forbidden cycle continues with this edge.
     fn next_state(&self, kind: DependencyKind, state: u32) -> Option<u32> {
         match kind {
             DependencyKind::Pass => Some(state),
-            DependencyKind::ReadWrite => (state == 0).then_some(self.states - 1),
+            DependencyKind::ReadWrite => (state == 0).then_some(self.state_count - 1),
             _ => Some(0),
         }
     }
 
-    /// The edges out of a node in one of its states.
-    fn successors(&self, at: u32) -> impl Iterator<Item = (u32, DependencyKind)> {
-        let (node, state) = (at / self.states, at % self.states);
+    /// The edges out of a vertex.
+    fn successors(&self, vertex: u32) -> impl Iterator<Item = (u32, DependencyKind)> {
+        let node = vertex / self.state_count;
+        let state = vertex % self.state_count;
         self.graph.edges(node).filter_map(move |(target, kind)| {
-            Some((target * self.states + self.next_state(kind, state)?, kind))
+            Some((target * self.state_count + self.next_state(kind, state)?, kind))
         })
     }
 
     /// The dependencies that follow from an order of two versions: from the writer and the readers
     /// of the older version to the writer of the newer one.
     fn edges(&self, older: u32, newer: u32) -> impl Iterator<Item = (u32, u32, DependencyKind)> {
-        let (older, newer) = (&self.writes[older as usize], &self.writes[newer as usize]);
-        let (from, to) = (older.writer * self.states, newer.writer * self.states);
-        let writes =
-            (0..self.states).map(move |state| (from + state, to, DependencyKind::WriteWrite));
+        let older = &self.writes[older as usize];
+        let newer = &self.writes[newer as usize];
+        let from = older.writer * self.state_count;
+        let to = newer.writer * self.state_count;
+        let write_write =
+            (0..self.state_count).map(move |state| (from + state, to, DependencyKind::WriteWrite));
+
+        // An anti-dependency leads from a node's first state to a node's last state.
+        let to_last_state = to + self.state_count - 1;
         let readers = older.readers.iter().filter(|&&reader| reader != newer.writer);
-        let state = self.states - 1;
-        writes.chain(
-            readers
-                .map(move |reader| (reader * self.states, to + state, DependencyKind::ReadWrite)),
-        )
+        let read_write = readers.map(move |reader| {
+            (reader * self.state_count, to_last_state, DependencyKind::ReadWrite)
+        });
+        write_write.chain(read_write)
     }
 
     /// The transitive closure of all known dependencies and the extra ones; `None` if they have a
@@ -294,37 +326,38 @@ impl Polygraph<'_> {
     fn closure(&self, extra: &mut Vec<(u32, u32)>) -> Option<TransitiveClosure> {
         extra.sort_unstable();
         extra.dedup();
-        TransitiveClosure::new(self.node_count(), |at, visit| {
-            self.successors(at).for_each(|(next, _)| visit(next));
-            let first = extra.partition_point(|edge| edge.0 < at);
-            extra[first..].iter().take_while(|edge| edge.0 == at).for_each(|edge| visit(edge.1));
+        TransitiveClosure::new(self.vertex_count(), |vertex, visit| {
+            for (next, _) in self.successors(vertex) {
+                visit(next);
+            }
+            for next in targets(extra, vertex) {
+                visit(next);
+            }
         })
     }
 
+    /// Searches for an order of the versions: by a serial execution, by pruning, and by
+    /// backtracking.
     fn solve(&self) -> Result<(), OrderError> {
-        let (nodes, pairs) = (self.node_count(), self.constraint_count());
+        let pairs = self.constraint_count();
         if pairs == 0 || self.is_serial(&[]) {
             return Ok(());
         }
-        if pairs > PAIRS_MAX || TransitiveClosure::size(nodes) > WORDS_MAX {
+
+        if pairs > PAIRS_MAX || TransitiveClosure::size(self.vertex_count()) > WORDS_MAX {
             return Err(OrderError::Unknown(format!(
                 "the order of {pairs} pairs of writes is unknown, and there are too many to try; \
                  read each key before writing it, or check shorter histories"
             )));
         }
+
         let mut assignment =
-            Assignment { decided: Vec::new(), edges: Vec::new(), constraints: Vec::new() };
-        let mut first = 0;
-        for versions in self.writes.chunk_by(|one, next| one.key == next.key) {
-            let end = first + versions.len() as u32;
-            assignment
-                .constraints
-                .extend((first..end).flat_map(|one| (one + 1..end).map(move |other| (one, other))));
-            first = end;
-        }
+            Assignment { constraints: self.constraints(), ..Assignment::default() };
+
         if let Err(pair) = self.prune(&mut assignment) {
             return Err(OrderError::Impossible(Proof::new(self, &assignment.decided, pair, 0)));
         }
+
         let mut search = Backtracking {
             part: self,
             steps_left: STEPS_MAX,
@@ -336,12 +369,8 @@ impl Polygraph<'_> {
             Some(false) => {
                 let (decided, pair) =
                     search.first_failure.expect("a search fails only after an attempt");
-                Err(OrderError::Impossible(Proof::new(
-                    self,
-                    &decided,
-                    pair,
-                    search.failed_attempts,
-                )))
+                let proof = Proof::new(self, &decided, pair, search.failed_attempts);
+                Err(OrderError::Impossible(proof))
             }
             None => Err(OrderError::Unknown(format!(
                 "no order was found for {pairs} pairs of writes, but not all orders were tried; \
@@ -350,12 +379,27 @@ impl Polygraph<'_> {
         }
     }
 
+    /// All pairs of writes of the same key, as indices.
+    fn constraints(&self) -> Vec<(u32, u32)> {
+        let mut constraints = Vec::new();
+        let mut first = 0;
+        for versions in self.writes.chunk_by(|one, next| one.key == next.key) {
+            let end = first + versions.len() as u32;
+            for one in first..end {
+                constraints.extend((one + 1..end).map(|other| (one, other)));
+            }
+            first = end;
+        }
+        constraints
+    }
+
     /// The number of pairs of versions of the same key.
     fn constraint_count(&self) -> usize {
         let keys = self.writes.chunk_by(|one, next| one.key == next.key);
         keys.map(|versions| versions.len() * (versions.len() - 1) / 2).sum()
     }
 
+    /// Whether no dependency that follows from this order closes a cycle.
     fn is_possible(&self, closure: &TransitiveClosure, older: u32, newer: u32) -> bool {
         self.edges(older, newer).all(|(from, to, _)| !closure.reaches(to, from))
     }
@@ -390,6 +434,7 @@ impl Polygraph<'_> {
             if new_decisions.is_empty() {
                 return Ok(());
             }
+
             let first_new = assignment.decided.len();
             for decision in &new_decisions {
                 let edges =
@@ -397,6 +442,7 @@ impl Polygraph<'_> {
                 assignment.edges.extend(edges.filter(|&(from, to)| !closure.reaches(from, to)));
             }
             assignment.decided.extend(new_decisions);
+
             match self.closure(&mut assignment.edges) {
                 Some(next) => closure = next,
                 // Each new decision is possible alone, but together they close a cycle.
@@ -421,8 +467,16 @@ impl Polygraph<'_> {
                 decided.truncate(index);
                 return (older, newer);
             }
-            self.edges(older, newer).for_each(|(from, to, _)| closure.add(from, to));
+            for (from, to, _) in self.edges(older, newer) {
+                closure.add(from, to);
+            }
         }
         unreachable!("together they close a cycle")
     }
+}
+
+/// The second elements of the sorted pairs that begin with `source`.
+fn targets(pairs: &[(u32, u32)], source: u32) -> impl Iterator<Item = u32> + Clone + use<'_> {
+    let first = pairs.partition_point(|&(from, _)| from < source);
+    pairs[first..].iter().take_while(move |&&(from, _)| from == source).map(|&(_, to)| to)
 }

@@ -6,14 +6,30 @@
 
 use elara_base::primitives::sorted::SortedMap;
 
-use super::{KeyAccess, reads_are_monotonic, writes_follow_reads};
+use super::{KeyAccess, VersionPair, reads_are_monotonic, writes_follow_reads};
 use crate::transactions::components::{View, ViewEdge, components};
-use crate::transactions::consistency::Order;
+use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::findings::Findings;
 use crate::transactions::table::{NONE, Status, TransactionTable};
 
-/// An older version, a newer one, and whether only a later read shows their order.
-type Pair = (u32, u32, bool);
+/// An older version and a newer one. The order of the fields is the sort order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct InferredPair {
+    older: u32,
+    newer: u32,
+    /// Whether only a later read shows their order.
+    is_from_read: bool,
+}
+
+impl InferredPair {
+    const fn from_write(older: u32, written: u32) -> Self {
+        Self { older, newer: written, is_from_read: false }
+    }
+
+    const fn from_read(older: u32, read: u32) -> Self {
+        Self { older, newer: read, is_from_read: true }
+    }
+}
 
 /// The inferred pairs of an older and a newer version, sorted and without duplicates.
 pub(super) fn infer(
@@ -22,43 +38,50 @@ pub(super) fn infer(
     write_order: Order,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
-) -> Vec<(u32, u32)> {
+) -> Vec<VersionPair> {
     let consistency = findings.consistency;
     let is_installed = |version: u32| {
         let is_committed = |writer| table.status(writer) == Status::Committed;
         table.writer(version).is_some_and(is_committed) && table.is_final[version as usize]
     };
-    let mut pairs: Vec<Pair> = Vec::new();
+
+    // A write is newer than nil, and than the version that its transaction read.
+    let mut pairs: Vec<InferredPair> = Vec::new();
     for access in &accesses {
         let Some(write) = access.write else { continue };
-        pairs.push((initial[access.key as usize], write, false));
-        let is_replaced =
-            |read: &u32| writes_follow_reads(consistency.isolation) || is_installed(*read);
-        if let Some(read) = access.read.filter(is_replaced) {
-            pairs.push((read, write, false));
+        pairs.push(InferredPair::from_write(initial[access.key as usize], write));
+        if let Some(read) = access.read
+            && (writes_follow_reads(consistency.isolation) || is_installed(read))
+        {
+            pairs.push(InferredPair::from_write(read, write));
         }
     }
+
     if write_order > Order::Free {
+        // Real time orders all transactions, as if they were of one process.
         let process = |access: &KeyAccess| match write_order {
             Order::RealTime => 0,
             _ => table.transactions[access.transaction as usize].process,
         };
         accesses.sort_unstable_by_key(|access| (access.key, process(access), access.transaction));
-        for group in accesses.chunk_by(|a, b| (a.key, process(a)) == (b.key, process(b))) {
+        let is_same_group = |one: &KeyAccess, next: &KeyAccess| {
+            one.key == next.key && process(one) == process(next)
+        };
+        for group in accesses.chunk_by(is_same_group) {
             infer_in_order(group, table, findings, &mut pairs);
         }
     }
+
     // A guess about the order of writes says nothing about reads.
-    pairs.retain(|(older, newer, from_read)| {
-        older != newer && (!from_read || write_order == consistency.order)
-    });
+    let is_guess = write_order != consistency.order;
+    pairs.retain(|pair| pair.older != pair.newer && !(is_guess && pair.is_from_read));
     pairs.sort_unstable();
-    pairs.dedup_by_key(|(older, newer, _)| (*older, *newer));
+    pairs.dedup_by_key(|pair| (pair.older, pair.newer));
     remove_cycles(pairs, table, findings)
 }
 
 /// The known versions of a key at a moment.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Frontier {
     /// The versions that were written or read, and are not known to be replaced.
     newest: Vec<u32>,
@@ -72,9 +95,11 @@ fn infer_in_order(
     accesses: &[KeyAccess],
     table: &TransactionTable<'_>,
     findings: &Findings,
-    pairs: &mut Vec<Pair>,
+    pairs: &mut Vec<InferredPair>,
 ) {
     let isolation = findings.consistency.isolation;
+
+    // The invocations and completions: their positions in the history, and their accesses.
     let mut events: Vec<(u32, usize)> = Vec::new();
     for (index, access) in accesses.iter().enumerate() {
         let transaction = &table.transactions[access.transaction as usize];
@@ -85,31 +110,40 @@ fn infer_in_order(
         }
     }
     events.sort_unstable();
+
     let mut frontier = Frontier::default();
     let mut at_invocation: SortedMap<usize, Frontier> = SortedMap::new();
     for (event, index) in events {
         let access = &accesses[index];
         if let Some(before) = at_invocation.remove(&index) {
-            frontier.complete(access, &before, writes_follow_reads(isolation));
+            frontier.complete(access, &before, isolation);
             continue;
         }
+
         assert_eq!(event, table.transactions[access.transaction as usize].invoked);
         if let Some(write) = access.write {
-            pairs.extend(frontier.newest.iter().map(|&older| (older, write, false)));
+            pairs.extend(
+                frontier.newest.iter().map(|&older| InferredPair::from_write(older, write)),
+            );
         }
-        if let Some(read) = access.read.filter(|_| reads_are_monotonic(isolation)) {
-            pairs.extend(frontier.seen.iter().map(|&older| (older, read, true)));
+        if let Some(read) = access.read
+            && reads_are_monotonic(isolation)
+        {
+            pairs.extend(frontier.seen.iter().map(|&older| InferredPair::from_read(older, read)));
         }
-        let now = Frontier { newest: frontier.newest.clone(), seen: frontier.seen.clone() };
-        at_invocation.insert(index, now);
+        at_invocation.insert(index, frontier.clone());
     }
 }
 
 impl Frontier {
     /// Adds an access when it completes. `before` is the frontier at its invocation.
-    fn complete(&mut self, access: &KeyAccess, before: &Self, writes_follow_reads: bool) {
-        let last = access.write.or(access.read.filter(|_| writes_follow_reads));
-        let Some(last) = last else { return };
+    fn complete(&mut self, access: &KeyAccess, before: &Self, isolation: Isolation) {
+        let last = match (access.write, access.read) {
+            (Some(write), _) => write,
+            (None, Some(read)) if writes_follow_reads(isolation) => read,
+            (None, _) => return,
+        };
+
         if access.write.is_some() {
             self.newest.retain(|version| !before.newest.contains(version));
         }
@@ -124,15 +158,16 @@ impl Frontier {
 
 /// A graph from older to newer versions.
 struct VersionGraph<'p> {
-    pairs: &'p [Pair],
+    pairs: &'p [InferredPair],
+    /// For each version, the index of its first pair as the older version.
     starts: Vec<usize>,
 }
 
 impl<'p> VersionGraph<'p> {
-    fn new(pairs: &'p [Pair], versions: usize) -> Self {
+    fn new(pairs: &'p [InferredPair], versions: usize) -> Self {
         let mut starts = vec![0; versions + 1];
-        for (older, _, _) in pairs {
-            starts[*older as usize + 1] += 1;
+        for pair in pairs {
+            starts[pair.older as usize + 1] += 1;
         }
         for version in 0..versions {
             starts[version + 1] += starts[version];
@@ -149,7 +184,7 @@ impl View for VersionGraph<'_> {
     fn edge_at(&self, node: u32, index: u32) -> ViewEdge {
         let at = self.starts[node as usize] + index as usize;
         if at < self.starts[node as usize + 1] {
-            ViewEdge::To(self.pairs[at].1)
+            ViewEdge::To(self.pairs[at].newer)
         } else {
             ViewEdge::End
         }
@@ -159,30 +194,41 @@ impl View for VersionGraph<'_> {
 /// Reports the keys whose pairs form a cycle, and drops pairs of these keys: first those that are
 /// known only from reads, and then, if there is still a cycle, all.
 fn remove_cycles(
-    mut pairs: Vec<Pair>,
+    mut pairs: Vec<InferredPair>,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
-) -> Vec<(u32, u32)> {
+) -> Vec<VersionPair> {
     for drop_all in [false, true] {
         let cycles = components(&VersionGraph::new(&pairs, table.versions.len()));
-        let mut keys: Vec<u32> = cycles.iter().map(|v| table.versions.scope(v[0])).collect();
-        keys.sort_unstable();
         if !drop_all {
             for versions in &cycles {
-                report(versions, table, findings);
+                report_cycle(versions, table, findings);
             }
         }
-        pairs.retain(|(older, _, from_read)| {
-            !(drop_all || *from_read) || keys.binary_search(&table.versions.scope(*older)).is_err()
+
+        let mut cyclic_keys: Vec<u32> =
+            cycles.iter().map(|versions| table.versions.scope(versions[0])).collect();
+        cyclic_keys.sort_unstable();
+        let is_of_cyclic_key = |pair: &InferredPair| {
+            cyclic_keys.binary_search(&table.versions.scope(pair.older)).is_ok()
+        };
+        pairs.retain(|pair| {
+            let may_drop = drop_all || pair.is_from_read;
+            !(may_drop && is_of_cyclic_key(pair))
         });
     }
-    pairs.into_iter().map(|(older, newer, _)| (older, newer)).collect()
+    pairs
+        .into_iter()
+        .map(|InferredPair { older, newer, .. }| VersionPair { older, newer })
+        .collect()
 }
 
-fn report(versions: &[u32], table: &TransactionTable<'_>, findings: &mut Findings) {
+fn report_cycle(versions: &[u32], table: &TransactionTable<'_>, findings: &mut Findings) {
     // Version ids are in the order of their writers.
-    let mut writers: Vec<u32> = versions.iter().filter_map(|&v| table.writer(v)).collect();
+    let mut writers: Vec<u32> =
+        versions.iter().filter_map(|&version| table.writer(version)).collect();
     writers.dedup();
+
     findings.add("cyclic-versions", table, &writers, || {
         let key = table.key(table.versions.scope(versions[0]));
         let values: Vec<String> =
@@ -200,10 +246,10 @@ mod tests {
     use crate::transactions::tests::history;
     use crate::transactions::{Consistency, DataType};
 
-    /// Checks the order that a level infers. Versions are sorted as they were written; nil is the
+    /// Checks the order inferred for a level. Versions are sorted as they were written; nil is the
     /// last.
     #[track_caller]
-    fn infers(lines: &str, level: &str, expected: &[&str]) {
+    fn assert_infers(lines: &str, level: &str, expected: &[&str]) {
         let level = Consistency::named(level).expect("the level is known");
         let history = history(lines);
         let mut table =
@@ -211,10 +257,11 @@ mod tests {
         let mut graph = GraphBuilder::new(table.transactions.len());
         let mut findings = Findings::new(*level);
         let registers = RwRegister::analyse(&mut table, &mut findings, &mut graph, level.order);
+
         let value = |version| table.versions.value(version);
         let pairs = registers.version_order.iter();
         let pairs: Vec<String> =
-            pairs.map(|&(older, newer)| format!("{} < {}", value(older), value(newer))).collect();
+            pairs.map(|pair| format!("{} < {}", value(pair.older), value(pair.newer))).collect();
         assert_eq!(pairs, expected);
     }
 
@@ -232,8 +279,8 @@ mod tests {
                      4 ok w x 5";
         let initial = ["nil < 1", "nil < 2", "nil < 3", "nil < 4", "nil < 5"];
         let expected = ["1 < 2", "2 < 3", "2 < 4", "3 < 5", "4 < 5"];
-        infers(lines, "strong-read-uncommitted", &[&expected[..], &initial[..]].concat());
-        infers(lines, "strong-session-serializable", &initial);
+        assert_infers(lines, "strong-read-uncommitted", &[&expected[..], &initial[..]].concat());
+        assert_infers(lines, "strong-session-serializable", &initial);
     }
 
     #[test]
@@ -249,8 +296,8 @@ mod tests {
                      3 ok r x 3";
         let initial = ["nil < 1", "nil < 2", "nil < 3"];
         let expected = [&["1 < 2", "2 < 3"][..], &initial[..]].concat();
-        infers(lines, "strong-session-snapshot-isolation", &expected);
-        infers(lines, "strong-read-committed", &initial);
+        assert_infers(lines, "strong-session-snapshot-isolation", &expected);
+        assert_infers(lines, "strong-read-committed", &initial);
     }
 
     #[test]
@@ -260,8 +307,8 @@ mod tests {
                      1 ok r x 1
                      2 invoke w x 2
                      2 ok w x 2";
-        infers(lines, "strong-read-committed", &["1 < 2", "nil < 1", "nil < 2"]);
-        infers(lines, "strong-read-uncommitted", &["nil < 1", "nil < 2"]);
+        assert_infers(lines, "strong-read-committed", &["1 < 2", "nil < 1", "nil < 2"]);
+        assert_infers(lines, "strong-read-uncommitted", &["nil < 1", "nil < 2"]);
     }
 
     #[test]
@@ -274,9 +321,9 @@ mod tests {
                      0 ok w x 3; w y 30";
         let initial = ["nil < 1", "nil < 2", "nil < 3", "nil < 10", "nil < 30"];
         let session = [&["1 < 3", "10 < 30"][..], &initial[..]].concat();
-        infers(lines, "strong-session-serializable", &session);
+        assert_infers(lines, "strong-session-serializable", &session);
         let real_time = [&["1 < 2", "10 < 30", "2 < 3"][..], &initial[..]].concat();
-        infers(lines, "strict-serializable", &real_time);
+        assert_infers(lines, "strict-serializable", &real_time);
     }
 
     #[test]
@@ -291,7 +338,7 @@ mod tests {
                      2 ok r x 12; w x 11
                      3 ok r x 11; w x 12
                      4 ok w z 5";
-        infers(lines, "serializable", &["nil < 5"]);
+        assert_infers(lines, "serializable", &["nil < 5"]);
     }
 
     #[test]
@@ -307,6 +354,6 @@ mod tests {
                      2 ok r x 1
                      3 ok r x 1; w x 3";
         let expected = ["1 < 3", "nil < 1", "nil < 2", "nil < 3"];
-        infers(lines, "strict-serializable", &expected);
+        assert_infers(lines, "strict-serializable", &expected);
     }
 }

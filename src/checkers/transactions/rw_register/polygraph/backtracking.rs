@@ -1,4 +1,4 @@
-//! Guesses what pruning leaves open. That can take exponential time, so it has a budget.
+//! Guesses the orders that pruning leaves open. That can take exponential time, so it has a budget.
 
 use super::closure::TransitiveClosure;
 use super::{Assignment, Decision, Polygraph};
@@ -19,16 +19,20 @@ impl Backtracking<'_> {
         if self.part.is_serial(&assignment.edges) {
             return Some(true);
         }
-        let nodes = self.part.node_count();
+
+        let vertices = self.part.vertex_count();
         // An estimate of the work of one attempt.
-        let steps = 8 * TransitiveClosure::size(nodes)
+        let steps = 256
+            + 8 * TransitiveClosure::size(vertices)
             + 16 * (assignment.constraints.len() + assignment.decided.len());
+
         for (older, newer) in [(one, other), (other, one)] {
-            self.steps_left = self.steps_left.checked_sub(steps + 256)?;
+            self.steps_left = self.steps_left.checked_sub(steps)?;
             let mut assignment = assignment.clone();
             assignment.constraints.remove(0);
             assignment.decided.push(Decision { older, newer, is_guess: true });
             assignment.edges.extend(self.part.edges(older, newer).map(|(from, to, _)| (from, to)));
+
             if let Err(pair) = self.part.prune(&mut assignment) {
                 self.failed_attempts += 1;
                 self.first_failure.get_or_insert((assignment.decided, pair));

@@ -28,6 +28,7 @@ impl TransitiveClosure {
     pub fn new(nodes: usize, successors: impl Fn(u32, &mut dyn FnMut(u32))) -> Option<Self> {
         let words = nodes.div_ceil(64);
         let mut closure = Self { nodes, words, rows: vec![0; Self::size(nodes)] };
+
         // Depth-first: the visit of a node is done after those of all nodes that it reaches.
         let mut visits = vec![Visit::Unvisited; nodes];
         let mut stack = Vec::new();
@@ -72,9 +73,12 @@ impl TransitiveClosure {
         row
     }
 
+    /// Sets all bits of `row` in the row of `node`.
     fn union_into(&mut self, node: u32, row: &[u64]) {
         let first = node as usize * self.words;
-        self.rows[first..first + self.words].iter_mut().zip(row).for_each(|(to, from)| *to |= from);
+        for (word, added) in self.rows[first..first + self.words].iter_mut().zip(row) {
+            *word |= added;
+        }
     }
 
     /// Whether there is a path from one node to another one.
@@ -88,6 +92,7 @@ impl TransitiveClosure {
         if self.reaches(from, to) {
             return;
         }
+
         let row = self.row_with_itself(to);
         for node in 0..self.nodes as u32 {
             if node == from || self.reaches(node, from) {

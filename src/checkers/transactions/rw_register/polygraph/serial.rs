@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::Polygraph;
+use super::{Polygraph, TransactionTimes, targets};
 
 /// A serial execution in progress.
 struct Execution<'p> {
@@ -30,25 +30,28 @@ impl Polygraph<'_> {
     /// Whether the transactions can be executed in an order that also agrees with these
     /// dependencies.
     pub(super) fn is_serial(&self, edges: &[(u32, u32)]) -> bool {
-        let node = |at: u32| at / self.states;
+        let node = |vertex: u32| vertex / self.state_count;
         let mut extra: Vec<(u32, u32)> =
             edges.iter().map(|&(from, to)| (node(from), node(to))).collect();
         extra.sort_unstable();
         extra.dedup();
+
         // `writes` and `reads` are sorted pairs (transaction, index of a write).
-        let mut writes: Vec<(u32, u32)> =
-            (0..).zip(&self.writes).map(|(index, write)| (write.writer, index)).collect();
+        let mut writes: Vec<(u32, u32)> = Vec::with_capacity(self.writes.len());
+        let mut reads: Vec<(u32, u32)> = Vec::new();
+        for (index, write) in (0..).zip(&self.writes) {
+            writes.push((write.writer, index));
+            reads.extend(write.readers.iter().map(|&reader| (reader, index)));
+        }
         writes.sort_unstable();
-        let readers = |(index, write): (u32, &super::Write)| {
-            write.readers.iter().map(move |&reader| (reader, index)).collect::<Vec<_>>()
-        };
-        let mut reads: Vec<(u32, u32)> = (0..).zip(&self.writes).flat_map(readers).collect();
         reads.sort_unstable();
+
         // It is unknown when a transaction took effect: try its completion, its invocation, and the
         // middle.
-        [2, 0, 1].iter().any(|weight| {
-            let priority = |&(invoked, completed): &(u32, u32)| {
-                u64::from(invoked) * (2 - weight) + u64::from(completed) * weight
+        let weights = [(0, 2), (2, 0), (1, 1)];
+        weights.iter().any(|(invocation_weight, completion_weight)| {
+            let priority = |&TransactionTimes { invoked, completed }: &TransactionTimes| {
+                u64::from(invoked) * invocation_weight + u64::from(completed) * completion_weight
             };
             // Gates come first: they only connect transactions.
             let gates = std::iter::repeat_n(0, self.graph.len() - self.times.len());
@@ -58,21 +61,18 @@ impl Polygraph<'_> {
     }
 }
 
-/// The second elements of the sorted pairs that begin with this node.
-fn targets(pairs: &[(u32, u32)], node: u32) -> impl Iterator<Item = u32> + Clone + use<'_> {
-    let first = pairs.partition_point(|pair| pair.0 < node);
-    pairs[first..].iter().take_while(move |pair| pair.0 == node).map(|pair| pair.1)
-}
-
 impl<'p> Execution<'p> {
     fn new(part: &'p Polygraph<'p>, priorities: &'p [u64], extra: &[(u32, u32)]) -> Self {
         let mut in_degree = vec![0; priorities.len()];
         for node in 0..priorities.len() as u32 {
-            part.graph.edges(node).for_each(|(to, _)| in_degree[to as usize] += 1);
+            for (to, _) in part.graph.edges(node) {
+                in_degree[to as usize] += 1;
+            }
         }
         for &(_, to) in extra {
             in_degree[to as usize] += 1;
         }
+
         Self {
             part,
             in_degree,
@@ -87,6 +87,7 @@ impl<'p> Execution<'p> {
         self.ready.push(Reverse((self.priorities[node as usize], node)));
     }
 
+    /// Executes the nodes by priority. Returns whether all could be executed.
     fn run(&mut self, writes: &[(u32, u32)], reads: &[(u32, u32)], extra: &[(u32, u32)]) -> bool {
         let part = self.part;
         for node in 0..part.graph.len() as u32 {
@@ -94,26 +95,30 @@ impl<'p> Execution<'p> {
                 self.make_ready(node);
             }
         }
+
         // The last write to each key, at the index of the key's first write.
         let mut current: Vec<Option<u32>> = vec![None; part.writes.len()];
-        let first = |write: u32| {
+        let first_of_key = |write: u32| {
             let key = part.writes[write as usize].key;
             part.writes.partition_point(|other| other.key < key)
         };
+
         let mut remaining = part.graph.len();
         while let Some(Reverse((_, node))) = self.ready.pop() {
+            // A transaction must not overwrite a version that others have yet to read.
             let has_other_readers = |&current_write: &u32| {
                 let own_reads =
                     targets(reads, node).filter(|&read| read == current_write).count() as u32;
                 self.reads_left[current_write as usize] > own_reads
             };
             let blocker = targets(writes, node)
-                .filter_map(|write| current[first(write)])
+                .filter_map(|write| current[first_of_key(write)])
                 .find(has_other_readers);
             if let Some(current_write) = blocker {
                 self.blocked[current_write as usize].push(node);
                 continue;
             }
+
             remaining -= 1;
             for read in targets(reads, node) {
                 self.reads_left[read as usize] -= 1;
@@ -122,8 +127,12 @@ impl<'p> Execution<'p> {
                     self.make_ready(waiting);
                 }
             }
-            targets(writes, node).for_each(|write| current[first(write)] = Some(write));
-            for next in part.graph.edges(node).map(|edge| edge.0).chain(targets(extra, node)) {
+            for write in targets(writes, node) {
+                current[first_of_key(write)] = Some(write);
+            }
+
+            let successors = part.graph.edges(node).map(|(to, _)| to);
+            for next in successors.chain(targets(extra, node)) {
                 self.in_degree[next as usize] -= 1;
                 if self.in_degree[next as usize] == 0 {
                     self.make_ready(next);
