@@ -30,10 +30,17 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::ForEachGroup(new_checker::<BindingVotes>),
 };
 
+#[derive(Clone, Copy, Debug)]
+struct NewestVote {
+    generation: Generation,
+    candidate: NodeId,
+    at: Moment,
+}
+
 #[derive(Debug, Default)]
 struct BindingVotes {
-    /// The generation, the candidate and the moment of each node's newest vote.
-    votes: SortedMap<NodeId, (Generation, NodeId, Moment)>,
+    /// The newest vote of each node.
+    votes: SortedMap<NodeId, NewestVote>,
     has_vote: bool,
 }
 
@@ -46,15 +53,22 @@ impl BuiltInChecker for BindingVotes {
             }
             return Ok(());
         };
+
         if let Claim::Vote { generation, candidate } = claim
-            && self.votes.get(&node).is_none_or(|(newest, ..)| *newest < generation)
+            && self.votes.get(&node).is_none_or(|newest| newest.generation < generation)
         {
             self.has_vote = true;
-            self.votes.insert(node, (generation, candidate, event.moment()));
+            self.votes.insert(node, NewestVote { generation, candidate, at: event.moment() });
         }
-        let Some(&(promised, chosen, at)) = self.votes.get(&node) else { return Ok(()) };
+
+        let Some(&newest) = self.votes.get(&node) else { return Ok(()) };
+        // A damaged disk may have lost the vote.
+        if run.log().node(node).has_suspect_disk {
+            return Ok(());
+        }
+
+        let NewestVote { generation: promised, candidate: chosen, at } = newest;
         let message = match claim {
-            _ if run.log().node(node).has_suspect_disk => return Ok(()),
             Claim::Vote { generation, candidate }
                 if generation == promised && candidate != chosen =>
             {
@@ -73,6 +87,7 @@ impl BuiltInChecker for BindingVotes {
             }
             _ => return Ok(()),
         };
+
         let vote = Claim::Vote { generation: promised, candidate: chosen };
         Err(Violation::new(event.at, message)
             .because_both(Evidence::claimed(at, node, vote), event)

@@ -90,18 +90,22 @@ impl Consensus {
         self.last_chosen = self.last_chosen.max(Some(id));
         let has_evicted = self.instances.has_evicted();
         let instance = self.instances.entry(id);
+
         if !instance.proposed.contains_key(&value) && !has_evicted {
             let message =
                 format!("{value:#018x} is chosen for instance {id}, but no node has proposed it");
             let violation = Violation::new(at, message).because_all(instance.proposals(id));
             return Err(violation.because(new.evidence(id)));
         }
+
         let first_of_node = *instance.learned.entry(node).or_insert(new);
         let first_of_all = *instance.chosen.get_or_insert(new);
+        // Prefer the node's own earlier value as evidence, if that one conflicts.
         let earlier = if first_of_node.value == value { first_of_all } else { first_of_node };
         if earlier.value == value {
             return Ok(());
         }
+
         let values = format!("for instance {id}: {:#018x} and {value:#018x}", earlier.value);
         let message = if earlier.node == node {
             format!("{node} learns two values {values}")
@@ -117,21 +121,26 @@ impl Consensus {
     fn check_termination(&self, limit: Instant, run: &RunState) -> Result<(), Violation> {
         for (&id, instance) in self.instances.iter() {
             for (&node, &proposed) in &instance.proposers {
-                let live_since = run.recovery.live_since(node).unwrap_or(limit);
+                let other_leader = run.log_of(self.group).leader().filter(|leader| *leader != node);
                 // A new leader may never see the last proposals of an old one. Their instances stay
                 // open until clients send more.
-                let other_leader = run.log_of(self.group).leader().filter(|leader| *leader != node);
                 let is_abandoned = self.last_chosen < Some(id) && other_leader.is_some();
                 // Under a partial cut, a node may reach a majority and still not hear the leader.
                 let is_cut_from_leader =
                     other_leader.is_some_and(|leader| run.recovery.is_link_cut(node, leader));
-                if !is_abandoned
-                    && !is_cut_from_leader
-                    && run.recovery.running_since(node).is_some_and(|since| since <= proposed.at)
-                    && !instance.learned.contains_key(&node)
-                    && self.caught_up.get(&node).is_none_or(|&through| through < id)
-                    && live_since.max(proposed.at) < limit
-                {
+                if is_abandoned || is_cut_from_leader {
+                    continue;
+                }
+
+                let is_in_snapshot = self.caught_up.get(&node).is_some_and(|&last| last >= id);
+                if is_in_snapshot || instance.learned.contains_key(&node) {
+                    continue;
+                }
+
+                let has_stayed_up =
+                    run.recovery.running_since(node).is_some_and(|since| since <= proposed.at);
+                let waiting_since = run.recovery.live_since(node).unwrap_or(limit).max(proposed.at);
+                if has_stayed_up && waiting_since < limit {
                     let message = format!("{node} never learns the value chosen for instance {id}");
                     return Err(Violation::new(limit, message)
                         .because(Evidence::new(proposed, node, "proposes a value"))
@@ -147,6 +156,7 @@ impl BuiltInChecker for Consensus {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
         self.group = event.group;
+
         match claim {
             Agreement::Proposed { instance, value } => {
                 let instance = self.instances.entry(instance);
@@ -175,6 +185,7 @@ impl BuiltInChecker for Consensus {
         {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
         }
+
         Verdict::ok_if(self.last_chosen.is_some(), "no node ever learned that a value is chosen")
     }
 }
@@ -208,12 +219,11 @@ mod tests {
 
     #[test]
     fn the_last_proposal_of_a_deposed_leader_may_stay_open() {
-        let set = Script::new().start(0).start(1).leader(0, 1).proposes(0, 1, 7).recovery_phase();
-        assert_violation(&check(&set.clone().at(60_000).limit_passes().start(2)), "never learns");
-        assert_unknown(
-            &check(&set.leader(1, 2).at(60_000).limit_passes().start(2)),
-            "no node ever learned",
-        );
+        let open = Script::new().start(0).start(1).leader(0, 1).proposes(0, 1, 7).recovery_phase();
+        assert_violation(&check(&open.clone().at(60_000).limit_passes().start(2)), "never learns");
+
+        let deposed = open.leader(1, 2).at(60_000).limit_passes().start(2);
+        assert_unknown(&check(&deposed), "no node ever learned");
     }
 
     #[test]
@@ -263,6 +273,7 @@ mod tests {
         assert_violation(&verdict, "node#0 proposes a value");
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().learns(0, 3, 11).at(200).limit_passes()));
+
         let proposes = script.learns(0, 3, 11).at(150).proposes(2, 4, 12);
         assert_ok(&check(&proposes.clone().at(160)));
         assert_violation(&check(&proposes.at(161).limit_passes()), "node#2 never learns");
@@ -280,6 +291,7 @@ mod tests {
     fn a_partitioned_proposer_has_time_to_learn_after_it_reconnects() {
         let left = chosen().at(100).recovery_phase().left_cut_off(0, 0);
         assert_ok(&check(&left.clone().at(200).limit_passes()));
+
         let back = left.at(150).fault_ends(0);
         assert_ok(&check(&back.clone().at(160)));
         assert_violation(&check(&back.at(161).limit_passes()), "node#0 never learns");
@@ -300,6 +312,7 @@ mod tests {
         assert_ok(&check(
             &chosen().stop(0).start(0).at(100).recovery_phase().at(200).limit_passes(),
         ));
+
         let both = Script::new().start(0).at_once().proposes(0, 3, 10).start(1).learns(1, 3, 10);
         assert_violation(
             &check(&both.at(100).recovery_phase().at(200).limit_passes()),

@@ -25,7 +25,7 @@ use elara_base::words::count_of;
 use elara_base::words::operations::noun;
 
 use crate::checker_set::BuiltInChecker;
-use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFate, FinalLog};
+use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryStatus, FinalLog};
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
@@ -60,6 +60,16 @@ struct LostWrite<'a> {
     reason: Text,
 }
 
+impl LostWrite<'_> {
+    /// The acknowledgement that the client got, with the reason why the write is lost.
+    fn acknowledgement(&self) -> Evidence {
+        let request = self.request;
+        let text = Text::from(format!("gets the acknowledgement of request {request}, but "))
+            .then(self.reason.clone());
+        Evidence::quoting(self.acknowledged, self.record.client, text).about(request)
+    }
+}
+
 #[derive(Debug, Default)]
 struct Durability {
     records: WriteRecords,
@@ -91,29 +101,39 @@ impl Durability {
         }
     }
 
-    /// A split brain begins when two simultaneous leaders apply different entries at one index. It
-    /// takes in the following indices for as long as two nodes lead. A leader that is paused
-    /// serves nobody, so it does not count.
+    /// Tracks the indices of a split brain. It begins when two simultaneous leaders apply different
+    /// entries at one index, and grows for as long as two nodes lead. `rival` is the node that has
+    /// applied another entry at this index. A paused leader serves no clients, so it does not
+    /// count.
     fn note_split_brain(&mut self, entry: &AppliedEntry, rival: Option<NodeId>, run: &RunState) {
         let is_running = |node| run.recovery.health().downtime_at(node, Instant::MAX).is_none();
         let leads = |node| run.log().node(node).led_generation().is_some() && is_running(node);
         let leads_too = |other| other != entry.node && leads(other) && leads(entry.node);
-        let known = self.split_brain.get(&entry.group);
-        let from = match known.filter(|indices| indices.end().next() == entry.index) {
-            Some(indices) if run.log().nodes().any(|(node, _)| leads_too(node)) => *indices.start(),
-            _ if known.is_some_and(|indices| indices.contains(&entry.index)) => return,
-            _ if rival.is_some_and(leads_too) => entry.index,
-            _ => return,
-        };
-        self.split_brain.insert(entry.group, from..=entry.index);
+
+        if let Some(indices) = self.split_brain.get_mut(&entry.group) {
+            let is_next = indices.end().next() == entry.index;
+            if is_next && run.log().nodes().any(|(node, _)| leads_too(node)) {
+                *indices = *indices.start()..=entry.index;
+                return;
+            }
+            if indices.contains(&entry.index) {
+                return;
+            }
+        }
+
+        if rival.is_some_and(leads_too) {
+            self.split_brain.insert(entry.group, entry.index..=entry.index);
+        }
     }
 
+    /// The headline for these lost writes, of which there is at least one.
     fn summary(&self, lost: &[LostWrite<'_>]) -> String {
         let first = lost[0].record;
         let is_split = |entry: &AppliedEntry| {
             self.split_brain.get(&entry.group).is_some_and(|indices| indices.contains(&entry.index))
         };
         let cause = if first.entries.iter().any(is_split) { "Split brain: " } else { "" };
+
         match lost.len() as u64 {
             1 => {
                 format!("{cause}{}'s acknowledged {} is lost", first.client, noun(&first.operation))
@@ -130,17 +150,18 @@ impl Durability {
         });
     }
 
-    fn fate(&self, entry: &AppliedEntry, run: &RunState) -> EntryFate {
-        FinalLog::new(run.log_of(entry.group), &self.contested, self.last_success).fate(entry)
+    /// Whether the entry is in the final log of its group.
+    fn status(&self, entry: &AppliedEntry, run: &RunState) -> EntryStatus {
+        FinalLog::new(run.log_of(entry.group), &self.contested, self.last_success).status(entry)
     }
 
-    fn has_unknown_fate(&self, run: &RunState) -> bool {
-        let mut acknowledged =
-            self.records.unsettled().filter(|(_, record)| record.acknowledged.is_some());
-        acknowledged.any(|(_, record)| {
-            let mut fates = record.entries.iter().map(|entry| self.fate(entry, run));
-            fates.any(|fate| fate == EntryFate::Unknown)
-        })
+    /// Whether the claims leave open if some acknowledged write is in the final log.
+    fn has_unknown_status(&self, run: &RunState) -> bool {
+        self.records
+            .unsettled()
+            .filter(|(_, record)| record.acknowledged.is_some())
+            .flat_map(|(_, record)| &record.entries)
+            .any(|entry| self.status(entry, run) == EntryStatus::Unknown)
     }
 
     /// Whether a write may still be applied: it was acknowledged recently, and no later write has
@@ -151,6 +172,7 @@ impl Durability {
         if !run.has_unapplied_entries() {
             last_change = last_change.max(run.last_election()).max(run.recovery.last_node_back());
         }
+
         let limit = run.recovery.limit_passed().unwrap_or_default();
         let is_recent = |acknowledged: Instant| last_change.max(limit) < acknowledged;
         run.recovery.has_begun()
@@ -170,31 +192,61 @@ impl Durability {
                 }
                 continue;
             }
-            let fates: Vec<EntryFate> =
-                record.entries.iter().map(|entry| self.fate(entry, run)).collect();
-            if let Some(EntryFate::Lost(reason)) = fates.last()
-                && fates.iter().all(|fate| matches!(fate, EntryFate::Lost(_)))
+
+            // A write that was applied several times is lost only if all its entries are.
+            let statuses: Vec<EntryStatus> =
+                record.entries.iter().map(|entry| self.status(entry, run)).collect();
+            if let Some(EntryStatus::Lost(reason)) = statuses.last()
+                && statuses.iter().all(|status| matches!(status, EntryStatus::Lost(_)))
             {
                 lost.push(LostWrite { acknowledged, request, record, reason: reason.clone() });
             }
         }
+
         lost.sort_by_key(|write| (write.acknowledged, write.request));
         lost
     }
 
     /// The violation if the final log of a group ends before its last settled write.
     fn lost_settled_write(&self, end: Instant, run: &RunState) -> Option<Violation> {
-        self.records.last_settled().find_map(|(request, entry)| {
+        for (request, entry) in self.records.last_settled() {
             let last = run.log_of(entry.group).final_index();
-            let message = format!(
-                "acknowledged writes are lost: the final log ends at {last}, but request {request} \
-                 was applied at {}",
-                entry.index
-            );
-            (last < entry.index).then(|| {
-                Violation::new(end, message).because(entry.evidence(request)).about(request)
-            })
-        })
+            if last < entry.index {
+                let message = format!(
+                    "acknowledged writes are lost: the final log ends at {last}, but request \
+                     {request} was applied at {}",
+                    entry.index
+                );
+                let violation = Violation::new(end, message).because(entry.evidence(request));
+                return Some(violation.about(request));
+            }
+        }
+        None
+    }
+
+    /// The violation for these lost writes, of which there is at least one.
+    fn loss_violation(&self, lost: &[LostWrite<'_>], end: Instant) -> Violation {
+        let LostWrite { acknowledged, request, record, reason } = &lost[0];
+        let message = format!(
+            "{} acknowledged {} lost; the first is {} of {}, request {request}, acknowledged at \
+             {acknowledged}: ",
+            lost.len(),
+            if lost.len() == 1 { "write is" } else { "writes are" },
+            record.operation,
+            record.client,
+        );
+        let mut violation = Violation::new(end, Text::from(message).then(reason.clone()));
+        violation.requests = lost.iter().map(|write| write.request).collect();
+
+        for write in lost.iter().take(EVIDENCE_WRITES_MAX) {
+            let applied = write.record.entries.iter().map(|entry| entry.evidence(write.request));
+            violation = violation.because_all(applied).because(write.acknowledgement());
+        }
+
+        let text = Text::from(format!("the final log lacks request {request}: "));
+        let remark = Observation::Remark(text.then(reason.clone()));
+        let missing = Evidence { at: Some(end), ..remark.into() }.about(*request);
+        violation.because(missing).with_summary(Text::quotation(self.summary(lost)))
     }
 }
 
@@ -207,13 +259,15 @@ impl BuiltInChecker for Durability {
                 AppliedEntry { index, digest, group: event.group, node, at: event.moment() };
             let first = run.log().applied.get(index);
             self.contested.on_apply(entry, first);
+
             let rival = first.filter(|first| first.digest != digest).map(|first| first.node);
             if rival.is_some() || !self.split_brain.is_empty() {
                 self.note_split_brain(&entry, rival, run);
             }
+
             // An entry that another node has applied before is recorded already.
             let is_recorded =
-                first.is_some_and(|first| (first.digest, first.request) == (digest, request));
+                first.is_some_and(|first| first.digest == digest && first.request == request);
             if !is_recorded && let Some(request) = request {
                 self.records.on_apply(request, entry);
             }
@@ -225,6 +279,7 @@ impl BuiltInChecker for Durability {
         if self.records.vacuous_reason().is_some() {
             return None;
         }
+
         let is_unapplied = |record: &WriteRecord| {
             record.entries.is_empty()
                 && !record.may_change_nothing()
@@ -237,44 +292,24 @@ impl BuiltInChecker for Durability {
         if let Some(reason) = self.records.vacuous_reason() {
             return Verdict::Vacuous(reason.into());
         }
+
         self.settle(run);
-        let (pending, lost): (Vec<_>, Vec<_>) = (self.lost_writes(run).into_iter())
+        let (pending, lost): (Vec<_>, Vec<_>) = self
+            .lost_writes(run)
+            .into_iter()
             .partition(|write| self.may_yet_be_applied(write.record, run));
-        let Some(LostWrite { acknowledged, request, record, reason }) = lost.first() else {
-            return match self.lost_settled_write(end, run) {
-                Some(violation) => Verdict::Violation(violation),
-                None if self.has_unknown_fate(run) => Verdict::Unknown(NO_LEADER.into()),
-                None if !pending.is_empty() => Verdict::Unknown(NOT_YET_APPLIED.into()),
-                None => Verdict::Ok,
-            };
-        };
-        let message = format!(
-            "{} acknowledged {} lost; the first is {} of {}, request {request}, acknowledged at \
-             {acknowledged}: ",
-            lost.len(),
-            if lost.len() == 1 { "write is" } else { "writes are" },
-            record.operation,
-            record.client,
-        );
-        let mut violation = Violation::new(end, Text::from(message).then(reason.clone()));
-        for LostWrite { acknowledged, request, record, reason } in
-            lost.iter().take(EVIDENCE_WRITES_MAX)
-        {
-            violation =
-                violation.because_all(record.entries.iter().map(|entry| entry.evidence(*request)));
-            let text = Text::from(format!("gets the acknowledgement of request {request}, but "))
-                .then(reason.clone());
-            let acknowledgement =
-                Evidence::quoting(*acknowledged, record.client, text).about(*request);
-            violation = violation.because(acknowledgement);
+
+        if !lost.is_empty() {
+            Verdict::Violation(self.loss_violation(&lost, end))
+        } else if let Some(violation) = self.lost_settled_write(end, run) {
+            Verdict::Violation(violation)
+        } else if self.has_unknown_status(run) {
+            Verdict::Unknown(NO_LEADER.into())
+        } else if pending.is_empty() {
+            Verdict::Ok
+        } else {
+            Verdict::Unknown(NOT_YET_APPLIED.into())
         }
-        violation.requests = lost.iter().map(|write| write.request).collect();
-        let missing = Text::from(format!("the final log lacks request {request}: "));
-        let missing = Observation::Remark(missing.then(reason.clone()));
-        let missing = Evidence { at: Some(end), ..missing.into() }.about(*request);
-        Verdict::Violation(
-            violation.because(missing).with_summary(Text::quotation(self.summary(&lost))),
-        )
     }
 }
 

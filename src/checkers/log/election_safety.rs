@@ -28,7 +28,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::ForEachGroup(new_checker::<ElectionSafety>),
 };
 
-/// Older elections are evicted.
+/// The number of elections to remember. Older ones are evicted.
 const GENERATIONS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
@@ -51,6 +51,7 @@ struct ElectionSafety {
 }
 
 impl ElectionSafety {
+    /// The election of a generation. A new one evicts the oldest if the map is full.
     fn election(&mut self, generation: Generation) -> &mut Election {
         if self.elections.len() >= GENERATIONS_MAX && !self.elections.contains_key(&generation) {
             self.elections.pop_first();
@@ -70,6 +71,7 @@ impl BuiltInChecker for ElectionSafety {
                 self.has_leader = true;
                 let election = self.election(generation);
                 let (leader, since) = *election.leader.get_or_insert((node, event.moment()));
+
                 if leader != node {
                     let message =
                         format!("{leader} and {node} both lead {generation}: split brain");
@@ -95,12 +97,11 @@ fn vote_evidence(votes: &[Vote], generation: Generation) -> impl Iterator<Item =
         votes.iter().any(|other| other.voter == vote.voter && other.candidate != vote.candidate)
     };
     let has_double = votes.iter().any(is_double);
-    votes.iter().filter(move |vote| !has_double || is_double(vote)).map(move |vote| {
-        Evidence::claimed(
-            vote.at,
-            vote.voter,
-            Claim::Vote { generation, candidate: vote.candidate },
-        )
+
+    let relevant = votes.iter().filter(move |vote| !has_double || is_double(vote));
+    relevant.map(move |vote| {
+        let claim = Claim::Vote { generation, candidate: vote.candidate };
+        Evidence::claimed(vote.at, vote.voter, claim)
     })
 }
 
@@ -128,6 +129,7 @@ mod tests {
     fn a_candidate_is_not_a_leader() {
         let script = Script::new().leader(0, 1).role(1, 1, Role::Candidate).follower(2, 1);
         assert_ok(&script.check("election-safety"));
+
         let script = Script::new().role(1, 1, Role::Candidate).follower(2, 1);
         assert_unknown(&script.check("election-safety"), "no node ever claimed to lead");
     }
@@ -138,6 +140,7 @@ mod tests {
         let script = (1..3 * GENERATIONS_MAX as u64).fold(Script::new(), |script, generation| {
             script.vote(1, generation, 0).leader(0, generation)
         });
+
         script.pass_to(&mut checker);
         assert_eq!(checker.elections.len(), GENERATIONS_MAX);
     }

@@ -31,42 +31,49 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::Once(new_checker::<FreshReads>),
 };
 
+#[derive(Clone, Copy, Debug)]
+struct IndexedWrite {
+    index: LogIndex,
+    request: RequestId,
+}
+
 #[derive(Debug, Default)]
 struct FreshReads {
     /// The write to each key that was acknowledged last.
-    writes: SortedMap<Value, (LogIndex, RequestId)>,
+    writes: SortedMap<Value, IndexedWrite>,
     /// The write that the latest read of each client must reflect.
-    required: SortedMap<ClientId, Option<(LogIndex, RequestId)>>,
+    required: SortedMap<ClientId, Option<IndexedWrite>>,
     has_compared: bool,
 }
 
 impl BuiltInChecker for FreshReads {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
-        let Fact::History(line) = &event.fact else { return Ok(()) };
-        let (key, applied) = (&line.operation.key, LogIndex(line.version));
-        match (line.phase, line.operation.function == functions::READ) {
-            (Phase::Invoke, true) => {
-                self.required.insert(line.client, self.writes.get(key).copied());
+        let Fact::History(history) = &event.fact else { return Ok(()) };
+        let key = &history.operation.key;
+        let applied = LogIndex(history.version);
+        let is_plain_read = history.operation.function == functions::READ;
+
+        match history.phase {
+            Phase::Invoke if is_plain_read => {
+                self.required.insert(history.client, self.writes.get(key).copied());
             }
-            (Phase::Ok, true) => {
-                let Some(&Some((index, write))) = self.required.get(&line.client) else {
-                    return Ok(());
-                };
+            Phase::Ok if is_plain_read => {
+                let Some(&Some(write)) = self.required.get(&history.client) else { return Ok(()) };
                 self.has_compared = true;
-                if applied < index {
-                    let read = line.request;
+
+                if applied < write.index {
                     let message = format!(
-                        "request {read} is answered from a log that is applied through {applied} \
-                         only, though request {write} was acknowledged at {index}"
+                        "request {} is answered from a log that is applied through {applied} \
+                         only, though request {} was acknowledged at {}",
+                        history.request, write.request, write.index
                     );
-                    return Err(Violation::new(event.at, message)
-                        .because(event)
-                        .about(read)
-                        .about(write));
+                    let violation = Violation::new(event.at, message).because(event);
+                    return Err(violation.about(history.request).about(write.request));
                 }
             }
-            (Phase::Ok, false) if line.version > 0 && !line.operation.is_read() => {
-                self.writes.insert(key.clone(), (applied, line.request));
+            Phase::Ok if history.version > 0 && !history.operation.is_read() => {
+                let write = IndexedWrite { index: applied, request: history.request };
+                self.writes.insert(key.clone(), write);
             }
             _ => {}
         }

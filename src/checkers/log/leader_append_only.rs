@@ -37,7 +37,9 @@ impl BuiltInChecker for LeaderAppendOnly {
         let Some((node, claim)) = event.claim() else { return Ok(()) };
         let node_log = run.log().node(node);
         let Some(led_generation) = node_log.led_generation() else { return Ok(()) };
-        let (log, last) = (&node_log.log, node_log.log.last());
+
+        let log = &node_log.log;
+        let last = log.last();
         let action = match *claim {
             Claim::Append { index, .. } if index <= last => {
                 format!("rewrites {index} of its log, which ends at {last}")
@@ -56,6 +58,7 @@ impl BuiltInChecker for LeaderAppendOnly {
                 return Ok(());
             }
         };
+
         let message = format!("{node} leads {led_generation} and {action}");
         Err(Violation::new(event.at, message).because(event))
     }

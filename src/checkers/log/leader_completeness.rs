@@ -70,6 +70,7 @@ impl LeaderCompleteness {
         &mut self.committed_through[node.index()]
     }
 
+    /// Checks the entries that a leader commits, through `index`.
     fn on_commit(
         &mut self,
         event: &Event,
@@ -80,31 +81,27 @@ impl LeaderCompleteness {
         let log = run.log();
         let Some(leader_generation) = log.node(node).led_generation() else { return Ok(()) };
         self.has_committed = true;
+
         let claimed = &log.node(node).log;
         if index > claimed.last() {
             let message = format!("{node} commits {index}, but its log ends at {}", claimed.last());
             return Err(Violation::new(event.at, message).because(event));
         }
+
         let is_new = index > self.committed.last();
         let from = claimed.base.max(*self.committed_through(node)).next();
         for index in (from.0..=index.0).map(LogIndex) {
             let entry = *claimed.get(index).expect("the index is in the log");
             let committed =
                 CommittedEntry { entry, leader: node, leader_generation, at: event.moment() };
-            self.commit_entry(index, committed, log).map_err(|mut conflict| {
-                let holders =
-                    log.nodes().filter(|(_, node_log)| has_durable(node_log, index, entry)).count();
-                if let Some(voters) = run.options.voters.filter(|voters| 2 * holders <= *voters) {
-                    let copies = format!(
-                        "; this entry is durable on {holders} of {voters} nodes: not a majority"
-                    );
-                    conflict.message = conflict.message.then(copies);
-                }
-                conflict
-            })?;
+            if let Err(conflict) = self.commit_entry(index, committed, log) {
+                return Err(note_missing_majority(conflict, index, entry, run));
+            }
         }
+
         let committed_through = self.committed_through(node);
         *committed_through = index.max(*committed_through);
+
         match (run.options.voters, self.committed.get(index)) {
             (Some(voters), Some(committed)) if is_new => {
                 check_majority(event, index, committed, log, voters)
@@ -115,6 +112,8 @@ impl LeaderCompleteness {
         }
     }
 
+    /// Records a committed entry. Fails if another one was committed at its index, or if a leader
+    /// of a newer generation lacks it.
     fn commit_entry(
         &mut self,
         index: LogIndex,
@@ -126,6 +125,7 @@ impl LeaderCompleteness {
             if first.entry == entry {
                 return Ok(());
             }
+
             let message = format!(
                 "{leader} commits another entry at {index} ({}, {:#018x}) than was committed \
                  before",
@@ -134,6 +134,7 @@ impl LeaderCompleteness {
             let found = log_evidence(at, leader, index, log);
             return Err(Violation::new(at, message).because_both(first.evidence(index), found));
         }
+
         self.committed.set(index, new, log.floor);
         for (node, node_log) in log.nodes() {
             if let Some(generation) = node_log.led_generation()
@@ -162,6 +163,26 @@ fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog)
     Evidence::new(now, node, text)
 }
 
+/// Adds to the message of a violation that the entry is not durable on a majority, if so.
+fn note_missing_majority(
+    mut violation: Violation,
+    index: LogIndex,
+    entry: LogEntry,
+    run: &RunState,
+) -> Violation {
+    let holders =
+        run.log().nodes().filter(|(_, node_log)| has_durable(node_log, index, entry)).count();
+    if let Some(voters) = run.options.voters
+        && 2 * holders <= voters
+    {
+        let note =
+            format!("; this entry is durable on {holders} of {voters} nodes: not a majority");
+        violation.message = violation.message.then(note);
+    }
+    violation
+}
+
+/// Whether a node has the entry on its disk, or may have had it before the disk was damaged.
 fn has_durable(node_log: &NodeLog, index: LogIndex, entry: LogEntry) -> bool {
     let log = node_log.on_disk();
     node_log.lost_through >= index || (log.durable >= index && log.holds(index, entry))
@@ -176,16 +197,19 @@ fn check_majority(
     voters: usize,
 ) -> Result<(), Violation> {
     let holds = |(_, node_log): &(NodeId, &NodeLog)| has_durable(node_log, index, committed.entry);
-    let (holders, needed) = (log.nodes().filter(holds).count(), voters / 2 + 1);
+    let holders = log.nodes().filter(holds).count();
+    let needed = voters / 2 + 1;
     if holders >= needed {
         return Ok(());
     }
+
     let message = format!(
         "{} commits {index}, which is durable on {holders} of {voters} nodes; a majority is \
          {needed}",
         committed.leader
     );
     let violation = Violation::new(event.at, message).because(event).blaming(event.moment());
+
     let others = log.nodes().filter(|node| !holds(node));
     Err(violation.because_all(others.map(|(node, node_log)| {
         let log = node_log.on_disk();
@@ -198,6 +222,7 @@ impl BuiltInChecker for LeaderCompleteness {
         match event.claim() {
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
                 *self.committed_through(node) = LogIndex(0);
+
                 let log = run.log();
                 let is_missing = |(index, committed): &(LogIndex, &CommittedEntry)| {
                     committed.leader_generation < generation
@@ -206,6 +231,7 @@ impl BuiltInChecker for LeaderCompleteness {
                 let Some((index, committed)) = self.committed.iter().find(is_missing) else {
                     return Ok(());
                 };
+
                 let message =
                     format!("{node} leads {generation} without the committed entry at {index}");
                 let found = log_evidence(event.moment(), node, index, log);
@@ -304,8 +330,9 @@ mod tests {
     }
 
     #[test]
-    fn a_second_leader_of_the_same_generation_is_not_later() {
+    fn a_second_leader_of_the_same_generation_may_lack_its_commits() {
         assert_ok(&committed().leader(2, 1).check(NAME));
+
         let script = Script::new().leader(2, 1).leader(0, 1).append(0, (1, 1), 11).durable(0, 1);
         let script = script.append(1, (1, 1), 11).durable(1, 1).commit(0, 1);
         assert_ok(&script.check(NAME));
@@ -315,6 +342,7 @@ mod tests {
     fn the_majority_is_counted_at_the_first_commit() {
         let fewer = committed().stop(1).start(1).truncate(1, 1);
         assert_ok(&fewer.clone().commit(0, 1).check(NAME));
+
         let next = fewer.append(0, (2, 1), 12).durable(0, 2).commit(0, 2);
         assert_violation(&next.check(NAME), "commits index 2, which is durable on 1 of 3");
     }
@@ -330,6 +358,7 @@ mod tests {
         let verdict = script.check(NAME);
         assert_violation(&verdict, "durable on 1 of 3 nodes; a majority is 2");
         assert_violation(&verdict, "node#1 has its log durable through index 0");
+
         let unknown_voters = CheckerOptions { voters: None, ..CheckerOptions::new(3) };
         assert_ok(&script.check_with(NAME, &unknown_voters));
     }
@@ -355,8 +384,10 @@ mod tests {
             .append(1, (1, 1), 11)
             .durable(1, 1)
             .stop(1);
+
         assert_ok(&appended.clone().commit(0, 1).check(NAME));
         assert_ok(&appended.clone().start(1).recovering(1).commit(0, 1).check(NAME));
+
         let forgets = |script: Script| script.start(1).recovering(1).recovered(1, 0, (0, 0));
         assert_ok(&forgets(appended.clone().disk_suspect(1)).commit(0, 1).check(NAME));
         assert_violation(&forgets(appended.clone()).commit(0, 1).check(NAME), "durable on 1 of 3");
@@ -387,6 +418,7 @@ mod tests {
                 script = script.snapshot(0, (index, 1), 0).snapshot(1, (index, 1), 0);
             }
         }
+
         script.pass_to(&mut checker);
         assert!(checker.committed.iter().map(|(index, _)| index.0).eq(991..=1000));
         assert_eq!(checker.committed_through, [LogIndex(1000)]);

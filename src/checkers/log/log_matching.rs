@@ -45,12 +45,8 @@ struct FirstAppend {
 
 impl FirstAppend {
     fn evidence(&self, index: LogIndex) -> Evidence {
-        let Self { entry: LogEntry { generation, digest }, node, at, .. } = self;
-        Evidence::claimed(
-            *at,
-            *node,
-            Claim::Append { index, generation: *generation, digest: *digest },
-        )
+        let LogEntry { generation, digest } = self.entry;
+        Evidence::claimed(self.at, self.node, Claim::Append { index, generation, digest })
     }
 }
 
@@ -62,6 +58,7 @@ struct LogMatching {
 }
 
 impl LogMatching {
+    /// Compares an append with the first one of the same index and generation.
     fn on_append(
         &mut self,
         index: LogIndex,
@@ -78,26 +75,28 @@ impl LogMatching {
             appends.push(new);
             return Ok(());
         };
+
         self.has_compared |= earlier.node != new.node;
-        let previous = earlier.previous.zip(new.previous);
-        if earlier.entry == new.entry && previous.is_none_or(|(one, other)| one == other) {
+        let previous_matches =
+            earlier.previous.zip(new.previous).is_none_or(|(one, other)| one == other);
+        if earlier.entry == new.entry && previous_matches {
             earlier.previous = earlier.previous.or(new.previous);
             return Ok(());
         }
-        let (one, other, generation) = (earlier.node, new.node, new.entry.generation);
+
         let message = format!(
-            "the logs of {one} and {other} both have an entry of {generation} at {index}, but \
-             differ up to it"
+            "the logs of {} and {} both have an entry of {} at {index}, but differ up to it",
+            earlier.node, new.node, new.entry.generation
         );
         let violation = Violation::new(new.at, message);
         Err(match first_difference(log, index, earlier, &new) {
-            Some((first, a, b)) => {
-                let has = |append: &FirstAppend, LogEntry { generation, digest }| {
+            Some((first, earlier_entry, new_entry)) => {
+                let evidence = |append: &FirstAppend, LogEntry { generation, digest }| {
                     let text =
                         format_args!("has an entry of {generation} ({digest:#018x}) at {first}");
                     Evidence::new(append.at, append.node, text)
                 };
-                violation.because_both(has(earlier, a), has(&new, b))
+                violation.because_both(evidence(earlier, earlier_entry), evidence(&new, new_entry))
             }
             None => violation.because(earlier.evidence(index)).because(new.evidence(index)),
         })
@@ -112,10 +111,16 @@ fn first_difference(
     other: &FirstAppend,
 ) -> Option<(LogIndex, LogEntry, LogEntry)> {
     let other_log = &log.node(other.node).log;
-    let before = log.node(one.node).log.entries().take_while(|(index, _)| *index < last);
-    let mut both = before.filter_map(|(index, a)| Some((index, *a, *other_log.get(index)?)));
-    both.find(|(_, a, b)| a != b)
-        .or_else(|| (one.entry != other.entry).then_some((last, one.entry, other.entry)))
+    let before_last = log.node(one.node).log.entries().take_while(|(index, _)| *index < last);
+    for (index, entry) in before_last {
+        if let Some(other_entry) = other_log.get(index)
+            && entry != other_entry
+        {
+            return Some((index, *entry, *other_entry));
+        }
+    }
+
+    (one.entry != other.entry).then_some((last, one.entry, other.entry))
 }
 
 impl BuiltInChecker for LogMatching {
@@ -123,11 +128,13 @@ impl BuiltInChecker for LogMatching {
         let Some((node, &Claim::Append { index, generation, digest })) = event.claim() else {
             return Ok(());
         };
+
         let claimed = &run.log().node(node).log;
         if index > claimed.last().next() {
             let message = format!("{node} appends {index}, but its log ends at {}", claimed.last());
             return Err(Violation::new(event.at, message).because(event));
         }
+
         let entry = LogEntry { generation, digest };
         let previous = claimed.generation(index.previous());
         self.on_append(index, FirstAppend { entry, previous, node, at: event.moment() }, run.log())
@@ -146,6 +153,7 @@ mod tests {
     use super::*;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 
+    /// Nodes 0 and 1 both append these entries, each `(index, generation, digest)`.
     fn both(entries: &[(u64, u64, u64)]) -> Script {
         entries.iter().fold(Script::new(), |script, &(index, generation, digest)| {
             script.append(0, (index, generation), digest).append(1, (index, generation), digest)
@@ -189,6 +197,7 @@ mod tests {
         let entries = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
         let installed = both(&entries).snapshot(2, (3, 1), 7).append(0, (4, 1), 14);
         assert_ok(&installed.clone().append(2, (4, 1), 14).check("log-matching"));
+
         let verdict = installed.append(2, (4, 1), 15).check("log-matching");
         assert_violation(&verdict, "at index 4");
     }
@@ -202,6 +211,7 @@ mod tests {
             .append(0, (2, 1), 12)
             .append(2, (3, 1), 13);
         assert_ok(&script.clone().append(0, (3, 1), 13).check("log-matching"));
+
         let verdict = script.append(0, (3, 1), 14).check("log-matching");
         assert_violation(&verdict, "at index 3");
     }
@@ -217,6 +227,7 @@ mod tests {
             let verdict = script.append(1, (3, 2), 13).check("log-matching");
             assert_violation(&verdict, "of generation 2 at index 3, but differ up to it");
         }
+
         // Node 3 learns its history only from the entry at index 2, and passes it on.
         let unknown = Script::new().snapshot(3, (1, 1), 7).append(0, (1, 1), 11);
         let learned = unknown.append(0, (2, 1), 12).append(3, (2, 1), 12).append(3, (3, 2), 13);
@@ -271,6 +282,7 @@ mod tests {
                 script = script.snapshot(0, (index, 1), 0).snapshot(1, (index, 1), 0);
             }
         }
+
         script.append(0, (1001, 1), 1001).pass_to(&mut checker);
         assert!(checker.appends.iter().map(|(index, _)| index).eq([LogIndex(1001)]));
     }

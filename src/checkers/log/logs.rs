@@ -75,7 +75,8 @@ impl ClaimedLog {
         if index != self.last().next() {
             // After a gap, or below the snapshot, the log restarts here with an unknown history.
             self.entries.clear();
-            (self.base, self.base_generation) = (index.previous(), None);
+            self.base = index.previous();
+            self.base_generation = None;
         }
         self.entries.push_back(entry);
     }
@@ -86,16 +87,20 @@ impl ClaimedLog {
         self.durable = self.durable.min(self.last());
     }
 
+    /// Keeps the entries after the snapshot only if the log agrees with it at `index`.
     fn snapshot(&mut self, index: LogIndex, generation: Generation) {
         if index < self.base {
             return;
         }
+
         if self.get(index).is_some_and(|entry| entry.generation == generation) {
             self.entries.drain(..(index.0 - self.base.0) as usize);
         } else if index != self.base {
             self.entries.clear();
         }
-        (self.base, self.base_generation) = (index, Some(generation));
+
+        self.base = index;
+        self.base_generation = Some(generation);
         self.durable = self.durable.max(index).min(self.last());
     }
 }
@@ -134,8 +139,12 @@ impl NodeLog {
         self.before_restart.as_ref().unwrap_or(&self.log)
     }
 
+    /// The generation that the node leads; `None` if it is not a leader.
     pub fn led_generation(&self) -> Option<Generation> {
-        self.role.filter(|(_, role)| *role == Role::Leader).map(|(generation, _)| generation)
+        match self.role {
+            Some((generation, Role::Leader)) => Some(generation),
+            _ => None,
+        }
     }
 
     /// Whether the node is still claiming the log that it found on its disk.
@@ -186,6 +195,7 @@ impl NodeLog {
         }
     }
 
+    /// Forgets the log after the disk is replaced, but notes how much of it was durable.
     fn wipe(&mut self) {
         let lost_through = self.lost_through.max(self.on_disk().durable);
         let Self { snapshot_index, has_suspect_disk, .. } = *self;
@@ -227,13 +237,15 @@ impl ReplicatedLog {
         let Some(node) = event.node else { return };
         self.add_node(node);
         let node_log = &mut self.nodes[node.index()];
+
         match &event.fact {
             Fact::Claimed(claim) => {
                 node_log.on_claim(claim);
                 self.record_claim(event, node, claim);
             }
             Fact::Started { .. } | Fact::Stopped(_) => {
-                (node_log.role, node_log.applied) = (None, None);
+                node_log.role = None;
+                node_log.applied = None;
                 node_log.failed_recovery = match event.fact {
                     Fact::Stopped(Stop::Exit(reason))
                         if self.in_recovery_phase && node_log.is_recovering() =>
@@ -252,9 +264,11 @@ impl ReplicatedLog {
         }
     }
 
+    /// Records the last leader, and the first claim about each applied entry and each state.
     fn record_claim(&mut self, event: &Event, node: NodeId, claim: &Claim) {
         let first = |digest, request| FirstClaim { digest, request, node, at: event.moment() };
         let node_log = &self.nodes[node.index()];
+
         match *claim {
             Claim::Role { generation, role: Role::Leader, .. } => {
                 self.last_leader_generation = Some(generation);
@@ -283,12 +297,15 @@ impl ReplicatedLog {
         }
     }
 
-    /// A node that lags by more than [`SLACK`] entries does not hold the floor back.
+    /// Raises the floor to the oldest snapshot of any node. A node that lags by more than [`SLACK`]
+    /// entries does not hold the floor back.
     fn raise_floor(&mut self) {
         let snapshots = self.nodes.iter().filter_map(|node| node.snapshot_index);
-        let (lowest, highest) = (snapshots.clone().min(), snapshots.max().unwrap_or_default());
+        let lowest = snapshots.clone().min().unwrap_or_default();
+        let highest = snapshots.max().unwrap_or_default();
+
         let slack_limit = LogIndex(highest.0.saturating_sub(SLACK));
-        self.floor = self.floor.max(lowest.unwrap_or_default()).max(slack_limit);
+        self.floor = self.floor.max(lowest).max(slack_limit);
     }
 
     /// Adds a node, unless it is known already.
@@ -309,9 +326,10 @@ impl ReplicatedLog {
 
     /// The last index of the leader's log; without a leader, that of the longest log.
     pub fn final_index(&self) -> LogIndex {
-        let leader = self.leader();
-        let ends = self.nodes().filter(|(node, _)| leader.is_none_or(|leader| leader == *node));
-        ends.map(|(_, node_log)| node_log.on_disk().last()).max().unwrap_or_default()
+        if let Some(leader) = self.leader() {
+            return self.node(leader).on_disk().last();
+        }
+        self.nodes.iter().map(|node| node.on_disk().last()).max().unwrap_or_default()
     }
 
     /// Whether nodes have claimed to lead, but none leads now.
@@ -322,8 +340,8 @@ impl ReplicatedLog {
     /// The leader of the newest generation, which has the final log. `None` if the last claim to
     /// lead was of a newer generation, whose leader has stopped or stepped down.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let (led_generation, node) =
-            self.nodes().filter_map(|(node, log)| Some((log.led_generation()?, node))).max()?;
+        let leaders = self.nodes().filter_map(|(node, log)| Some((log.led_generation()?, node)));
+        let (led_generation, node) = leaders.max()?;
         (Some(led_generation) >= self.last_leader_generation).then_some(node)
     }
 }
@@ -351,8 +369,10 @@ mod tests {
     fn an_append_within_the_log_truncates_the_rest() {
         let node = node_after(&filled().append(0, (2, 3), 22));
         assert_eq!((node.log.base, node.log.last()), (LogIndex(0), LogIndex(2)));
+
         let never_longer = node_after(&Script::new().append(0, (1, 1), 11).append(0, (2, 3), 22));
         assert_eq!(node.log.get(LogIndex(2)), never_longer.log.get(LogIndex(2)));
+
         let last = node_after(&filled().append(0, (3, 3), 33));
         assert_eq!((last.log.base, last.log.last()), (LogIndex(0), LogIndex(3)));
     }
@@ -384,6 +404,7 @@ mod tests {
         let durable = |script: Script| node_after(&script).log.durable;
         assert_eq!(durable(filled().durable(0, 1)), LogIndex(1));
         assert_eq!(durable(filled().durable(0, 9)), LogIndex(3));
+
         let shorter = filled().durable(0, 3).stop(0).start(0).recovering(0);
         assert_eq!(durable(shorter.append(0, (1, 1), 11).recovered(0, 1, (0, 0))), LogIndex(1));
     }
@@ -416,8 +437,10 @@ mod tests {
         let node = node_after(&script);
         assert_eq!(node.on_disk().last(), LogIndex(3));
         assert!(node.is_recovering());
+
         let again = script.stop(0).start(0).recovering(0).append(0, (1, 1), 11);
         assert_eq!(node_after(&again).on_disk().last(), LogIndex(3), "recovery was interrupted");
+
         let node = node_after(&again.append(0, (2, 1), 12).recovered(0, 2, (0, 0)));
         assert_eq!((node.log.last(), node.log.durable), (LogIndex(2), LogIndex(2)));
         assert!(!node.is_recovering());
@@ -432,8 +455,10 @@ mod tests {
             None,
             "a start implies an earlier stop"
         );
+
         let stopped = led.stop(0);
         assert_eq!(node_after(&stopped).led_generation(), None);
+
         let node = node_after(&stopped.wipe(0));
         assert_eq!((node.log.last(), node.lost_through), (LogIndex(0), LogIndex(3)));
     }
@@ -443,6 +468,7 @@ mod tests {
         let far = 2 * SLACK + 10;
         let script = Script::new().start(0).start(1).snapshot(0, (100, 1), 0);
         assert_eq!(log_after(&script).floor, LogIndex(0));
+
         let script = script.snapshot(1, (60, 1), 0).snapshot(1, (60, 1), 0);
         assert_eq!(log_after(&script).floor, LogIndex(60));
         assert_eq!(log_after(&script.snapshot(0, (far, 1), 0)).floor, LogIndex(far - SLACK));
@@ -454,6 +480,7 @@ mod tests {
         let script = (1..=count).fold(Script::new().start(0), |script, index| {
             script.apply(0, index, index).snapshot(0, (index, 1), index)
         });
+
         let log = log_after(&script.apply(0, count + 1, 1));
         assert_eq!((log.states.len(), log.applied.iter().count()), (STATES_MAX, 1));
     }

@@ -42,21 +42,27 @@ struct MajorityElection {
 }
 
 impl MajorityElection {
-    fn count(
+    /// Checks that the new leader has the votes of a majority of the `total` voters.
+    fn check_majority(
         &mut self,
         election: &Event,
-        (generation, leader): (Generation, NodeId),
+        generation: Generation,
+        leader: NodeId,
         total: usize,
     ) -> Result<(), Violation> {
         // A leader without any vote may have been appointed, like the primary of a first view.
         let Some(votes) = self.votes.get(&(generation, leader)) else { return Ok(()) };
         self.has_counted = true;
-        let own = (!votes.contains_key(&leader)).then_some(&leader);
-        let voters: Vec<&NodeId> = votes.keys().chain(own).collect();
+
+        let mut voters: Vec<&NodeId> = votes.keys().collect();
+        if !votes.contains_key(&leader) {
+            voters.push(&leader);
+        }
         let count = voters.len();
         if 2 * count > total {
             return Ok(());
         }
+
         let message = format!(
             "{leader} becomes leader of {generation} with the {} of {} ({count} of {total}: not a \
              majority)",
@@ -73,16 +79,16 @@ impl MajorityElection {
 
 impl BuiltInChecker for MajorityElection {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let Some(((node, claim), total)) = event.claim().zip(run.options.voters) else {
-            return Ok(());
-        };
+        let Some((node, claim)) = event.claim() else { return Ok(()) };
+        let Some(total) = run.options.voters else { return Ok(()) };
+
         match *claim {
             Claim::Vote { generation, candidate } => {
                 self.votes.entry((generation, candidate)).entry(node).or_insert(event.moment());
                 Ok(())
             }
             Claim::Role { generation, role: Role::Leader, .. } => {
-                self.count(event, (generation, node), total)
+                self.check_majority(event, generation, node, total)
             }
             _ => Ok(()),
         }
@@ -108,6 +114,7 @@ mod tests {
     fn two_votes_are_a_majority_of_three_but_not_of_four() {
         let election = Script::new().vote(1, 2, 0).vote(1, 2, 0).leader(0, 2);
         assert_ok(&election.check(NAME));
+
         let verdict = election.check_with(NAME, &CheckerOptions::new(4));
         assert_violation(&verdict, "(2 of 4: not a majority)");
     }
@@ -122,6 +129,7 @@ mod tests {
     #[test]
     fn nothing_is_counted_without_votes_or_if_the_voters_change() {
         assert_unknown(&Script::new().leader(0, 1).check(NAME), "no leader");
+
         let changing = CheckerOptions { voters: None, ..CheckerOptions::new(3) };
         let election = Script::new().vote(0, 1, 0).leader(0, 1);
         assert_unknown(&election.check_with(NAME, &changing), "fixed set");

@@ -63,12 +63,8 @@ struct NoDirtyRead {
 }
 
 impl NoDirtyRead {
-    fn on_shown(
-        &mut self,
-        entry: ShownEntry,
-        mark: LogIndex,
-        run: &RunState,
-    ) -> Result<(), Violation> {
+    fn on_shown(&mut self, entry: ShownEntry, run: &RunState) -> Result<(), Violation> {
+        let mark = entry.mark;
         if mark < entry.index {
             let message = format!(
                 "{} shows {} as committed, above its own high-water mark, {mark}",
@@ -76,6 +72,7 @@ impl NoDirtyRead {
             );
             return Err(Violation::new(entry.at, message).because(entry.evidence()));
         }
+
         let first = *self.entries.or_insert_with(entry.index, || entry);
         if first.digest != entry.digest {
             let message = format!(
@@ -85,37 +82,38 @@ impl NoDirtyRead {
             let violation = Violation::new(entry.at, message);
             return Err(violation.because_both(first.evidence(), entry.evidence()));
         }
+
         if self.highest.is_none_or(|highest| highest.index < entry.index) {
             self.highest = Some(entry);
         }
         let Some(highest) = self.highest else { return Ok(()) };
         if highest.index <= mark {
             self.is_covered |= run.recovery.has_begun();
-        } else if !run.recovery.is_cut_off(entry.node)
-            && run.recovery.limit_passed().is_some_and(|limit| highest.at.at < limit)
-        {
-            let message = format!(
-                "{} was shown as committed, but on {} the committed prefix ends at {mark} now",
-                highest.index, entry.node
-            );
-            let text = format_args!("reports the high-water mark {mark} to a reader");
-            let now = Evidence::new(entry.at, entry.node, text);
-            return Err(Violation::new(entry.at, message).because_both(highest.evidence(), now));
+            return Ok(());
         }
-        Ok(())
+
+        // A mark may lag behind until the node has had time to catch up.
+        let is_overdue = run.recovery.limit_passed().is_some_and(|limit| highest.at.at < limit);
+        if !is_overdue || run.recovery.is_cut_off(entry.node) {
+            return Ok(());
+        }
+
+        let message = format!(
+            "{} was shown as committed, but on {} the committed prefix ends at {mark} now",
+            highest.index, entry.node
+        );
+        let text = format_args!("reports the high-water mark {mark} to a reader");
+        let now = Evidence::new(entry.at, entry.node, text);
+        Err(Violation::new(entry.at, message).because_both(highest.evidence(), now))
     }
 }
 
 impl BuiltInChecker for NoDirtyRead {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        match event.claim() {
-            Some((node, &Claim::Shown { index, digest, mark })) => self.on_shown(
-                ShownEntry { index, digest, mark, node, at: event.moment() },
-                mark,
-                run,
-            ),
-            _ => Ok(()),
-        }
+        let Some((node, &Claim::Shown { index, digest, mark })) = event.claim() else {
+            return Ok(());
+        };
+        self.on_shown(ShownEntry { index, digest, mark, node, at: event.moment() }, run)
     }
 
     fn awaits(&self, _: Instant, _: &RunState) -> Option<Awaited> {
@@ -230,6 +228,7 @@ mod tests {
             &check(&shown().at(100).recovery_phase()),
             "index 2 was shown, but after the faults no reader",
         );
+
         let script = shown().at(100).recovery_phase().shown(1, (1, 11), 1);
         assert_unknown(&check(&script), "index 2 was shown");
         assert_unknown(

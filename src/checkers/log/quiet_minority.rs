@@ -63,7 +63,7 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// A pending write of a client on the minority's side.
 #[derive(Clone, Debug)]
 struct PendingWrite {
-    at: Moment,
+    invoked: Moment,
     request: RequestId,
     operation: Operation,
     /// Whether a watched node was down or paused while the write was pending.
@@ -77,7 +77,7 @@ struct SendRate {
     sent: u64,
 }
 
-/// The cut behind which a watched node is.
+/// The partition that cuts off a watched node.
 #[derive(Clone, Debug)]
 struct Cut {
     /// The nodes that can still get a message to it, itself included.
@@ -110,6 +110,7 @@ fn side_of(node: NodeId, severed: &LinkSet, nodes: usize) -> Vec<NodeId> {
     let mut side = vec![node];
     let mut others: Vec<NodeId> =
         (0..nodes as u32).map(NodeId).filter(|other| *other != node).collect();
+
     let mut next = 0;
     while let Some(&receiver) = side.get(next) {
         let reaches = |sender: &mut NodeId| !severed.contains((*sender).into(), receiver.into());
@@ -131,6 +132,7 @@ impl QuietMinority {
         watch.nodes.iter().all(|node| self.is_checked(*node, at, watch))
     }
 
+    /// Updates the cuts of the watched nodes after the severed links have changed.
     fn on_severed(
         &mut self,
         now: Instant,
@@ -141,7 +143,8 @@ impl QuietMinority {
         for &node in &watch.nodes {
             let side = side_of(node, severed, run.options.nodes);
             let voters = watch.voters.iter().filter(|voter| side.contains(voter)).count();
-            if 2 * voters > watch.voters.len() {
+            let can_hear_majority = 2 * voters > watch.voters.len();
+            if can_hear_majority {
                 self.cuts.remove(&node);
                 continue;
             }
@@ -157,6 +160,7 @@ impl QuietMinority {
         if self.checks_writes(now.min(watch.to), watch) {
             return Ok(());
         }
+
         // The pending writes may complete from now on.
         let pending = std::mem::take(&mut self.pending);
         pending.iter().try_for_each(|(client, pending)| pending.check_refusal(now, *client, watch))
@@ -168,6 +172,7 @@ impl QuietMinority {
         let Some(client) = from.0.checked_sub(run.options.nodes as u32).map(ClientId) else {
             return;
         };
+
         let is_in_minority = self.cuts.values().any(|cut| cut.side.contains(&NodeId(to.0)));
         let is_severed =
             run.recovery.health().severed(at).is_some_and(|links| links.separates(from, to));
@@ -176,6 +181,7 @@ impl QuietMinority {
         }
     }
 
+    /// Counts a message of a cut-off node against its limit per second.
     fn on_sent(
         &mut self,
         event: &Event,
@@ -192,12 +198,15 @@ impl QuietMinority {
         if rate.sent <= watch.messages_max {
             return Ok(());
         }
-        let (to, max) = (NodeId(to.0), watch.messages_max);
+
+        let to = NodeId(to.0);
+        let max = watch.messages_max;
         let message =
             format!("{node} is cut off and sends {to} more than {max} messages in a second");
         Err(Violation::new(event.at, message).because(event))
     }
 
+    /// Tracks the write of a watched client, and checks that it is refused in time.
     fn on_history(
         &mut self,
         now: Moment,
@@ -206,29 +215,36 @@ impl QuietMinority {
     ) -> Result<(), Violation> {
         let Some(watch) = &run.options.watch else { return Ok(()) };
         let client = history.client;
+
         if history.phase == Phase::Invoke {
             let is_write = !history.operation.function.starts_with(functions::READ);
             if is_write && self.checks_writes(history.at, watch) {
                 let may_hang = watch.nodes.iter().any(|node| run.recovery.is_down(*node));
                 let operation = history.operation.clone();
                 let request = history.request;
-                let pending = PendingWrite { at: now, request, operation, may_hang };
+                let pending = PendingWrite { invoked: now, request, operation, may_hang };
                 self.pending.insert(client, pending);
                 self.has_written = true;
             }
             return Ok(());
         }
+
         let Some(pending) = self.pending.remove(&client) else { return Ok(()) };
         pending.check_refusal(history.at, client, watch)?;
+        if history.at > watch.to {
+            return Ok(());
+        }
+
         let outcome = match (history.phase, history.ended_by) {
-            _ if history.at > watch.to => return Ok(()),
             (Phase::Ok, _) => "succeeds",
             (Phase::Info, EndedBy::Answer) => "ends with an unknown outcome",
             _ => return Ok(()),
         };
+
         let message = format!("{client} is cut off, but its {} {outcome}", pending.operation);
+        let invocation = Evidence::new(pending.invoked, client, "invokes the write");
         Err(Violation::new(history.at, message)
-            .because(Evidence::new(pending.at, client, "invokes the write").about(pending.request))
+            .because(invocation.about(pending.request))
             .because(Evidence::new(now, client, format_args!("is answered: {history}")))
             .about(pending.request))
     }
@@ -243,15 +259,16 @@ impl PendingWrite {
         client: ClientId,
         watch: &PartitionedMinority,
     ) -> Result<(), Violation> {
-        let deadline = self.at.at + watch.refused_within;
+        let deadline = self.invoked.at + watch.refused_within;
         if now < deadline || watch.to < deadline || self.may_hang {
             return Ok(());
         }
+
         let operation = &self.operation;
         let message = format!("{client} is cut off and gets no answer to {operation}");
         let waits = format!("is still waiting after {:?}", watch.refused_within);
         Err(Violation::new(deadline, message)
-            .because(Evidence::new(self.at, client, "invokes the write"))
+            .because(Evidence::new(self.invoked, client, "invokes the write"))
             .because(Evidence::at(deadline, client, waits))
             .about(self.request))
     }
@@ -272,10 +289,12 @@ impl BuiltInChecker for QuietMinority {
             }
             _ => {}
         }
+
         if let Fact::History(history) = &event.fact {
             let is_watched = watch.clients.contains(&history.client);
             return if is_watched { self.on_history(event.moment(), history, run) } else { Ok(()) };
         }
+
         let Some(node) = event.node.filter(|node| watch.nodes.contains(node)) else {
             return Ok(());
         };
@@ -308,6 +327,7 @@ impl BuiltInChecker for QuietMinority {
             }
             _ => return Ok(()),
         };
+
         let message = format!("{node} is cut off and {action}");
         Err(Violation::new(event.at, message).because(event).blaming(event.moment()))
     }
@@ -316,11 +336,13 @@ impl BuiltInChecker for QuietMinority {
         let Some(watch) = &run.options.watch else {
             return Verdict::Vacuous("the scenario names no minority to watch".into());
         };
+
         for (&client, pending) in &self.pending {
             if let Err(violation) = pending.check_refusal(end, client, watch) {
                 return Verdict::Violation(violation);
             }
         }
+
         if end < watch.to {
             return Verdict::Vacuous(format!("the run ended before {}", watch.to));
         }
@@ -334,6 +356,7 @@ impl BuiltInChecker for QuietMinority {
                 "no cut lasted for the {time} that `watch.from` gives the minority to notice it"
             ));
         }
+
         let lacks_generation =
             |node: &&NodeId| !self.generations.keys().any(|(claimed, _)| claimed == *node);
         if let Some(node) = watch.nodes.iter().find(lacks_generation) {
@@ -378,10 +401,12 @@ mod tests {
         begin().follower(2, 3).at(100).invoke(9, write()).fail(9)
     }
 
+    /// Node 2 is isolated at time 0.
     fn begin() -> Script {
         Script::new().isolate(2, 0)
     }
 
+    /// The run goes on beyond the watched period.
     fn end(script: Script) -> Script {
         script.at(3000)
     }
@@ -405,10 +430,13 @@ mod tests {
     fn more_messages_than_allowed_are_a_violation() {
         let script = cut().sent(2, 0).sent(2, 0).sent(2, 0);
         assert_violation(&check(&end(script)), "sends node#0 more than 2 messages");
+
         let late = cut().at(899).sent(2, 0).sent(2, 0).sent(2, 0);
         assert_violation(&check(&end(late)), "more than 2 messages in a second");
+
         let answers = cut().sent(2, 3).sent(2, 3).sent(2, 3);
         assert_ok(&check(&end(answers)));
+
         let after = cut().at(2101).sent(2, 0).sent(2, 0).sent(2, 0);
         assert_ok(&check(&end(after)));
     }
@@ -417,8 +445,10 @@ mod tests {
     fn a_growing_log_is_a_violation_but_recovery_is_not() {
         let verdict = check(&end(cut().append(2, (1, 3), 11)));
         assert_violation(&verdict, "appends index 1");
+
         let recovered = cut().recovering(2).append(2, (1, 3), 11).recovered(2, 1, (0, 0));
         assert_ok(&check(&end(recovered.clone())));
+
         let grows = recovered.append(2, (2, 3), 12);
         assert_violation(&check(&end(grows)), "appends index 2");
     }
@@ -428,6 +458,7 @@ mod tests {
         let first = begin().follower(2, 3).at(100).follower(2, 4);
         assert_violation(&check(&end(first)), "moves from generation 3");
         assert_violation(&check(&end(cut().at(2100).follower(2, 4))), "moves from generation 3");
+
         let write = cut().at(2100).invoke(9, write()).at_once().ok(9, 5);
         assert_violation(&check(&end(write)), "c9 is cut off, but its write k1 5 succeeds");
         assert_ok(&check(&cut().at(2100)));
@@ -439,24 +470,21 @@ mod tests {
         assert_violation(&verdict, "c9 is cut off, but its write k1 5 succeeds");
         assert_ok(&check(&end(cut().invoke(8, write()).ok(8, 5))));
         assert_ok(&check(&end(cut().at(1101).invoke(9, write()).at(2200).ok(9, 5))));
-        assert_ok(&check(&end(begin()
-            .follower(2, 3)
-            .at(99)
-            .invoke(9, write())
-            .ok(9, 5)
-            .invoke(9, write())
-            .fail(9))));
+
+        let early = begin().follower(2, 3).at(99).invoke(9, write()).ok(9, 5);
+        assert_ok(&check(&end(early.invoke(9, write()).fail(9))));
     }
 
     #[test]
     fn a_write_without_an_answer_is_a_violation() {
-        let left = "c9 is cut off and gets no answer to write k1 5";
+        let expected = "c9 is cut off and gets no answer to write k1 5";
         let hangs = cut().at(200).invoke(9, write()).at(1200);
-        assert_violation(&check(&end(hangs.clone().info(9))), left);
+        assert_violation(&check(&end(hangs.clone().info(9))), expected);
+
         let unsent = hangs.clone().gives_up(9, Phase::Fail, EndedBy::Timeout);
-        assert_violation(&check(&end(unsent)), left);
-        assert_violation(&check(&end(hangs.at(1500).fail(9))), left);
-        assert_violation(&check(&end(cut().at(200).invoke(9, write()))), left);
+        assert_violation(&check(&end(unsent)), expected);
+        assert_violation(&check(&end(hangs.at(1500).fail(9))), expected);
+        assert_violation(&check(&end(cut().at(200).invoke(9, write()))), expected);
     }
 
     #[test]
@@ -464,10 +492,13 @@ mod tests {
         let down = cut().at(200).stop(2).at(300).invoke(9, write()).at(1400);
         assert_ok(&check(&end(down.clone().info(9))));
         assert_violation(&check(&end(down.ok(9, 5))), "its write k1 5 succeeds");
+
         let meanwhile = cut().at(200).invoke(9, write()).at(300).pause(2);
         assert_ok(&check(&end(meanwhile.at(1400).info(9))));
+
         let before = cut().at(200).invoke(9, write()).at(1300).stop(2);
         assert_violation(&check(&end(before)), "gets no answer");
+
         let back = cut().stop(2).start(2).at(200).invoke(9, write()).at(1400).info(9);
         assert_violation(&check(&end(back)), "gets no answer");
     }
@@ -498,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn each_cut_gets_the_time_to_be_noticed_that_the_first_one_got() {
+    fn a_node_gets_the_same_time_to_notice_each_cut() {
         // The first cut begins at 0, and is watched from 100 ms.
         let healed = cut().at(500).fault_ends(0).append(2, (1, 3), 11);
         assert_ok(&check(&end(healed.clone())));
@@ -520,11 +551,12 @@ mod tests {
             let script = Script::new().sever(links).follower(2, 3).at(200).append(2, (1, 3), 11);
             check(&end(script))
         };
-        let deaf = [(0, 2), (1, 2)];
-        let mute = [(2, 0), (2, 1)];
+        let inbound_cut = [(0, 2), (1, 2)];
+        let outbound_cut = [(2, 0), (2, 1)];
         let bridged = [(0, 2), (2, 0)];
-        assert_violation(&appends(&deaf), "appends index 1");
-        assert_unknown(&appends(&mute), "a majority could always reach");
+
+        assert_violation(&appends(&inbound_cut), "appends index 1");
+        assert_unknown(&appends(&outbound_cut), "a majority could always reach");
         assert_unknown(&appends(&bridged), "a majority could always reach");
     }
 
@@ -532,9 +564,11 @@ mod tests {
     fn without_a_watched_partition_the_verdict_is_unknown() {
         assert_unknown(&cut().check(NAME), "names no minority");
         assert_unknown(&check(&cut()), "the run ended before 2.100000s");
+
         let claimed = |script: Script| check(&end(script.at(200).sent(2, 0)));
         assert_unknown(&claimed(begin()), "node#2 never claimed");
         assert_unknown(&claimed(begin().follower(2, 3)), "no client on the minority's side");
+
         let whole = Script::new().follower(2, 3).at(100).invoke(9, write()).at(1900).follower(2, 4);
         assert_unknown(&check(&end(whole)), "a majority could always reach");
     }

@@ -25,7 +25,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Stop};
 
 use crate::checker_set::BuiltInChecker;
-use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
+use crate::log::logs::{ClaimedLog, FirstClaim, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
@@ -64,6 +64,27 @@ impl RecoveryEquivalence {
         }
     }
 
+    /// Compares the log and the state that a node has recovered with those before its restart.
+    /// `last`, `applied` and `state` are the fields of its `Recovered` claim.
+    fn recovery_problem(
+        &self,
+        node: NodeId,
+        last: LogIndex,
+        applied: LogIndex,
+        state: u64,
+        log: &ReplicatedLog,
+    ) -> Option<Problem> {
+        let node_log = log.node(node);
+        let empty = ClaimedLog::default();
+        let before = node_log.before_restart.as_ref().unwrap_or(&empty);
+        let found = &node_log.log;
+
+        missing_entry(node, before, found)
+            .or_else(|| self.invented_entry(node, before, found))
+            .or_else(|| wrong_end(node, found, last))
+            .or_else(|| different_state(node, applied, state, log))
+    }
+
     /// The first recovered entry that no node ever appended.
     fn invented_entry(
         &self,
@@ -72,6 +93,7 @@ impl RecoveryEquivalence {
         found: &ClaimedLog,
     ) -> Option<Problem> {
         let is_invented = |(index, new): &(LogIndex, &LogEntry)| {
+            // Power may have failed after the write and before the claim.
             let may_be_unclaimed =
                 *index > before.last() && new.generation >= before.last_generation();
             let is_unknown = match self.appended.get(*index) {
@@ -81,6 +103,7 @@ impl RecoveryEquivalence {
             is_unknown && !may_be_unclaimed
         };
         let (index, new) = found.entries().find(is_invented)?;
+
         let message = format!(
             "{node} recovered {} at {index}, which no node ever appended there",
             describe(new)
@@ -89,14 +112,18 @@ impl RecoveryEquivalence {
     }
 }
 
+/// The recovered state, if it differs from the first one that was claimed after the same index.
 fn different_state(
     node: NodeId,
     applied: LogIndex,
     state: u64,
     log: &ReplicatedLog,
 ) -> Option<Problem> {
-    let first = log.states.get(&applied).filter(|first| first.digest != state)?;
-    let (expected, other, at) = (first.digest, first.node, first.at);
+    let FirstClaim { digest: expected, node: other, at, .. } = *log.states.get(&applied)?;
+    if expected == state {
+        return None;
+    }
+
     let message = format!("{node} recovered another state after {applied} than {other} had");
     let text = format_args!(
         "has the state {expected:#018x} after {applied}; that of {node} is now {state:#018x}"
@@ -106,15 +133,16 @@ fn different_state(
 
 /// The first durable entry that is missing.
 fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Option<Problem> {
+    if is_replaced_by_snapshot(before, found) {
+        return None;
+    }
+
     let was_durable = || {
         format!(
             "when {node} stopped, its log was durable through {}, and its snapshot ended at {}",
             before.durable, before.base
         )
     };
-    if is_replaced_by_snapshot(before, found) {
-        return None;
-    }
     if found.last() < before.durable {
         let message = format!(
             "{node} recovered its log through {}, but had reported it as durable through {}",
@@ -123,6 +151,7 @@ fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Optio
         );
         return Some((message, was_durable().into()));
     }
+
     let mut durable = before.entries().take_while(|(index, _)| *index <= before.durable);
     let (index, old) = durable.find(|(index, old)| !found.holds(*index, **old))?;
     let new = found.get(index).map_or_else(|| "nothing".to_owned(), describe);
@@ -142,32 +171,38 @@ fn describe(entry: &LogEntry) -> String {
     format!("an entry of {} ({:#018x})", entry.generation, entry.digest)
 }
 
-fn wrong_end(node: NodeId, found: &ClaimedLog, last: LogIndex) -> Problem {
+/// The claimed end of the recovered log, if the log ends elsewhere.
+fn wrong_end(node: NodeId, found: &ClaimedLog, last: LogIndex) -> Option<Problem> {
+    if found.last() == last {
+        return None;
+    }
+
     let message = format!("{node} claims that it recovered its log through {last}");
-    (message, format!("the log that {node} found ends at {}", found.last()).into())
+    Some((message, format!("the log that {node} found ends at {}", found.last()).into()))
 }
 
 impl BuiltInChecker for RecoveryEquivalence {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let (Some((node, claim)), log) = (event.claim(), run.log()) else { return Ok(()) };
+        let Some((node, claim)) = event.claim() else { return Ok(()) };
+        let log = run.log();
+
         match *claim {
             Claim::Recovered { last, applied, state } if !log.node(node).has_suspect_disk => {
                 let node_log = log.node(node);
-                let (empty, found) = (ClaimedLog::default(), &node_log.log);
-                let before = node_log.before_restart.as_ref().unwrap_or(&empty);
-                self.has_recovered |= before.durable > LogIndex(0);
-                let problem = missing_entry(node, before, found)
-                    .or_else(|| self.invented_entry(node, before, found))
-                    .or_else(|| (found.last() != last).then(|| wrong_end(node, found, last)))
-                    .or_else(|| different_state(node, applied, state, log));
+                let before = node_log.before_restart.as_ref();
+                self.has_recovered |= before.is_some_and(|before| before.durable > LogIndex(0));
+
+                let problem = self.recovery_problem(node, last, applied, state, log);
                 if let Some((message, evidence)) = problem {
                     let violation = Violation::new(event.at, message).because_both(evidence, event);
                     return Err(violation.blaming(event.moment()));
                 }
-                found
-                    .entries()
-                    .for_each(|(index, entry)| self.record_append(index, *entry, log.floor));
+
+                for (index, entry) in node_log.log.entries() {
+                    self.record_append(index, *entry, log.floor);
+                }
             }
+
             Claim::Append { index, generation, digest } if !log.node(node).is_recovering() => {
                 self.record_append(index, LogEntry { generation, digest }, log.floor);
             }
@@ -177,16 +212,19 @@ impl BuiltInChecker for RecoveryEquivalence {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let failed_recovery = run.log().nodes().find_map(|(node, log)| {
-            let durable = log.before_restart.as_ref().filter(|_| !log.has_suspect_disk)?.durable;
-            (durable > LogIndex(0)).then_some((node, durable, log.failed_recovery?))
-        });
-        if let Some((node, durable, (at, reason))) = failed_recovery {
+        for (node, node_log) in run.log().nodes() {
+            let Some((at, reason)) = node_log.failed_recovery else { continue };
+            let Some(ClaimedLog { durable, .. }) = node_log.before_restart else { continue };
+            if node_log.has_suspect_disk || durable == LogIndex(0) {
+                continue;
+            }
+
             let message =
                 format!("{node} gives up recovering its log, which was durable through {durable}");
             let evidence = Evidence::of(at, node, Fact::Stopped(Stop::Exit(reason)));
             return Verdict::Violation(Violation::new(end, message).because(evidence));
         }
+
         Verdict::ok_if(self.has_recovered, "no node with durable entries was restarted")
     }
 }
@@ -231,14 +269,17 @@ mod tests {
     fn a_node_that_gives_up_recovering_durable_entries_is_a_violation() {
         let fails = stopped().exit(0, "the disk failed");
         assert_unknown(&fails.check(NAME), "no node with durable entries");
+
         let recovery = stopped().recovery_phase();
         let gives_up = recovery.append(0, (1, 1), 11).exit(0, "a record is missing");
-        let says = "node#0 gives up recovering its log, which was durable through index 2";
-        assert_violation(&gives_up.check(NAME), says);
+        let expected = "node#0 gives up recovering its log, which was durable through index 2";
+        assert_violation(&gives_up.check(NAME), expected);
+
         let again = gives_up.clone().start(0).recovering(0);
         assert_unknown(&again.check(NAME), "no node with durable entries");
         let whole = again.append(0, (1, 1), 11).append(0, (2, 1), 12).recovered(0, 2, (0, 0));
         assert_ok(&whole.check(NAME));
+
         assert_unknown(&gives_up.disk_suspect(0).check(NAME), "no node with durable entries");
     }
 
@@ -247,6 +288,7 @@ mod tests {
         let script = stopped().append(0, (1, 1), 11).append(0, (2, 1), 99);
         let verdict = script.recovered(0, 2, (0, 0)).check(NAME);
         assert_violation(&verdict, "at index 2, where an entry of generation 1 (0x00000");
+
         let known = Script::new().append(1, (1, 1), 11).append(1, (2, 0), 22);
         let script = known.append(0, (1, 1), 11).append(0, (2, 1), 12).durable(0, 2).stop(0);
         let script = script.recovering(0).append(0, (1, 1), 11).append(0, (2, 0), 22);
@@ -268,9 +310,11 @@ mod tests {
         };
         let newer = whole(stopped()).append(0, (4, 1), 14).recovered(0, 4, (0, 0));
         assert_ok(&newer.check(NAME));
+
         // From then on it is an ordinary entry.
         let again = whole(newer.stop(0).start(0).recovering(0)).append(0, (4, 1), 14);
         assert_ok(&again.recovered(0, 4, (0, 0)).check(NAME));
+
         let older = whole(stopped()).append(0, (4, 0), 14).recovered(0, 4, (0, 0));
         assert_violation(&older.check(NAME), "at index 4, which no node ever appended");
     }
@@ -313,6 +357,7 @@ mod tests {
         let script = stopped().stop(0).append(0, (1, 1), 11).append(0, (2, 1), 12);
         let script = script.append(0, (3, 1), 13).durable(0, 3).recovered(0, 3, (0, 0));
         let again = script.stop(0).start(0).recovering(0);
+
         let other = again.clone().snapshot(0, (2, 5), 7).recovered(0, 2, (2, 7));
         assert_ok(&other.check(NAME));
         let same = again.snapshot(0, (2, 1), 7).recovered(0, 2, (2, 7));
@@ -333,10 +378,11 @@ mod tests {
             let script = script.append(node, (1, 1), 11).durable(node, 1).stop(node).start(node);
             script.recovering(node).append(node, (1, 1), 11).recovered(node, 1, (1, state))
         };
+
         let first = recovers(Script::new(), 0, 7);
         assert_ok(&recovers(first.clone(), 1, 7).check(NAME));
-        let says = "node#1 recovered another state after index 1 than node#0 had";
-        assert_violation(&recovers(first, 1, 8).check(NAME), says);
+        let expected = "node#1 recovered another state after index 1 than node#0 had";
+        assert_violation(&recovers(first, 1, 8).check(NAME), expected);
     }
 
     #[test]
@@ -377,6 +423,7 @@ mod tests {
             script = script.append(0, (index, 1), index).append(1, (index, 1), index);
             script = script.snapshot(0, (index, 1), index);
         }
+
         let script = script.snapshot(1, (count - 1, 1), count - 1);
         script.append(0, (count + 1, 1), 1).pass_to(&mut checker);
         let kept: Vec<_> = checker.appended.iter().collect();

@@ -31,72 +31,95 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::ForEachGroup(new_checker::<Stability>),
 };
 
+#[derive(Clone, Copy, Debug)]
+struct CurrentLeader {
+    generation: Generation,
+    node: NodeId,
+    since: Moment,
+}
+
+impl CurrentLeader {
+    /// The violation if this event deposes the leader.
+    fn deposed_by(self, event: &Event) -> Violation {
+        let Self { generation, node, since } = self;
+        let message = format!(
+            "{node} is deposed as leader of {generation}, though the leader should stay the same \
+             after a partition"
+        );
+        let claim = Claim::Role { generation, role: Role::Leader, reason: None };
+        Violation::new(event.at, message)
+            .because(Evidence::claimed(since, node, claim))
+            .because(event)
+    }
+}
+
 #[derive(Debug, Default)]
 struct Stability {
-    /// The leader of the newest generation, and since when; `None` if it has stepped down or
-    /// stopped.
-    leader: Option<(Generation, NodeId, Moment)>,
+    /// The leader of the newest generation; `None` if it has stepped down or stopped.
+    leader: Option<CurrentLeader>,
     /// The fault that stopped or paused the leader, as the reason for a *vacuous* verdict.
     interruption: Option<String>,
+}
+
+impl Stability {
+    /// Notes whether an event of the leader stops, pauses or resumes it.
+    fn track_interruption(&mut self, event: &Event, leader: NodeId, is_watched: bool) {
+        let at = event.at;
+        match event.fact {
+            Fact::Stopped(_) => {
+                self.leader = None;
+                let reason = || format!("{leader}, the leader, stopped at {at}");
+                self.interruption = is_watched.then(reason);
+            }
+            Fact::Paused => {
+                self.interruption = Some(format!("{leader}, the leader, was paused at {at}"));
+            }
+            // A pause that ends before the watched period does not matter.
+            Fact::Resumed if !is_watched => self.interruption = None,
+            _ => {}
+        }
+    }
 }
 
 impl BuiltInChecker for Stability {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let is_watched = run.options.watch.as_ref().is_some_and(|watch| watch.from <= event.at);
         let previous = self.leader;
-        if let Some((_, leader, _)) = previous
-            && event.node == Some(leader)
+        if let Some(leader) = previous
+            && event.node == Some(leader.node)
         {
-            let at = event.at;
-            match event.fact {
-                Fact::Stopped(_) => {
-                    self.leader = None;
-                    let reason = || format!("{leader}, the leader, stopped at {at}");
-                    self.interruption = is_watched.then(reason);
-                }
-                Fact::Paused => {
-                    self.interruption = Some(format!("{leader}, the leader, was paused at {at}"));
-                }
-                // A pause that ends before the watched period does not matter.
-                Fact::Resumed if !is_watched => self.interruption = None,
-                _ => {}
-            }
+            self.track_interruption(event, leader.node, is_watched);
         }
+
         let Some((node, &Claim::Role { generation, role, .. })) = event.claim() else {
             return Ok(());
         };
-        match (role, previous) {
-            (Role::Leader, Some((newest, ..))) if newest > generation => {
+        let was_leader = previous.is_some_and(|leader| leader.node == node);
+        if role == Role::Leader {
+            let is_stale_or_repeated = previous.is_some_and(|leader| {
+                generation < leader.generation || (generation == leader.generation && was_leader)
+            });
+            if is_stale_or_repeated {
                 return Ok(());
             }
-            (Role::Leader, Some((newest, leader, _))) if (newest, leader) == (generation, node) => {
-                return Ok(());
+
+            self.leader = Some(CurrentLeader { generation, node, since: event.moment() });
+            if !is_watched {
+                self.interruption = None; // faults of earlier leaders are irrelevant
             }
-            (Role::Leader, _) => {
-                self.leader = Some((generation, node, event.moment()));
-                if !is_watched {
-                    self.interruption = None; // faults of earlier leaders are irrelevant
-                }
-            }
-            (_, Some((_, leader, _))) if leader == node => self.leader = None,
-            _ => return Ok(()),
-        }
-        let Some((newest, leader, since)) =
-            previous.filter(|_| is_watched && self.interruption.is_none())
-        else {
+        } else if was_leader {
+            self.leader = None;
+        } else {
             return Ok(());
-        };
-        let message = format!(
-            "{leader} is deposed as leader of {newest}, though the leader should stay the same \
-             after a partition"
-        );
-        Err(Violation::new(event.at, message)
-            .because(Evidence::claimed(
-                since,
-                leader,
-                Claim::Role { generation: newest, role: Role::Leader, reason: None },
-            ))
-            .because(event))
+        }
+
+        // The leader has changed, or stepped down.
+        match previous {
+            Some(leader) if is_watched && self.interruption.is_none() => {
+                Err(leader.deposed_by(event))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
@@ -109,7 +132,8 @@ impl BuiltInChecker for Stability {
         if end < watch.to {
             return Verdict::Vacuous(format!("the run ended before {}", watch.to));
         }
-        let had_leader = self.leader.is_some_and(|(.., since)| since.at < watch.from);
+
+        let had_leader = self.leader.is_some_and(|leader| leader.since.at < watch.from);
         Verdict::ok_if(had_leader, "no node led when the watched period began")
     }
 }
@@ -180,12 +204,14 @@ mod tests {
         assert_unknown(&check(led().stop(0).leader(1, 3)), "node#0, the leader, stopped");
         let paused = led().pause(0).leader(1, 3).resume(0).follower(0, 3);
         assert_unknown(&check(paused), "node#0, the leader, was paused at 0.100000s");
+
         let before = Script::new().leader(0, 2).pause(0);
         assert_unknown(
             &check(before.clone().at(150).leader(1, 3)),
             "node#0, the leader, was paused",
         );
         assert_ok(&check(before.clone().resume(0).at(100)));
+
         let other = before.clone().leader(1, 3).resume(0).follower(0, 3).at(150);
         assert_violation(&check(other.leader(2, 4)), "node#1 is deposed");
         assert_violation(&check(before.resume(0).at(150).leader(1, 3)), "deposed");

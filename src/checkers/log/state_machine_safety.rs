@@ -36,44 +36,51 @@ struct StateMachineSafety {
 
 impl BuiltInChecker for StateMachineSafety {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let (Some((node, claim)), log) = (event.claim(), run.log()) else { return Ok(()) };
+        let Some((node, claim)) = event.claim() else { return Ok(()) };
+        let log = run.log();
+
         match *claim {
             Claim::Apply { index, digest, .. } => {
                 self.has_applied = true;
-                let last_applied =
-                    log.node(node).applied.filter(|last_applied| index != last_applied.next());
-                if let Some(last_applied) = last_applied {
+                if let Some(last_applied) = log.node(node).applied
+                    && index != last_applied.next()
+                {
                     let message = format!("{node} applies {index} after {last_applied}");
                     return Err(Violation::new(event.at, message).because(event));
                 }
-                let other = log.applied.get(index).filter(|first| first.digest != digest);
-                let Some(first) = other else { return Ok(()) };
-                let (first_node, at) = (first.node, first.at);
+
+                let Some(first) = log.applied.get(index) else { return Ok(()) };
+                if first.digest == digest {
+                    return Ok(());
+                }
+
                 let message =
-                    format!("{first_node} and {node} applied different entries at {index}");
+                    format!("{} and {node} applied different entries at {index}", first.node);
                 let applied = Claim::Apply { index, digest: first.digest, request: first.request };
-                let first = Evidence::claimed(at, first_node, applied);
-                Err(Violation::new(event.at, message).because_both(first, event))
+                let earlier = Evidence::claimed(first.at, first.node, applied);
+                Err(Violation::new(event.at, message).because_both(earlier, event))
             }
             Claim::Snapshot { index, state, .. }
             | Claim::Recovered { applied: index, state, .. }
                 if index > LogIndex(0) =>
             {
-                let other = log.states.get(&index).filter(|first| first.digest != state);
-                let Some(first) = other else { return Ok(()) };
-                let (first_node, at) = (first.node, first.at);
-                let message = if first_node == node {
+                let Some(first) = log.states.get(&index) else { return Ok(()) };
+                if first.digest == state {
+                    return Ok(());
+                }
+
+                let message = if first.node == node {
                     format!("{node} has two different states after {index}")
                 } else {
-                    format!("{first_node} and {node} are in different states after {index}")
+                    format!("{} and {node} are in different states after {index}", first.node)
                 };
-                let state_of = |at, node, state: u64| {
+                let state_evidence = |at, node, state: u64| {
                     let text = format_args!("has the state {state:#018x} after {index}");
                     Evidence::new(at, node, text)
                 };
-                let other = state_of(at, first_node, first.digest);
-                let new = state_of(event.moment(), node, state);
-                Err(Violation::new(event.at, message).because_both(other, new))
+                let earlier = state_evidence(first.at, first.node, first.digest);
+                let later = state_evidence(event.moment(), node, state);
+                Err(Violation::new(event.at, message).because_both(earlier, later))
             }
             _ => Ok(()),
         }
@@ -134,6 +141,7 @@ mod tests {
         let script = Script::new().apply(0, 1, 11).stop(0).start(0).recovering(0);
         let recovered = script.recovered(0, 1, (1, 7));
         assert_ok(&recovered.clone().apply(0, 2, 12).check(NAME));
+
         let verdict = recovered.apply(0, 3, 13).check(NAME);
         assert_violation(&verdict, "node#0 applies index 3 after index 1");
     }
@@ -143,6 +151,7 @@ mod tests {
         let script = Script::new().apply(0, 1, 11).snapshot(0, (1, 1), 7);
         let verdict = script.clone().snapshot(1, (1, 1), 8).check(NAME);
         assert_violation(&verdict, "node#0 and node#1 are in different states after index 1");
+
         let verdict = script.recovered(2, 1, (1, 8)).check(NAME);
         assert_violation(&verdict, "node#0 and node#2 are in different states after index 1");
     }

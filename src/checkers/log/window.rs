@@ -11,7 +11,7 @@ use elara_base::primitives::ids::LogIndex;
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;
 
-/// The length from which a window takes no more gaps.
+/// A window of this length or more no longer grows to span a gap between indices.
 const GAPS_UNTIL: usize = 1 << 20;
 
 /// At most one value for each index in a range of the log.
@@ -46,9 +46,11 @@ impl<T> IndexWindow<T> {
         if index <= floor {
             return;
         }
+
         if self.items.is_empty() {
             self.first = index.0;
         }
+
         // Many small jumps must not fill the memory either.
         let gap_max = if self.items.len() < GAPS_UNTIL { SLACK } else { 1 };
         if index.0 < self.first {
@@ -60,12 +62,14 @@ impl<T> IndexWindow<T> {
             }
             self.first = index.0;
         }
+
         let mut position = index.0 - self.first;
         if position > self.items.len() as u64 + gap_max {
             self.items.clear();
             self.first = index.0;
             position = 0;
         }
+
         while self.items.len() as u64 <= position {
             self.items.push_back(None);
         }
@@ -108,6 +112,7 @@ mod tests {
         for index in [3, 4, 7, 2] {
             window.set(LogIndex(index), index, FLOOR);
         }
+
         let all = |window: &IndexWindow<u64>| -> Vec<u64> {
             window
                 .iter()
@@ -115,11 +120,13 @@ mod tests {
                 .map(|(_, value)| *value)
                 .collect()
         };
+
         assert_eq!(all(&window), [2, 3, 4, 7]);
         assert_eq!(
             [1, 2, 5, 7, 8].map(|index| window.get(LogIndex(index)).is_some()),
             [false, true, false, true, false]
         );
+
         window.set(LogIndex(3), 3, LogIndex(3));
         assert_eq!((all(&window), window.last()), (vec![4, 7], LogIndex(7)), "forgotten for good");
     }
@@ -130,6 +137,7 @@ mod tests {
         window.set(LogIndex(1), 1, FLOOR);
         window.set(LogIndex(2), 1, FLOOR);
         window.set(LogIndex(u64::MAX - 1), 2, FLOOR);
+
         assert_eq!(window.get(LogIndex(1)), None);
         window.set(LogIndex(5), 5, FLOOR);
         assert_eq!(window.get(LogIndex(5)), None);
@@ -137,11 +145,13 @@ mod tests {
     }
 
     #[test]
-    fn a_window_reaches_back_by_its_slack() {
-        let [mut forward, mut backward] = [IndexWindow::default(), IndexWindow::default()];
+    fn a_window_spans_a_gap_of_up_to_the_slack() {
+        let mut forward = IndexWindow::default();
         forward.set(LogIndex(3), 1, FLOOR);
         forward.set(LogIndex(3 + 1 + SLACK), 2, FLOOR);
         assert_eq!(forward.get(LogIndex(3)), Some(&1));
+
+        let mut backward = IndexWindow::default();
         backward.set(LogIndex(1 + SLACK), 2, FLOOR);
         backward.set(LogIndex(1), 1, FLOOR);
         assert_eq!(backward.get(LogIndex(1)), Some(&1));

@@ -28,8 +28,9 @@ impl AppliedEntry {
     }
 }
 
+/// Whether an applied entry is in the final log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum EntryFate {
+pub(super) enum EntryStatus {
     /// It is in the final log, or no claim contradicts that.
     Survives,
     /// No leader serves clients at the end, and a node that does not claim its log may have the
@@ -92,49 +93,59 @@ impl<'a> FinalLog<'a> {
     ) -> Self {
         let is_new = log.last_leader_since.is_some_and(|since| since > last_success);
         let logs_are_hidden = log.nodes().all(|(_, node_log)| !node_log.claims_log);
-        let may_catch_up = log.has_lost_leader() || is_new && logs_are_hidden;
+        let may_catch_up = log.has_lost_leader() || (is_new && logs_are_hidden);
         Self { log, contested, leader: log.leader(), may_catch_up }
     }
 
-    pub fn fate(&self, entry: &AppliedEntry) -> EntryFate {
+    pub fn status(&self, entry: &AppliedEntry) -> EntryStatus {
         if let Some(leader) = self.leader {
-            return self.fate_on_node(leader, entry);
+            return self.status_on_node(leader, entry);
         }
-        let (mut lost, mut is_unknown) = (Vec::new(), false);
+
+        // Without a leader, the entry is lost only if no node has it.
+        let mut lost = Vec::new();
+        let mut is_unknown = false;
         for (node, _) in self.log.nodes() {
-            match self.fate_on_node(node, entry) {
-                EntryFate::Survives => return EntryFate::Survives,
-                EntryFate::Unknown => is_unknown = true,
-                EntryFate::Lost(reason) => lost.push(reason),
+            match self.status_on_node(node, entry) {
+                EntryStatus::Survives => return EntryStatus::Survives,
+                EntryStatus::Unknown => is_unknown = true,
+                EntryStatus::Lost(reason) => lost.push(reason),
             }
         }
+        if is_unknown {
+            return EntryStatus::Unknown;
+        }
+
         let reasons = lost.into_iter().reduce(|all, next| all.then("; ").then(next));
-        if is_unknown { EntryFate::Unknown } else { EntryFate::Lost(reasons.unwrap_or_default()) }
+        EntryStatus::Lost(reasons.unwrap_or_default())
     }
 
-    fn fate_on_node(&self, node: NodeId, entry: &AppliedEntry) -> EntryFate {
+    fn status_on_node(&self, node: NodeId, entry: &AppliedEntry) -> EntryStatus {
         let AppliedEntry { index, digest, .. } = *entry;
         let node_log = self.log.node(node);
         let log = node_log.on_disk();
+
         if let Some((_, reason)) = node_log.failed_recovery
             && !node_log.has_suspect_disk
         {
             let problem = Text::from(format!("{node} does not recover its log: "));
-            return EntryFate::Lost(problem.quote(reason));
+            return EntryStatus::Lost(problem.quote(reason));
         }
+
         if index > log.last() && self.may_catch_up && !node_log.claims_log {
-            return EntryFate::Unknown;
+            return EntryStatus::Unknown;
         }
         if index > log.last() {
-            return EntryFate::Lost(format!("the log of {node} ends at {}", log.last()).into());
+            return EntryStatus::Lost(format!("the log of {node} ends at {}", log.last()).into());
         }
+
         // If a snapshot covers the index, only the node's `Apply` claim shows which entry it had.
         let in_log = log.get(index).map(|entry| entry.digest);
         match in_log.or_else(|| self.contested.digest_applied_by(node, entry)) {
-            Some(found) if found != digest => EntryFate::Lost(
+            Some(found) if found != digest => EntryStatus::Lost(
                 format!("{node} has another entry at {index} ({found:#018x})").into(),
             ),
-            _ => EntryFate::Survives,
+            _ => EntryStatus::Survives,
         }
     }
 }

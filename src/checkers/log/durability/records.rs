@@ -76,8 +76,10 @@ impl WriteRecords {
         let Some(record) = self.writes.get_mut(&history.request) else { return };
         record.acknowledged = Some(history.at);
         self.acknowledged_count += 1;
+
         if record.entries.is_empty() {
             self.unapplied_count += 1;
+            // If nodes never claim their requests, no write ever settles.
             if self.unapplied_count > UNAPPLIED_MAX && self.applied_count == 0 {
                 self.writes.remove(&history.request);
             }
@@ -92,6 +94,7 @@ impl WriteRecords {
         self.applied_count += 1;
         let Some(record) = self.writes.get_mut(&request) else { return };
         self.newest_applied = self.newest_applied.max(record.invoked);
+
         let is_same = |other: &AppliedEntry| {
             (other.group, other.index, other.digest) == (entry.group, entry.index, entry.digest)
         };
@@ -105,11 +108,14 @@ impl WriteRecords {
     pub fn settle(&mut self, is_settled: impl Fn(&AppliedEntry) -> bool) {
         let last_settled = &mut self.last_settled;
         self.writes.retain(|&request, record| {
-            let settled = record.acknowledged.is_some() && record.entries.iter().all(&is_settled);
-            let Some(&entry) = record.entries.last().filter(|_| settled) else { return true };
-            let last = last_settled.entry(entry.group).or_insert((request, entry));
-            if last.1.index < entry.index {
-                *last = (request, entry);
+            let Some(&entry) = record.entries.last() else { return true };
+            if record.acknowledged.is_none() || !record.entries.iter().all(&is_settled) {
+                return true;
+            }
+
+            let last = last_settled.get(&entry.group);
+            if last.is_none_or(|(_, last_entry)| last_entry.index < entry.index) {
+                last_settled.insert(entry.group, (request, entry));
             }
             false
         });
@@ -123,11 +129,15 @@ impl WriteRecords {
         self.last_settled.values().map(|(request, entry)| (*request, entry))
     }
 
+    /// Why there is nothing to check; `None` if there is something.
     pub fn vacuous_reason(&self) -> Option<&'static str> {
         if self.acknowledged_count == 0 {
-            return Some("no write was acknowledged");
+            Some("no write was acknowledged")
+        } else if self.applied_count == 0 {
+            Some("no node claimed the requests that it applied")
+        } else {
+            None
         }
-        (self.applied_count == 0).then_some("no node claimed the requests that it applied")
     }
 
     pub fn len(&self) -> usize {
