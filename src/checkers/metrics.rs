@@ -149,8 +149,8 @@ impl TimeSpan {
         Self { from_ns: from.as_nanos(), length_ns: nanos(to.since(from)), is_unfinished: false }
     }
 
-    /// Replaces `longest`, unless that is at least as long.
-    fn offer_to(self, longest: &mut Option<Self>) {
+    /// Stores this span in `longest`, unless the span there is at least as long.
+    fn record_if_longest(self, longest: &mut Option<Self>) {
         if longest.is_none_or(|longest| longest.length_ns < self.length_ns) {
             *longest = Some(self);
         }
@@ -237,7 +237,9 @@ impl Meter {
                 self.service.on_fault_change(event.at, health);
             }
             &Fact::Claimed(Claim::Apply { index, .. } | Claim::Snapshot { index, .. }) => {
-                if let (Some(node), None) = (event.node, self.service.recovery_phase) {
+                if let Some(node) = event.node
+                    && self.service.recovery_phase.is_none()
+                {
                     self.lag.on_applied(event.group, node, index);
                 }
             }
@@ -253,6 +255,7 @@ impl Meter {
         let Metrics { mut service, mut groups, functions, .. } = self.service.finish(end);
         let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, load_end);
 
+        // An outage that only the forced healing has ended might have lasted longer.
         let services = groups.values_mut().chain([&mut service]);
         let outages = services
             .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);
@@ -260,6 +263,7 @@ impl Meter {
             span.is_unfinished |=
                 totals.forced_healing.is_some_and(|at| span.start() < at && at <= span.end());
         }
+
         let detection = self.detection.finish(end);
         Metrics {
             service,

@@ -40,7 +40,7 @@ impl DetectionMeter {
         let Some(node) = event.node else { return };
         match event.fact {
             Fact::Stopped(_) | Fact::Paused => self.on_stop(node, event.at),
-            Fact::Started { .. } => self.give_up(node, event.at),
+            Fact::Started { .. } => self.record_undetected(node, event.at),
             Fact::Claimed(Claim::Membership(Membership::Thinks { of, opinion })) => {
                 self.on_opinion((node, of), opinion, event.at);
             }
@@ -59,28 +59,30 @@ impl DetectionMeter {
     }
 
     fn on_stop(&mut self, node: NodeId, at: Instant) {
+        // The node no longer trusts the others that have stopped.
         for stopped in self.undetected.keys().copied().collect::<Vec<_>>() {
             self.end_trust((node, stopped), at);
         }
+
         let trusts = |watcher: &NodeId| self.holds((*watcher, node), Opinion::Trusts);
         let trusted_by: SortedSet<NodeId> = self.opinions.recovery.nodes().filter(trusts).collect();
         if !trusted_by.is_empty() {
-            self.undetected.entry(node).or_insert(UndetectedStop {
-                at,
-                is_suspected: false,
-                trusted_by,
-            });
+            let stop = UndetectedStop { at, is_suspected: false, trusted_by };
+            self.undetected.entry(node).or_insert(stop);
         }
     }
 
     fn on_opinion(&mut self, pair @ (watcher, watched): Pair, opinion: Opinion, at: Instant) {
-        let suspects = opinion == Opinion::Suspects && !self.holds(pair, opinion);
-        let is_false = suspects && !self.opinions.recovery.is_down(watched);
+        let is_new_suspicion = opinion == Opinion::Suspects && !self.holds(pair, opinion);
+        let is_false = is_new_suspicion && !self.opinions.recovery.is_down(watched);
         *self.result.false_suspicions.get_or_insert(0) += u64::from(is_false);
+
         let Some(stop) = self.undetected.get_mut(&watched) else { return };
-        if suspects && !std::mem::replace(&mut stop.is_suspected, true) {
-            TimeSpan::between(stop.at, at).offer_to(&mut self.result.first);
+        if is_new_suspicion && !stop.is_suspected {
+            stop.is_suspected = true;
+            TimeSpan::between(stop.at, at).record_if_longest(&mut self.result.first);
         }
+
         if opinion == Opinion::Trusts {
             stop.trusted_by.insert(watcher);
         } else {
@@ -88,31 +90,33 @@ impl DetectionMeter {
         }
     }
 
+    /// Records that a watcher no longer trusts a stopped node. The last one completes the
+    /// detection.
     fn end_trust(&mut self, (watcher, watched): Pair, at: Instant) {
         let stop = self.undetected.get_mut(&watched).expect("the callers have found it");
         stop.trusted_by.remove(&watcher);
         if stop.trusted_by.is_empty() {
             // If all watchers have stopped too, nothing was detected.
             if stop.is_suspected {
-                TimeSpan::between(stop.at, at).offer_to(&mut self.result.full);
+                TimeSpan::between(stop.at, at).record_if_longest(&mut self.result.full);
             }
             self.undetected.remove(&watched);
         }
     }
 
     /// Records lower bounds for a node that is still trusted at its restart, or at the end.
-    fn give_up(&mut self, node: NodeId, at: Instant) {
+    fn record_undetected(&mut self, node: NodeId, at: Instant) {
         let Some(stop) = self.undetected.remove(&node) else { return };
         let so_far = TimeSpan { is_unfinished: true, ..TimeSpan::between(stop.at, at) };
-        so_far.offer_to(&mut self.result.full);
+        so_far.record_if_longest(&mut self.result.full);
         if !stop.is_suspected {
-            so_far.offer_to(&mut self.result.first);
+            so_far.record_if_longest(&mut self.result.first);
         }
     }
 
     pub fn finish(mut self, end: Instant) -> Detection {
         while let Some((&node, _)) = self.undetected.first_key_value() {
-            self.give_up(node, end);
+            self.record_undetected(node, end);
         }
         self.result
     }

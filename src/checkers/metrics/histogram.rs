@@ -30,8 +30,10 @@ impl Histogram {
 
     /// Adds a value `count` times. A greater value must never have a lesser bucket.
     pub fn add_to_bucket(&mut self, bucket: u32, value: u64, count: u64) {
-        let (least, sum) = self.buckets.entry(bucket).or_insert((value, 0));
-        (*least, *sum) = (value.min(*least), sum.saturating_add(count));
+        let (least, bucket_count) = self.buckets.entry(bucket).or_insert((value, 0));
+        *least = value.min(*least);
+        *bucket_count = bucket_count.saturating_add(count);
+
         self.count = self.count.saturating_add(count);
         self.raise_max(value);
     }
@@ -60,11 +62,17 @@ impl Histogram {
     /// A percentile by nearest rank; 0 without values. The minimum and the maximum are exact.
     pub fn percentile(&self, percent: u64) -> u64 {
         let rank = self.count.saturating_mul(percent).div_ceil(100);
+        if rank >= self.count {
+            return self.max;
+        }
+
         let mut seen = 0_u64;
-        let reached = self.buckets().find(|(_, count)| {
-            seen = seen.saturating_add(*count);
-            seen >= rank
-        });
-        reached.filter(|_| rank < self.count).map_or(self.max, |(least, _)| least)
+        for (least, count) in self.buckets() {
+            seen = seen.saturating_add(count);
+            if seen >= rank {
+                return least;
+            }
+        }
+        self.max
     }
 }

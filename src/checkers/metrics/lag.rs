@@ -6,7 +6,7 @@ use elara_base::primitives::sorted::SortedMap;
 #[derive(Debug, Default)]
 pub(super) struct LagMeter {
     groups: SortedMap<GroupId, Replicas>,
-    most: u64,
+    lag_max: u64,
 }
 
 #[derive(Debug, Default)]
@@ -23,17 +23,22 @@ impl LagMeter {
         applied.resize(applied.len().max(node.index() + 1), None);
 
         let own = applied[node.index()].get_or_insert(0);
-        self.most = self.most.max(*highest - *own);
+        self.lag_max = self.lag_max.max(*highest - *own);
         *own = index.max(*own);
         *highest = index.max(*highest);
     }
 
     /// The greatest lag, in entries; `None` unless two replicas have applied any.
     pub fn finish(self) -> Option<u64> {
-        let last_lag = |Replicas { applied, highest }: &Replicas| {
-            applied.iter().flatten().nth(1)?;
-            Some(highest - applied.iter().flatten().min()?)
+        let final_lag = |Replicas { applied, highest }: &Replicas| {
+            let indices = applied.iter().flatten();
+            if indices.clone().count() < 2 {
+                return None;
+            }
+            Some(highest - indices.min()?)
         };
-        Some(self.groups.values().filter_map(last_lag).max()?.max(self.most))
+
+        let final_lag_max = self.groups.values().filter_map(final_lag).max()?;
+        Some(final_lag_max.max(self.lag_max))
     }
 }

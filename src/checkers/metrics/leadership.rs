@@ -1,12 +1,12 @@
 //! Measures the time without a leader. A node that believes it leads is of no use while it is
 //! paused or cannot reach a majority, so that time counts too.
 
-use elara_base::trace::Health;
 use std::ops::Range;
 
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Health;
 
 use crate::metrics::TimeSpan;
 
@@ -54,6 +54,7 @@ impl LeaderTerm {
         periods.filter(|(start, _)| self.can_work(health, *start)).collect()
     }
 
+    /// Whether the leader runs, and can reach enough members, at this time.
     fn can_work(&self, health: &Health, at: Instant) -> bool {
         let leader = self.span.node;
         if health.absence(leader, at).is_some()
@@ -80,6 +81,15 @@ pub(super) fn elections(terms: &[LeaderTerm], end: Instant) -> Option<u64> {
     (!groups.is_empty()).then(|| (begun.count() - groups.len()) as u64)
 }
 
+/// A period in which a leader could work. Periods sort by their start.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct WorkingPeriod {
+    from: Instant,
+    to: Instant,
+    /// The index of the leader's term; `None` marks the end of the measurement.
+    term: Option<usize>,
+}
+
 /// The time without a leader until `end` in the worst group, in nanoseconds, and the longest
 /// failover.
 pub(super) fn measure(
@@ -87,26 +97,34 @@ pub(super) fn measure(
     health: &Health,
     end: Instant,
 ) -> (Option<u64>, Option<TimeSpan>) {
-    let mut groups: SortedMap<GroupId, Vec<_>> = SortedMap::new();
+    let mut groups: SortedMap<GroupId, Vec<WorkingPeriod>> = SortedMap::new();
     for (index, term) in terms.iter().enumerate() {
-        let periods =
-            term.working_periods(health).into_iter().map(|(from, to)| (from, to, Some(index)));
-        groups.entry(term.span.group).or_default().extend(periods);
-    }
-    let (mut leaderless_ns, mut failover) = (None, None);
-    for mut periods in groups.into_values() {
-        periods.retain(|(from, ..)| *from < end);
-        periods.sort_unstable();
-        let Some(&(_, mut led_until, mut last_term)) = periods.first() else { continue };
-        let mut total_ns = 0;
-        for (from, to, term) in periods.into_iter().chain([(end, end, None)]) {
-            let gap = TimeSpan::between(led_until, from);
-            total_ns += gap.length_ns;
-            if term != last_term && gap.length_ns > 0 {
-                TimeSpan { is_unfinished: term.is_none(), ..gap }.offer_to(&mut failover);
+        let periods = groups.entry(term.span.group).or_default();
+        for (from, to) in term.working_periods(health) {
+            if from < end {
+                periods.push(WorkingPeriod { from, to, term: Some(index) });
             }
-            if to >= led_until {
-                (led_until, last_term) = (to, term);
+        }
+    }
+
+    let mut leaderless_ns = None;
+    let mut failover = None;
+    for mut periods in groups.into_values() {
+        periods.sort_unstable();
+        // Of the periods so far, this one ends last.
+        let Some(mut latest) = periods.first().copied() else { continue };
+        periods.push(WorkingPeriod { from: end, to: end, term: None });
+
+        let mut total_ns = 0;
+        for period in periods {
+            let gap = TimeSpan::between(latest.to, period.from);
+            total_ns += gap.length_ns;
+            if period.term != latest.term && gap.length_ns > 0 {
+                let is_unfinished = period.term.is_none();
+                TimeSpan { is_unfinished, ..gap }.record_if_longest(&mut failover);
+            }
+            if period.to >= latest.to {
+                latest = period;
             }
         }
         leaderless_ns = leaderless_ns.max(Some(total_ns));

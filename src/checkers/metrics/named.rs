@@ -203,16 +203,21 @@ impl Metrics {
     #[must_use]
     #[doc(hidden)]
     pub fn by_key(&self) -> Vec<(String, Measurement)> {
-        let whole =
-            METRICS.iter().filter_map(|metric| Some((metric.name.to_owned(), metric.of(self)?)));
-        let parts = self.parts();
-        let groups = parts.iter().flat_map(|(group, service)| {
-            let entry = move |metric: &Metric| {
-                Some((format!("{group}.{}", metric.name), metric.of_group(service)?))
-            };
-            METRICS.iter().filter_map(entry)
-        });
-        whole.chain(groups).collect()
+        let mut values = Vec::new();
+        for metric in METRICS {
+            if let Some(value) = metric.of(self) {
+                values.push((metric.name.to_owned(), value));
+            }
+        }
+
+        for (part, service) in self.parts() {
+            for metric in METRICS {
+                if let Some(value) = metric.of_group(&service) {
+                    values.push((format!("{part}.{}", metric.name), value));
+                }
+            }
+        }
+        values
     }
 }
 
@@ -360,7 +365,8 @@ impl TryFrom<Document> for MetricDistribution {
             histogram.add_to_bucket(unit.bucket(value), value, runs);
         }
         histogram.raise_max(unit.to_value(max));
-        if (histogram.count(), histogram.percentile(0)) != (runs, unit.to_value(min)) {
+
+        if histogram.count() != runs || histogram.percentile(0) != unit.to_value(min) {
             return Err("the histogram of a metric contradicts its summary");
         }
         Ok(Self { unit, histogram, sum, lower_bounds, least_lower_bound })

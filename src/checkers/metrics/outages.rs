@@ -19,21 +19,23 @@ use crate::metrics::TimeSpan;
 /// A pause of the clients hides the end of an outage if it is longer than the wait divided by this.
 const PAUSE_DIVISOR: u32 = 4;
 
-/// The end of an operation, as its client sees it.
+/// The outcome of an operation, as its client sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum CallOutcome {
     Success,
     /// The answer is that the state does not allow it.
     Conflict,
     Unanswered,
 }
 
+/// Finds the longest outage in the invocations and completions of some operations.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OutageFinder {
+    /// The number of operations in progress.
     pending: u32,
     waiting_since: Option<Instant>,
     last_success: Option<Instant>,
-    last_ending: Instant,
+    last_completion: Instant,
     /// The longest finished wait since the last success.
     longest_wait: Option<TimeSpan>,
     longest: Option<TimeSpan>,
@@ -41,6 +43,13 @@ pub(super) struct OutageFinder {
     unanswered: u32,
     /// Once the load has ended, only this changes.
     last_gap: Option<LastGap>,
+}
+
+/// The reason why a wait ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WaitEnd {
+    Answer,
+    EndOfMeasurement,
 }
 
 /// The time from the end of the load to the next answer.
@@ -51,7 +60,7 @@ struct LastGap {
     wait_min: Duration,
     pending: u32,
     waiting_since: Option<Instant>,
-    last_ending: Instant,
+    last_completion: Instant,
     /// The start and the end of the latest part of the wait in which no operation was pending.
     pause: Option<(Instant, Instant)>,
     is_answered: bool,
@@ -63,24 +72,26 @@ impl LastGap {
             return;
         }
         if self.pending == 0 && self.waiting_since.is_some() {
-            self.pause = Some((self.last_ending, at));
+            self.pause = Some((self.last_completion, at));
         }
+
         self.pending += 1;
         self.waiting_since.get_or_insert(at);
     }
 
-    fn on_ending(&mut self, at: Instant, ending: Ending) {
+    fn on_completion(&mut self, at: Instant, outcome: CallOutcome) {
         if !self.is_answered {
             self.pending -= 1;
-            self.last_ending = at;
-            self.is_answered = ending != Ending::Unanswered;
+            self.last_completion = at;
+            self.is_answered = outcome != CallOutcome::Unanswered;
         }
     }
 
     /// The wait, in a run with this end.
     fn wait(&self, end: Instant) -> Option<Range<Instant>> {
+        let start = self.waiting_since?;
         let is_waiting = self.pending > 0 && !self.is_answered;
-        Some(self.waiting_since?..if is_waiting { end } else { self.last_ending })
+        Some(if is_waiting { start..end } else { start..self.last_completion })
     }
 }
 
@@ -88,19 +99,20 @@ impl OutageFinder {
     /// Forgets all that happened before this time.
     pub fn restart(&mut self, at: Instant) {
         let waiting_since = self.waiting_since.map(|_| at);
-        *self = Self { pending: self.pending, waiting_since, last_ending: at, ..Self::default() };
+        *self =
+            Self { pending: self.pending, waiting_since, last_completion: at, ..Self::default() };
     }
 
     /// Records the end of the load. If only one of the `clients` is waiting, it may have lost a
     /// message while the others would be served. So it must wait for `lone_wait` to prove anything.
     pub fn end_load(&mut self, at: Instant, clients: u32, lone_wait: Duration) {
-        let is_general = self.unanswered >= clients.min(2) || self.pending >= clients;
+        let affects_several = self.unanswered >= clients.min(2) || self.pending >= clients;
         self.last_gap = Some(LastGap {
             load_end: at,
-            wait_min: if is_general { Duration::ZERO } else { lone_wait },
+            wait_min: if affects_several { Duration::ZERO } else { lone_wait },
             pending: self.pending,
             waiting_since: self.waiting_since,
-            last_ending: self.last_ending,
+            last_completion: self.last_completion,
             pause: None,
             is_answered: false,
         });
@@ -110,22 +122,25 @@ impl OutageFinder {
         if let Some(gap) = &mut self.last_gap {
             return gap.on_invocation(at);
         }
+
         self.unanswered += 1;
         self.pending += 1;
         self.waiting_since.get_or_insert(at);
     }
 
-    pub fn on_ending(&mut self, at: Instant, ending: Ending) {
+    pub fn on_completion(&mut self, at: Instant, outcome: CallOutcome) {
         if let Some(gap) = &mut self.last_gap {
-            return gap.on_ending(at, ending);
+            return gap.on_completion(at, outcome);
         }
+
         self.pending -= 1;
-        self.last_ending = at;
-        if ending != Ending::Unanswered {
+        self.last_completion = at;
+
+        if outcome != CallOutcome::Unanswered {
             self.unanswered = 0;
-            self.end_wait(at, false);
+            self.end_wait(at, WaitEnd::Answer);
         }
-        if ending == Ending::Success {
+        if outcome == CallOutcome::Success {
             self.end_gap(at);
         }
     }
@@ -135,29 +150,35 @@ impl OutageFinder {
     pub fn on_lasting_failure(&mut self, at: Instant) {
         if let Some(from) = self.last_success {
             TimeSpan { is_unfinished: true, ..TimeSpan::between(from, at) }
-                .offer_to(&mut self.longest);
+                .record_if_longest(&mut self.longest);
         }
     }
 
-    fn end_wait(&mut self, at: Instant, is_unfinished: bool) {
+    /// Ends the current wait. The next one begins at once if operations are pending.
+    fn end_wait(&mut self, at: Instant, reason: WaitEnd) {
         if let Some(since) = self.waiting_since {
-            TimeSpan { is_unfinished, ..TimeSpan::between(since, at) }
-                .offer_to(&mut self.longest_wait);
+            let is_unfinished = reason == WaitEnd::EndOfMeasurement;
+            let wait = TimeSpan { is_unfinished, ..TimeSpan::between(since, at) };
+            wait.record_if_longest(&mut self.longest_wait);
         }
         self.waiting_since = (self.pending > 0).then_some(at);
     }
 
+    /// Ends the gap since the last success, and records the outage in it.
     fn end_gap(&mut self, at: Instant) {
         if let Some(wait) = self.longest_wait.take() {
-            self.outage_of(wait, at).offer_to(&mut self.longest);
+            self.outage_of(wait, at).record_if_longest(&mut self.longest);
         }
         self.last_success = Some(at);
     }
 
     /// The outage in the gap from the last success until `at`, given its longest wait.
     fn outage_of(&self, wait: TimeSpan, at: Instant) -> TimeSpan {
-        let gap = self.last_success.map(|from| TimeSpan::between(from, at));
-        let outage = gap.filter(|gap| gap.length_ns <= 2 * wait.length_ns).unwrap_or(wait);
+        // The whole gap counts only if the wait fills at least half of it.
+        let outage = match self.last_success.map(|from| TimeSpan::between(from, at)) {
+            Some(gap) if gap.length_ns <= 2 * wait.length_ns => gap,
+            _ => wait,
+        };
         TimeSpan { is_unfinished: wait.is_unfinished, ..outage }
     }
 
@@ -197,17 +218,17 @@ impl OutageFinder {
 
     /// The last moment at which a client was waiting, in a run with this end.
     pub const fn last_activity(&self, end: Instant) -> Instant {
-        if self.pending > 0 { end } else { self.last_ending }
+        if self.pending > 0 { end } else { self.last_completion }
     }
 
     /// The longest outage of a run with this end; `None` without operations.
     pub fn longest(mut self, end: Instant) -> Option<TimeSpan> {
         if let Some(open) = self.proven_open_outage(end) {
-            open.offer_to(&mut self.longest);
+            open.record_if_longest(&mut self.longest);
         }
 
         let at = self.last_activity(self.last_gap.map_or(end, |gap| gap.load_end));
-        self.end_wait(at, true);
+        self.end_wait(at, WaitEnd::EndOfMeasurement);
         self.end_gap(at);
         self.longest
     }

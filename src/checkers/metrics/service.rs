@@ -15,7 +15,7 @@ use elara_base::trace::Health;
 use elara_base::words::format_duration;
 
 use crate::metrics::histogram::Histogram;
-use crate::metrics::outages::{Ending, OutageFinder};
+use crate::metrics::outages::{CallOutcome, OutageFinder};
 use crate::metrics::{
     FunctionMetrics, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
 };
@@ -24,12 +24,15 @@ use crate::metrics::{
 /// A lost message costs less.
 const LONE_WAIT_MARGIN: Duration = Duration::from_secs(1);
 
-/// Whether an operation has succeeded, or the state has made it fail, as that of a CAS can.
+/// Whether an operation has succeeded, or has failed because of the state, as a CAS can.
 #[must_use]
 pub fn is_answer(event: &HistoryEvent) -> bool {
     let may_fail = || event.operation.function.definition().fails != Fails::Never;
-    event.phase == Phase::Ok
-        || (event.phase, event.ended_by) == (Phase::Fail, EndedBy::Answer) && may_fail()
+    match event.phase {
+        Phase::Ok => true,
+        Phase::Fail => event.ended_by == EndedBy::Answer && may_fail(),
+        Phase::Invoke | Phase::Info => false,
+    }
 }
 
 /// The clients of a run, without its administrators.
@@ -63,14 +66,39 @@ struct Counts {
     latencies: [Histogram; 3],
 }
 
+impl Counts {
+    fn merge(&mut self, other: &Self) {
+        self.operations += other.operations;
+        self.weight += other.weight;
+        self.answered_weight += other.answered_weight;
+        self.refused_writes += other.refused_writes;
+        self.successes += other.successes;
+
+        for (sum, latencies) in self.latencies.iter_mut().zip(&other.latencies) {
+            sum.merge(latencies);
+        }
+    }
+}
+
 /// The outages of all operations, and of those that are not reads.
 #[derive(Clone, Copy, Debug, Default)]
-struct Outages([OutageFinder; 2]);
+struct Outages {
+    all: OutageFinder,
+    writes: OutageFinder,
+}
 
 impl Outages {
-    fn seeing(&mut self, is_read: bool) -> &mut [OutageFinder] {
-        &mut self.0[..if is_read { 1 } else { 2 }]
+    fn update_both(&mut self, update: impl Fn(&mut OutageFinder)) {
+        update(&mut self.all);
+        update(&mut self.writes);
     }
+}
+
+/// The figures of one group of clients.
+#[derive(Clone, Debug, Default)]
+struct GroupMeter {
+    counts: Counts,
+    outages: Outages,
 }
 
 /// An operation that was invoked before the end of the load.
@@ -108,12 +136,12 @@ struct ClientState {
 pub struct ServiceMeter {
     options: MeasuredClients,
     clients: Vec<ClientState>,
-    groups: Vec<(Counts, Outages)>,
+    groups: Vec<GroupMeter>,
     outages: Outages,
     functions: Vec<FunctionMeter>,
     /// The start of the window.
     pub(crate) start: Option<Instant>,
-    /// Whether an update or a fault has fixed that.
+    /// Whether the start can no longer move: an update was answered, or a fault has begun.
     is_start_final: bool,
     /// Whether an update has succeeded in the recovery phase; `None` if none was tried.
     has_updated_in_recovery: Option<bool>,
@@ -129,17 +157,20 @@ pub struct ServiceMeter {
 
 impl ServiceMeter {
     pub(super) fn new(options: MeasuredClients) -> Self {
-        let sizes = options.groups.iter().map(|(_, size)| *size as usize).enumerate();
-        let clients =
-            sizes.flat_map(|(group, size)| vec![ClientState { group, ..Default::default() }; size]);
-        let (clients, groups) = (clients.collect(), vec![Default::default(); options.groups.len()]);
+        let mut clients = Vec::new();
+        for (group, (_, size)) in options.groups.iter().enumerate() {
+            let client = ClientState { group, ..ClientState::default() };
+            clients.extend(std::iter::repeat_n(client, *size as usize));
+        }
+
+        let groups = vec![GroupMeter::default(); options.groups.len()];
         Self { options, clients, groups, ..Self::default() }
     }
 
     /// Records that a fault has begun, resumed or ended.
     pub(super) fn on_fault_change(&mut self, at: Instant, health: &Health) {
         if self.start.is_none() {
-            self.start_at(at);
+            self.open_window(at);
         }
         self.is_start_final = true;
         self.last_fault_end = Some(health.fault_free_since(at).unwrap_or(Instant::MAX));
@@ -148,14 +179,18 @@ impl ServiceMeter {
     /// Records an operation that a fixed rate made due, but whose client was busy until `now`,
     /// when the workload has ended.
     pub fn on_missed(&mut self, client: ClientId, due: Instant, now: Instant) {
-        if self.is_measured(due) {
-            let group = self.clients[client.index()].group;
-            self.groups[group].0.operations += 1;
-            self.groups[group].0.weight += 1;
-            self.missed_before_recovery +=
-                u64::from(self.recovery_phase.is_none_or(|recovery| due < recovery));
-            self.add_latency(group, due, now);
+        if !self.is_measured(due) {
+            return;
         }
+
+        let group = self.clients[client.index()].group;
+        let counts = &mut self.groups[group].counts;
+        counts.operations += 1;
+        counts.weight += 1;
+        if self.recovery_phase.is_none_or(|recovery| due < recovery) {
+            self.missed_before_recovery += 1;
+        }
+        self.add_latency(group, due, now);
     }
 
     /// Closes the window.
@@ -163,12 +198,13 @@ impl ServiceMeter {
         self.recovery_phase = Some(at);
         let lone_wait = self.options.timeout.saturating_add(LONE_WAIT_MARGIN);
 
-        let of_functions = self.functions.iter_mut().map(|function| &mut function.outages);
-        for finder in of_functions.chain(&mut self.outages.0) {
-            finder.end_load(at, self.clients.len() as u32, lone_wait);
+        let clients = self.clients.len() as u32;
+        for function in &mut self.functions {
+            function.outages.end_load(at, clients, lone_wait);
         }
-        for ((_, outages), (_, size)) in self.groups.iter_mut().zip(&self.options.groups) {
-            outages.0.iter_mut().for_each(|finder| finder.end_load(at, *size, lone_wait));
+        self.outages.update_both(|finder| finder.end_load(at, clients, lone_wait));
+        for (group, (_, size)) in self.groups.iter_mut().zip(&self.options.groups) {
+            group.outages.update_both(|finder| finder.end_load(at, *size, lone_wait));
         }
     }
 
@@ -180,36 +216,39 @@ impl ServiceMeter {
     /// Records that a client has given up in the recovery phase.
     pub(super) fn on_unserved(&mut self, at: Instant) {
         if self.has_updated_in_recovery == Some(false) {
-            let groups = self.groups.iter_mut().map(|(_, outages)| outages);
-            for Outages([_, of_writes]) in groups.chain([&mut self.outages]) {
-                of_writes.on_lasting_failure(at);
+            for group in &mut self.groups {
+                group.outages.writes.on_lasting_failure(at);
             }
+            self.outages.writes.on_lasting_failure(at);
         }
     }
 
+    /// Opens the window at the first answer, and again at the first update if that has waited for
+    /// half of the window.
     fn on_answer(&mut self, at: Instant, call: Call) {
-        let is_first_update = !call.is_read && !std::mem::replace(&mut self.is_start_final, true);
-        let [_, updates] = &self.outages.0;
-        let opens = self
-            .start
-            .is_none_or(|start| is_first_update && 2 * updates.current_wait(at) >= at.since(start));
+        let is_first_update = !call.is_read && !self.is_start_final;
+        self.is_start_final |= !call.is_read;
+
+        let update_wait = || self.outages.writes.current_wait(at);
+        let opens =
+            self.start.is_none_or(|start| is_first_update && 2 * update_wait() >= at.since(start));
         if opens && self.recovery_phase.is_none() {
-            self.start_at(at);
+            self.open_window(at);
         }
     }
 
     /// Opens the window, and forgets all before it.
-    fn start_at(&mut self, at: Instant) {
+    fn open_window(&mut self, at: Instant) {
         self.start = Some(at);
         for client in &mut self.clients {
             client.unanswered.clear();
             client.last_end = None;
         }
 
-        self.outages.0.iter_mut().for_each(|finder| finder.restart(at));
-        for (counts, outages) in &mut self.groups {
-            *counts = Counts::default();
-            outages.0.iter_mut().for_each(|finder| finder.restart(at));
+        self.outages.update_both(|finder| finder.restart(at));
+        for group in &mut self.groups {
+            group.counts = Counts::default();
+            group.outages.update_both(|finder| finder.restart(at));
         }
         for function in &mut self.functions {
             function.outages.restart(at);
@@ -222,59 +261,82 @@ impl ServiceMeter {
     }
 
     pub(super) fn observe(&mut self, event: &HistoryEvent) {
-        let index = event.client.index();
-        let Some(client) = self.clients.get_mut(index) else { return };
-        let (group, function) = (client.group, event.operation.function);
+        // Administrators come after the measured clients.
+        if event.client.index() >= self.clients.len() {
+            return;
+        }
+
         if self.recovery_phase.is_some() && !event.operation.is_read() {
             *self.has_updated_in_recovery.get_or_insert(false) |= event.phase == Phase::Ok;
         }
         if event.phase == Phase::Invoke {
-            // A command works while it runs, so its duration is no wait.
-            if function == functions::RUN {
-                return;
-            }
-            // As in Maelstrom, a commit is a part of its poll.
-            self.invocations += u64::from(function != functions::COMMIT_OFFSETS);
-            let is_read = event.operation.is_read();
-            if self.recovery_phase.is_none() {
-                let function = self.index_of(function);
-                self.clients[index].current = Some(Call { due: event.due(), is_read, function });
-            } else {
-                client.is_late_call_read = Some(is_read);
-            }
-            self.update_outages(event, is_read, |finder| finder.on_invocation(event.at));
+            self.on_invocation(event);
+        } else {
+            self.on_completion(event);
+        }
+    }
+
+    fn on_invocation(&mut self, event: &HistoryEvent) {
+        let function = event.operation.function;
+        // A command works while it runs, so its duration is no wait.
+        if function == functions::RUN {
+            return;
+        }
+        // As in Maelstrom, a commit is a part of its poll.
+        self.invocations += u64::from(function != functions::COMMIT_OFFSETS);
+
+        let client = event.client.index();
+        let is_read = event.operation.is_read();
+        if self.recovery_phase.is_none() {
+            let function = self.function_index(function);
+            self.clients[client].current = Some(Call { due: event.due(), is_read, function });
+        } else {
+            self.clients[client].is_late_call_read = Some(is_read);
+        }
+        self.update_outages(event, is_read, |finder| finder.on_invocation(event.at));
+    }
+
+    fn on_completion(&mut self, event: &HistoryEvent) {
+        let client = event.client.index();
+        let outcome = match event.phase {
+            Phase::Ok => CallOutcome::Success,
+            _ if is_answer(event) => CallOutcome::Conflict,
+            _ => CallOutcome::Unanswered,
+        };
+        let complete = |finder: &mut OutageFinder| finder.on_completion(event.at, outcome);
+
+        // An operation of the recovery phase counts only for the outages.
+        if let Some(is_read) = self.clients[client].is_late_call_read.take() {
+            self.update_outages(event, is_read, complete);
             return;
         }
 
-        let ending = match event.phase {
-            Phase::Ok => Ending::Success,
-            _ if is_answer(event) => Ending::Conflict,
-            _ => Ending::Unanswered,
-        };
-        if let Some(is_read) = client.is_late_call_read.take() {
-            self.update_outages(event, is_read, |finder| finder.on_ending(event.at, ending));
-        } else if let Some(call) = client.current.take() {
-            if ending != Ending::Unanswered {
-                self.on_answer(event.at, call);
-            }
-            self.update_outages(event, call.is_read, |finder| finder.on_ending(event.at, ending));
-            self.count(index, call, event.at, ending);
+        let Some(call) = self.clients[client].current.take() else { return };
+        if outcome != CallOutcome::Unanswered {
+            self.on_answer(event.at, call);
+        }
+        self.update_outages(event, call.is_read, complete);
+        self.count(client, call, event.at, outcome);
 
-            let is_refused = ending == Ending::Unanswered && event.phase == Phase::Fail;
-            if is_refused && !call.is_read && self.is_measured(call.due) {
-                self.groups[group].0.refused_writes += 1;
-            }
+        let is_refused = outcome == CallOutcome::Unanswered && event.phase == Phase::Fail;
+        if is_refused && !call.is_read && self.is_measured(call.due) {
+            let group = self.clients[client].group;
+            self.groups[group].counts.refused_writes += 1;
         }
     }
 
-    fn index_of(&mut self, name: FunctionName) -> usize {
-        self.functions.iter().position(|known| known.name == name).unwrap_or_else(|| {
-            let outages = OutageFinder::default();
-            self.functions.push(FunctionMeter { name, outages, latencies: Histogram::default() });
-            self.functions.len() - 1
-        })
+    /// The index of a function's meter, which is added if it is missing.
+    fn function_index(&mut self, name: FunctionName) -> usize {
+        if let Some(index) = self.functions.iter().position(|known| known.name == name) {
+            return index;
+        }
+
+        let outages = OutageFinder::default();
+        self.functions.push(FunctionMeter { name, outages, latencies: Histogram::default() });
+        self.functions.len() - 1
     }
 
+    /// Applies `update` to each finder of outages that covers this operation.
     fn update_outages(
         &mut self,
         event: &HistoryEvent,
@@ -285,42 +347,55 @@ impl ServiceMeter {
         if let Some(function) = self.functions.iter_mut().find(|known| known.name == name) {
             update(&mut function.outages);
         }
-        self.outages.seeing(is_read).iter_mut().for_each(&update);
+
+        let update_outages = |outages: &mut Outages| {
+            update(&mut outages.all);
+            if !is_read {
+                update(&mut outages.writes);
+            }
+        };
+        update_outages(&mut self.outages);
         if self.groups.len() > 1 {
             let group = self.clients[event.client.index()].group;
-            self.groups[group].1.seeing(is_read).iter_mut().for_each(&update);
+            update_outages(&mut self.groups[group].outages);
         }
     }
 
-    fn count(&mut self, client: usize, call: Call, at: Instant, ending: Ending) {
+    /// Adds an operation that ends at `at` to the counts and the latencies, if it is in the window.
+    fn count(&mut self, client: usize, call: Call, at: Instant, outcome: CallOutcome) {
         let due = call.due;
         if !self.is_measured(due) {
             return;
         }
+
         let MeasuredClients { timeout, has_rate, .. } = self.options;
         let group = self.clients[client].group;
-        // A client that waits sends few operations, and one that is refused sends many. So each
-        // weighs as much as the time that it stands for. At a fixed rate, that is the same for all.
+
+        // A client that waits sends few operations, and one that is refused sends many. So each is
+        // weighted by the microseconds that it stands for. At a fixed rate, all weigh the same.
         let since = self.clients[client].last_end.replace(at).unwrap_or(due);
         let weight = if has_rate { 1 } else { (nanos(at.since(since)) / 1_000).max(1) };
-        let (counts, _) = &mut self.groups[group];
+
+        let counts = &mut self.groups[group].counts;
         counts.operations += 1;
         counts.weight += weight;
-        if ending != Ending::Unanswered && at.since(due) <= timeout {
+        if outcome != CallOutcome::Unanswered && at.since(due) <= timeout {
             counts.answered_weight += weight;
         }
-        counts.successes += u64::from(ending == Ending::Success);
+        counts.successes += u64::from(outcome == CallOutcome::Success);
+
         if has_rate {
             self.clients[client].unanswered.push(call);
-            if ending != Ending::Unanswered {
+            if outcome != CallOutcome::Unanswered {
                 // An answer to a read does not show that updates work again.
                 self.end_waits(client, at, |waiting| waiting.is_read || !call.is_read);
             }
-        } else if ending == Ending::Success {
+        } else if outcome == CallOutcome::Success {
             self.end_call(group, call, at);
         }
     }
 
+    /// Records the latency of those unanswered operations of a client that `ends` selects.
     fn end_waits(&mut self, client: usize, at: Instant, ends: impl Fn(&Call) -> bool) {
         let mut waiting = std::mem::take(&mut self.clients[client].unanswered);
         for call in waiting.extract_if(.., |call| ends(call)) {
@@ -329,18 +404,19 @@ impl ServiceMeter {
         self.clients[client].unanswered = waiting;
     }
 
+    /// Records the latency of an operation, for its function and its group.
     fn end_call(&mut self, group: usize, call: Call, at: Instant) {
         self.functions[call.function].latencies.add(nanos(at.since(call.due)));
         self.add_latency(group, call.due, at);
     }
 
     fn add_latency(&mut self, group: usize, due: Instant, now: Instant) {
-        let stage = match self.last_fault_end {
+        let phase = match self.last_fault_end {
             None => FaultPhase::Before,
             Some(end) if due < end => FaultPhase::During,
             Some(_) => FaultPhase::After,
         };
-        self.groups[group].0.latencies[stage as usize].add(nanos(now.since(due)));
+        self.groups[group].counts.latencies[phase as usize].add(nanos(now.since(due)));
     }
 
     pub(super) const fn invocations(&self) -> u64 {
@@ -349,25 +425,25 @@ impl ServiceMeter {
 
     /// The longest outage of all clients together, in a run with this end.
     pub(crate) fn longest_outage(&self, end: Instant) -> Option<TimeSpan> {
-        self.outages.0[0].longest(end)
+        self.outages.all.longest(end)
     }
 
     /// Why an outage at the end of the load may have exceeded `limit`, had the load gone on.
     pub(crate) fn doubt_about_outage(&self, limit: Duration, end: Instant) -> Option<String> {
         let load_end = self.recovery_phase?;
-        let [of_all, of_writes] = &self.outages.0;
 
         // Only the end of the load may have left clients free to read.
-        if let Some(outage) = of_writes.proven_open_outage(end)
+        if let Some(outage) = self.outages.writes.proven_open_outage(end)
             && outage.end().since(load_end) > limit
         {
             return Some(format!("no update succeeded for {}", format_duration(outage.length())));
         }
 
-        let outage = of_all.possible_open_outage(end)?;
+        let outage = self.outages.all.possible_open_outage(end)?;
         if outage.length() > limit {
             return Some(format!("it may have lasted for {}", format_duration(outage.length())));
         }
+
         let has_filled_fault =
             load_end.since(outage.start()) > load_end.since(self.shortened_fault?) / 2;
         has_filled_fault.then(|| "the recovery phase ended its fault early".to_owned())
@@ -375,28 +451,28 @@ impl ServiceMeter {
 
     /// The metrics of all clients, and those of each group and each function if there are several.
     pub(super) fn finish(mut self, end: Instant) -> Metrics {
-        let last = self.outages.0[0].last_activity(self.recovery_phase.unwrap_or(end));
+        // Count the operations that are still pending or unanswered.
+        let last = self.outages.all.last_activity(self.recovery_phase.unwrap_or(end));
         for client in 0..self.clients.len() {
             if let Some(call) = self.clients[client].current {
-                self.count(client, call, end, Ending::Unanswered);
+                self.count(client, call, end, CallOutcome::Unanswered);
                 self.end_waits(client, end, |_| true);
             }
             self.end_waits(client, last, |_| true);
         }
+
         let mut all = Counts::default();
-        for (counts, _) in &self.groups {
-            all.operations += counts.operations;
-            all.weight += counts.weight;
-            all.answered_weight += counts.answered_weight;
-            all.refused_writes += counts.refused_writes;
-            all.successes += counts.successes;
-            all.latencies.iter_mut().zip(&counts.latencies).for_each(|(sum, more)| sum.merge(more));
+        for group in &self.groups {
+            all.merge(&group.counts);
         }
-        let groups = self.options.groups.iter().zip(&self.groups).filter(|_| self.groups.len() > 1);
-        let groups = groups.map(|((name, _), (counts, outages))| {
-            (name.clone(), self.metrics(counts, outages, end))
-        });
         let service = self.metrics(&all, &self.outages, end);
+
+        let mut groups = BTreeMap::new();
+        if self.groups.len() > 1 {
+            for ((name, _), group) in self.options.groups.iter().zip(&self.groups) {
+                groups.insert(name.clone(), self.metrics(&group.counts, &group.outages, end));
+            }
+        }
 
         let mut functions = BTreeMap::new();
         if self.functions.len() > 1 {
@@ -407,24 +483,34 @@ impl ServiceMeter {
                 functions.insert(name.to_string(), FunctionMetrics { longest_outage, latency_ns });
             }
         }
-        Metrics { service, groups: groups.collect(), functions, ..Metrics::default() }
+
+        Metrics { service, groups, functions, ..Metrics::default() }
     }
 
     fn metrics(&self, counts: &Counts, outages: &Outages, end: Instant) -> ServiceMetrics {
+        let longest_outage = outages.all.longest(end);
+        let longest_write_outage = at_least(outages.writes.longest(end), longest_outage);
+
         let start = self.start.unwrap_or_default();
-        let [longest_outage, of_writes] = outages.0.map(|finder| finder.longest(end));
-        let end = self.recovery_phase.unwrap_or(end);
-        let active_ns = nanos(self.outages.0[0].last_activity(end).since(start));
-        let longest_write_outage = at_least(of_writes, longest_outage);
+        let load_end = self.recovery_phase.unwrap_or(end);
+        let active_ns = nanos(self.outages.all.last_activity(load_end).since(start));
+        let throughput = if counts.operations > 0 {
+            Ratio::of(counts.successes * 1_000_000_000, active_ns)
+        } else {
+            None
+        };
+
         let mut whole = Histogram::default();
-        counts.latencies.iter().for_each(|stage| whole.merge(stage));
+        for latencies in &counts.latencies {
+            whole.merge(latencies);
+        }
         let [before, during, after] = counts.latencies.each_ref().map(percentiles);
+
         ServiceMetrics {
-            measured: TimeSpan::between(start, end),
+            measured: TimeSpan::between(start, load_end),
             measured_operations: counts.operations,
             availability: Ratio::of(counts.answered_weight, counts.weight),
-            throughput: Ratio::of(counts.successes * 1_000_000_000, active_ns)
-                .filter(|_| counts.operations > 0),
+            throughput,
             longest_outage,
             longest_write_outage,
             refused_writes: counts.refused_writes,
@@ -441,11 +527,13 @@ impl ServiceMeter {
     }
 }
 
-/// The outage of some operations, given that of all. No write succeeds while all clients are stuck
-/// in reads, though no write is waiting.
+/// The outage of some operations, raised to that of all operations. For example, no write succeeds
+/// while all clients are stuck in reads, though no write is waiting.
 fn at_least(mut own: Option<TimeSpan>, of_all: Option<TimeSpan>) -> Option<TimeSpan> {
-    if let (Some(_), Some(outage)) = (own, of_all) {
-        outage.offer_to(&mut own);
+    if own.is_some()
+        && let Some(outage) = of_all
+    {
+        outage.record_if_longest(&mut own);
     }
     own
 }

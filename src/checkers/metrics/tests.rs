@@ -1,4 +1,4 @@
-//! The metrics of hand-made traces. `tests/long/metrics.py` is an independent judge of whole runs.
+//! The metrics of hand-made traces. `tests/long/metrics.py` checks whole runs independently.
 
 use elara_base::claim::membership::Opinion::{Suspects, Trusts};
 use elara_base::history::{Operation, Value, functions};
@@ -32,6 +32,7 @@ fn measure_with(script: &Script, has_rate: bool) -> Metrics {
     let groups = vec![("east".into(), 2), ("west".into(), 1)];
     let mut meter =
         Meter::new(MeasuredClients { groups, timeout: Duration::from_millis(50), has_rate });
+
     let mut health = Health::default();
     for event in script.events() {
         health.observe(event);
@@ -53,6 +54,7 @@ fn started() -> Script {
 fn an_outage_lasts_from_success_to_success_across_timeouts() {
     let script = started().at(105).invoke(1, read()).at(130).info(1).at(140).invoke(1, read());
     let service = measure(&script.at(160).ok(1, 1)).service;
+
     assert_eq!(service.longest_outage, Some(span(100, 160)));
     assert_eq!(service.availability, Ratio::of(160 - 130, 160 - 105));
     assert_eq!(service.latency_ns.max, 20 * MILLION);
@@ -80,9 +82,10 @@ fn an_outage_without_an_end_is_a_lower_bound() {
 }
 
 #[test]
-fn reads_of_others_hide_no_outage_of_writes_or_of_a_group() {
+fn reads_of_other_clients_do_not_hide_an_outage_of_writes_or_of_a_group() {
     let script = (0..50).fold(started().invoke(2, write(2)), |script, _| call(script, read(), 1));
     let Metrics { service, groups, .. } = measure(&script.ok(2, 2));
+
     assert_eq!(service.longest_outage, Some(span(100, 103)));
     assert_eq!(service.longest_write_outage, Some(span(100, 202)));
     assert_eq!(groups["west"].longest_outage, Some(span(101, 202)));
@@ -102,7 +105,7 @@ fn an_early_read_does_not_make_the_first_election_an_outage() {
     assert_eq!(service.measured.start(), at(500));
     assert_eq!(service.longest_write_outage, Some(span(500, 502)));
 
-    // If the write is never answered, that is one.
+    // If the write is never answered, that is an outage.
     let stuck = measure(&call(Script::new().invoke(2, write(2)), read(), 1));
     assert!(stuck.functions["write"].longest_outage.unwrap().length_ns > 990 * MILLION);
 }
@@ -120,6 +123,7 @@ fn an_operation_that_overlaps_a_fault_counts_as_during_it() {
     let script =
         call(started(), read(), 1).invoke(1, read()).fault(FaultKind::Partition).fault_ends(0);
     let service = measure(&script.ok(1, 1).at(200).invoke(1, read()).at(207).ok(1, 1)).service;
+
     assert_eq!(service.latency_before_faults_ns.max, MILLION);
     assert_eq!(service.latency_during_faults_ns.max, 3 * MILLION);
     assert_eq!(service.latency_after_faults_ns.max, 7 * MILLION);
@@ -131,6 +135,7 @@ fn a_stop_is_detected_first_by_one_watcher_and_fully_by_the_last() {
     let script = script.thinks(0, 2, Trusts).thinks(1, 2, Trusts).at(100).stop(2);
     let script = script.at(130).thinks(0, 2, Suspects);
     assert_eq!(measure(&script).full_detection, Some(unfinished(100, END)));
+
     let metrics = measure(&script.at(170).thinks(1, 2, Suspects));
     assert_eq!(metrics.first_detection, Some(span(100, 130)));
     assert_eq!(metrics.full_detection, Some(span(100, 170)));
@@ -147,8 +152,8 @@ fn leadership_of(terms: &[Period], absences: &[Period]) -> (Option<u64>, Option<
     for now in (0..=END).step_by(50) {
         for node in 0..3 {
             let is_absent = covers(absences, node, now);
-            script = match (std::mem::replace(&mut is_paused[node as usize], is_absent), is_absent)
-            {
+            let was_absent = std::mem::replace(&mut is_paused[node as usize], is_absent);
+            script = match (was_absent, is_absent) {
                 (false, true) => script.at(now).pause(node).at_once(),
                 (true, false) => script.at(now).resume(node).at_once(),
                 _ => script,
@@ -156,7 +161,8 @@ fn leadership_of(terms: &[Period], absences: &[Period]) -> (Option<u64>, Option<
         }
     }
 
-    let (group, generation) = (GroupId(0), Generation(1));
+    let group = GroupId(0);
+    let generation = Generation(1);
     let term = |&(node, from, to): &Period| LeaderTerm {
         span: LeaderSpan { node: NodeId(node), group, generation, from: at(from), to: at(to) },
         members: (0..3).map(NodeId).collect(),
@@ -173,8 +179,12 @@ fn covers(periods: &[Period], node: u32, now: u64) -> bool {
 #[test]
 fn a_failover_begins_when_the_leader_is_lost_and_not_when_it_notices() {
     let terms = [(0, 10, 300), (1, 350, END)];
-    assert_eq!(leadership_of(&terms, &[(0, 200, 900)]).1, Some(span(200, 350)));
-    assert_eq!(leadership_of(&terms[..1], &[(0, 200, 900)]).1, Some(unfinished(200, END)));
+    let (_, failover) = leadership_of(&terms, &[(0, 200, 900)]);
+    assert_eq!(failover, Some(span(200, 350)));
+
+    let (_, without_successor) = leadership_of(&terms[..1], &[(0, 200, 900)]);
+    assert_eq!(without_successor, Some(unfinished(200, END)));
+
     assert_eq!(leadership_of(&terms[1..], &[(1, 400, 450)]), (Some(50 * MILLION), None));
 }
 
@@ -185,7 +195,7 @@ fn periods() -> impl Strategy<Value = Vec<Period>> {
 
 proptest! {
     #[test]
-    fn the_time_without_a_leader_is_that_of_brute_force(terms in periods(), absences in periods()) {
+    fn the_time_without_a_leader_matches_brute_force(terms in periods(), absences in periods()) {
         let is_led = |now: &u64| {
             (0..3).any(|node| covers(&terms, node, *now) && !covers(&absences, node, *now))
                 && (0..3).filter(|node| covers(&absences, *node, *now)).count() <= 1
@@ -193,7 +203,9 @@ proptest! {
         let expected = (0..END).find(is_led).map(|first| {
             (first..END).filter(|now| !is_led(now)).count() as u64 * MILLION
         });
-        prop_assert_eq!(leadership_of(&terms, &absences).0, expected);
+
+        let (leaderless_ns, _) = leadership_of(&terms, &absences);
+        prop_assert_eq!(leaderless_ns, expected);
     }
 
     #[test]
@@ -206,16 +218,19 @@ proptest! {
     ) {
         let unit = MetricUnit::Nanoseconds;
         let mut whole = MetricDistribution::new(unit);
-        let (mut merged, mut shards) = (whole.clone(), vec![whole.clone(); 3]);
+        let mut merged = whole.clone();
+        let mut shards = vec![whole.clone(); 3];
         for &(value, shard) in &runs {
             let measured = Measurement { unit, value, is_lower_bound: value % 7 == 0 };
             whole.add(measured);
             shards[shard].add(measured);
         }
+
         for shard in shards {
             merged.merge(&serde_json::from_str(&serde_json::to_string(&shard)?)?);
         }
         prop_assert_eq!(&merged, &whole);
+
         runs.sort_unstable();
         let exact = runs[(runs.len() * percent).div_ceil(100) - 1].0 as f64;
         prop_assert!((0.998 * exact..=exact).contains(&whole.percentile(percent as u64)));
