@@ -73,13 +73,17 @@ impl RemainingOperation<'_> {
     /// Whether this operation may take effect before the other one.
     #[must_use]
     pub fn may_precede(&self, other: &Self) -> bool {
-        self.span.0 < other.span.1 && self.span != other.span
+        let (start, _) = self.span;
+        let (_, other_end) = other.span;
+        start < other_end && self.span != other.span
     }
 
     /// Whether this operation must take effect before the other one.
     #[must_use]
     pub fn must_precede(&self, other: &Self) -> bool {
-        self.is_required && self.span.1 < other.span.0
+        let (_, end) = self.span;
+        let (other_start, _) = other.span;
+        self.is_required && end < other_start
     }
 }
 

@@ -15,6 +15,26 @@ pub struct Bank;
 
 type Balances = SortedMap<Value, i64>;
 
+/// The bounds on how far the balance of an account may be above the answer of a read.
+#[derive(Default)]
+struct Excess {
+    least: i128,
+    most: i128,
+}
+
+impl Excess {
+    fn add_certain(&mut self, change: i128) {
+        self.least += change;
+        self.most += change;
+    }
+
+    /// Adds a change that may or may not happen.
+    fn add_possible(&mut self, change: i128) {
+        self.least += change.min(0);
+        self.most += change.max(0);
+    }
+}
+
 /// The balances in `[[account, balance], ...]`; `None` if the value has another form.
 fn balances(value: &Value) -> Option<Balances> {
     let Value::List(pairs) = value else { return None };
@@ -71,6 +91,7 @@ impl SequentialSpecification for Bank {
         if operation.function != functions::TRANSFER {
             return self.effect(operation).map(|_| (state.clone(), state.clone()));
         }
+
         let Some(mut balances) = balances(state) else { return Some((state.clone(), Value::Nil)) };
         for (account, change) in changes(operation)? {
             let balance = balances.entry(account.clone()).or_default();
@@ -88,6 +109,7 @@ impl SequentialSpecification for Bank {
         if operation.function == functions::TRANSFER {
             return self.step(state, operation).map(|(next, _)| next);
         }
+
         let read = state_of(balances(answer)?);
         let fits = match state {
             Value::Nil => true,
@@ -106,32 +128,39 @@ impl SequentialSpecification for Bank {
     ) -> bool {
         let Some(current) = balances(state) else { return false };
         let lookahead = lookahead();
+
         let is_read = |next: &&RemainingOperation<'_>| {
             next.is_required && next.operation.function != functions::TRANSFER
         };
-        let Some(read) = lookahead.iter().filter(is_read).min_by_key(|read| read.span.1) else {
+        let deadline = |read: &&RemainingOperation<'_>| {
+            let (_, end) = read.span;
+            end
+        };
+        let Some(read) = lookahead.iter().filter(is_read).min_by_key(deadline) else {
             return false;
         };
         let Some(answer) = read.answer.and_then(balances) else { return false };
-        // For each account, by how much its balance may be above the answer: at least, and at most.
-        let mut excess: SortedMap<&Value, (i128, i128)> = SortedMap::new();
-        let mut add = |account, change: i128, is_certain: bool| {
-            let (least, most) = excess.entry(account).or_default();
-            *least += if is_certain { change } else { change.min(0) };
-            *most += if is_certain { change } else { change.max(0) };
-        };
+
+        let mut excesses: SortedMap<&Value, Excess> = SortedMap::new();
         for (account, balance) in &current {
-            add(account, i128::from(*balance), true);
+            excesses.entry(account).or_default().add_certain(i128::from(*balance));
         }
         for (account, balance) in &answer {
-            add(account, -i128::from(*balance), true);
+            excesses.entry(account).or_default().add_certain(-i128::from(*balance));
         }
         for transfer in lookahead.iter().filter(|next| next.may_precede(read)) {
             for (account, change) in changes(transfer.operation).into_iter().flatten() {
-                add(account, change.into(), transfer.must_precede(read));
+                let excess = excesses.entry(account).or_default();
+                if transfer.must_precede(read) {
+                    excess.add_certain(change.into());
+                } else {
+                    excess.add_possible(change.into());
+                }
             }
         }
-        excess.values().any(|(least, most)| *least > 0 || *most < 0)
+
+        // The read is impossible if some excess cannot be 0.
+        excesses.values().any(|excess| excess.least > 0 || excess.most < 0)
     }
 }
 
@@ -156,6 +185,7 @@ mod tests {
         let transfer =
             Operation::new("transfer", Value::Nil, Value::list([0, 1, 3].map(Value::Int)));
         assert_eq!(Bank.step_with_answer(&Value::Nil, &transfer, &Value::Nil), Some(Value::Nil));
+
         let first = read(&Value::Nil, [3, 7]).expect("nobody has read before");
         let moved = Bank.step_with_answer(&first, &transfer, &Value::Nil).expect("it never fails");
         assert_eq!((read(&moved, [0, 10]), read(&moved, [3, 7])), (Some(moved.clone()), None));
@@ -165,6 +195,7 @@ mod tests {
     fn a_bank_starts_with_a_total_or_with_balances() {
         let ten = Bank.initial_from(&10.into()).expect("it is a total");
         assert!(read(&ten, [12, -2]).is_some() && read(&ten, [3, 8]).is_none());
+
         let exact = Bank.initial_from(&of([10, 0])).expect("they are balances");
         assert!(read(&exact, [10, 0]).is_some() && read(&exact, [12, -2]).is_none());
         assert_eq!(Bank.initial_from(&"a".into()), None);

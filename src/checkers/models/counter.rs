@@ -81,10 +81,11 @@ mod tests {
 
     #[test]
     fn only_increments_return_the_sum() {
-        let (add, increment) =
-            (Operation::new("add", 1, -2), Operation::new("increment", 1, Value::Nil));
+        let add = Operation::new("add", 1, -2);
         assert_eq!(Counter.step(&5.into(), &add), Some((3.into(), Value::Nil)));
         assert_eq!(Counter.step_with_answer(&5.into(), &add, &(-2).into()), Some(3.into()));
+
+        let increment = Operation::new("increment", 1, Value::Nil);
         assert_eq!(Counter.step(&5.into(), &increment), Some((6.into(), 6.into())));
         assert_eq!(Counter.step_with_answer(&5.into(), &increment, &7.into()), None);
         assert_eq!(Counter.step_with_answer(&5.into(), &increment, &Value::Nil), Some(6.into()));
@@ -97,14 +98,15 @@ mod tests {
 
     #[test]
     fn answers_reveal_the_number_before_the_operation() {
-        let (read, increment) =
-            (Operation::new("read", 1, Value::Nil), Operation::new("increment", 1, 2));
+        let read = Operation::new("read", 1, Value::Nil);
         assert_eq!(Counter.step(&5.into(), &read), Some((5.into(), 5.into())));
         assert_eq!(Counter.step_with_answer(&5.into(), &read, &Value::Nil), None);
         assert_eq!(
             Counter.required_state(&read, Some(&5.into())),
             RequiredState::Exactly(5.into())
         );
+
+        let increment = Operation::new("increment", 1, 2);
         assert_eq!(Counter.step(&5.into(), &increment), Some((7.into(), 7.into())));
         assert_eq!(
             Counter.required_state(&increment, Some(&7.into())),

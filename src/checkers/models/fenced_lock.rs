@@ -48,17 +48,18 @@ impl SequentialSpecification for FencedLock {
 
     fn step(&self, from: &Value, operation: &Operation) -> Option<(Value, Value)> {
         let (holder, highest) = decode(from)?;
-        let next = highest.checked_add(1);
+        let next_token = highest.checked_add(1);
+
         let after = match (&*operation.function, holder, &operation.value) {
             (ACQUIRE, Value::Nil, _) => {
-                return Some((state(unknown_token(), highest), Value::Int(next?)));
+                return Some((state(unknown_token(), highest), Value::Int(next_token?)));
             }
             (RELEASE, Value::Int(_), Value::Nil) => state(Value::Nil, highest),
             (RELEASE, Value::Int(token), Value::Int(released)) if token == released => {
                 state(Value::Nil, highest)
             }
             // The unknown token was at least the next one.
-            (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next?),
+            (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next_token?),
             (RELEASE, Value::Text(_), Value::Int(released)) if *released > highest => {
                 state(Value::Nil, *released)
             }
@@ -77,6 +78,7 @@ impl SequentialSpecification for FencedLock {
         if operation.function == RELEASE {
             return Some(next);
         }
+
         let (_, highest) = decode(from)?;
         let token = answer.as_int().filter(|token| *token > highest)?;
         Some(state(Value::Int(token), token))
@@ -93,6 +95,7 @@ mod tests {
         let free = state(Value::Nil, 3);
         let answered =
             |from: &Value, answer: Value| FencedLock.step_with_answer(from, &acquire, &answer);
+
         assert_eq!(answered(&free, 4.into()), Some(state(4.into(), 4)));
         assert_eq!(answered(&free, 9.into()), Some(state(9.into(), 9)));
         assert_eq!(answered(&free, 3.into()), None);
@@ -112,8 +115,8 @@ mod tests {
 
     #[test]
     fn the_greatest_token_can_be_released() {
-        let (held, release) =
-            (state(i64::MAX.into(), i64::MAX), Operation::new("release", 1, Value::Nil));
+        let held = state(i64::MAX.into(), i64::MAX);
+        let release = Operation::new("release", 1, Value::Nil);
         assert_eq!(
             FencedLock.step(&held, &release),
             Some((state(Value::Nil, i64::MAX), Value::Nil))
@@ -128,6 +131,7 @@ mod tests {
             let release = Operation::new("release", 1, token);
             FencedLock.step(&held, &release).map(|(next, _)| next)
         };
+
         assert_eq!(after(9.into()), Some(state(Value::Nil, 9)));
         assert_eq!(after(5.into()), None);
         assert_eq!(after(Value::Nil), Some(state(Value::Nil, 6)));

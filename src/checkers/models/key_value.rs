@@ -111,10 +111,11 @@ impl SequentialSpecification for KeyValue {
                 .map_or(RequiredState::Depends, |(from, _)| RequiredState::Exactly(from.clone())),
             (INCREMENT, Some(Value::Int(sum))) => {
                 let before = operation.value.as_int().and_then(|added| sum.checked_sub(added));
-                // 0 and a missing key give the same sum, so no single state is required.
-                let before = before.filter(|before| *before != 0);
-                before
-                    .map_or(RequiredState::Depends, |before| RequiredState::Exactly(before.into()))
+                match before {
+                    // 0 and a missing key give the same sum, so no single state is required.
+                    None | Some(0) => RequiredState::Depends,
+                    Some(before) => RequiredState::Exactly(before.into()),
+                }
             }
             (APPEND, Some(Value::List(list))) => match &**list {
                 [before @ .., last] if !before.is_empty() && *last == operation.value => {
@@ -157,9 +158,11 @@ mod tests {
         assert_eq!(step(5, "cas", pair(5, 7)), Some((7.into(), Value::Nil)));
         assert_eq!(step(5, "cas", pair(6, 7)), None);
         assert_eq!(step(5, "cas", 6.into()), None);
+
         assert_eq!(step(5, "increment", 2.into()), Some((7.into(), 7.into())));
         assert_eq!(step(Value::Nil, "increment", 2.into()), Some((2.into(), 2.into())));
         assert_eq!(step("five", "increment", 2.into()), None);
+
         let one = Value::list([Value::Int(1)]);
         assert_eq!(step(Value::Nil, "append", 1.into()), Some((one.clone(), one.clone())));
         assert_eq!(step(one, "append", 2.into()).map(|(state, _)| state), Some(pair(1, 2)));
@@ -174,6 +177,7 @@ mod tests {
                 .step_with_answer(&state, &Operation::new(function, 1, 1), &answer)
                 .is_some()
         };
+
         assert!(answered("read", 5.into(), 5.into()) && !answered("read", 5.into(), 6.into()));
         assert!(!answered("read", 5.into(), Value::Nil), "nil is a value that a read can return");
         assert!(answered("increment", 4.into(), 5.into()));
@@ -189,6 +193,7 @@ mod tests {
         for function in ["read-bounded", "read-session", "open-session", "reconfigure"] {
             assert_eq!(KeyValue::ALL.effect(&Operation::new(function, 1, 1)), None);
         }
+
         let cas = Operation::new("cas", 1, 1);
         assert_eq!(KeyValue::REGISTER.effect(&cas), None);
         assert_eq!(KeyValue::CAS_REGISTER.effect(&cas), Some(Effect::Update));
@@ -199,6 +204,7 @@ mod tests {
         let need = |function, value: Value, answer: Option<Value>| {
             KeyValue::ALL.required_state(&Operation::new(function, 1, value), answer.as_ref())
         };
+
         assert_eq!(need("read", Value::Nil, Some(5.into())), RequiredState::Exactly(5.into()));
         let pair = Value::list([5.into(), 7.into()]);
         assert_eq!(need("cas", pair, None), RequiredState::Exactly(5.into()));

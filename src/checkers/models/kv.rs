@@ -63,7 +63,8 @@ impl SequentialSpecification for Kv {
         answer: &Value,
     ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
-        (operation.function != GET || Some(expected) == text(answer)).then_some(next)
+        let agrees = operation.function != GET || Some(expected) == text(answer);
+        agrees.then_some(next)
     }
 
     fn required_state(

@@ -16,6 +16,7 @@ pub struct MultiRegister;
 /// The written registers while a transaction takes effect.
 struct Registers {
     initial: Value,
+    /// The pairs `[key, value]`, sorted by key.
     written: Vec<Value>,
 }
 
@@ -30,8 +31,10 @@ impl Registers {
     }
 
     fn get(&self, key: &Value) -> Value {
-        self.position(key)
-            .map_or(self.initial.clone(), |position| self.written[position].elements()[1].clone())
+        match self.position(key) {
+            Ok(position) => self.written[position].elements()[1].clone(),
+            Err(_) => self.initial.clone(),
+        }
     }
 
     fn set(&mut self, key: &Value, value: &Value) {
@@ -94,9 +97,11 @@ mod tests {
         let operation = Operation::new("txn", Value::Nil, Value::list(steps));
         let zero =
             MultiRegister.initial_from(&0.into()).expect("every value is a valid initial state");
+
         let (_, answer) = MultiRegister.step(&zero, &operation).expect("all steps are valid");
         let read = [step("r", 1, 0.into()), step("w", 1, 5.into()), step("read", 1, 5.into())];
         assert_eq!(answer, Value::list(read));
+
         let other = Operation::new("txn", Value::Nil, Value::list([step("append", 1, 5.into())]));
         assert_eq!(MultiRegister.step(&zero, &other), None);
     }

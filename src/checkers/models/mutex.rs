@@ -73,6 +73,7 @@ mod tests {
             Mutex.step(state, &Operation::new(function, 1, owner)).map(|(next, _)| next)
         };
         let held = Value::list([7.into()]);
+
         assert_eq!(after(&Value::Nil, "acquire", 7.into()), Some(held.clone()));
         assert_eq!(after(&held, "acquire", 7.into()), None);
         assert_eq!(after(&held, "release", 7.into()), Some(Value::Nil));
@@ -83,12 +84,15 @@ mod tests {
 
     #[test]
     fn answers_are_ignored_and_the_needed_state_is_exact() {
-        let (acquire, release) = (Operation::new("acquire", 1, 7), Operation::new("release", 1, 7));
+        let acquire = Operation::new("acquire", 1, 7);
+        let release = Operation::new("release", 1, 7);
         let held = Value::list([7.into()]);
+
         assert_eq!(Mutex.step_with_answer(&Value::Nil, &acquire, &"ok".into()), Some(held.clone()));
         assert_eq!(Mutex.step_with_answer(&held, &acquire, &"ok".into()), None);
         assert_eq!(Mutex.required_state(&acquire, None), RequiredState::Exactly(Value::Nil));
         assert_eq!(Mutex.required_state(&release, None), RequiredState::Exactly(held));
+
         let by_anyone = Operation::new("release", 1, Value::Nil);
         assert_eq!(Mutex.required_state(&by_anyone, None), RequiredState::Depends);
     }

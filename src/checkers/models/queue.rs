@@ -52,7 +52,8 @@ impl SequentialSpecification for Queue {
         answer: &Value,
     ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
-        (operation.function == ENQUEUE || expected == *answer).then_some(next)
+        let agrees = operation.function == ENQUEUE || expected == *answer;
+        agrees.then_some(next)
     }
 
     /// An element leaves the queue after all elements before it. So for each of them, there must be
@@ -62,29 +63,43 @@ impl SequentialSpecification for Queue {
         state: &Value,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let (queued, lookahead) = (state.elements(), lookahead());
-        let dequeues = || lookahead.iter().filter(|next| next.operation.function == DEQUEUE);
-        let is_blocked = |dequeue: &RemainingOperation<'_>, element: &Value| {
-            let earlier = || dequeues().filter(|other| other.may_precede(dequeue));
-            let position = queued.iter().position(|other| other == element);
-            let enqueues_it = |other: &RemainingOperation<'_>| {
-                other.operation.function == ENQUEUE
-                    && other.operation.value == *element
-                    && other.may_precede(dequeue)
-            };
-            if position.is_none() && *element != Value::Nil && !lookahead.iter().any(enqueues_it) {
-                return true;
-            }
-            // Each dequeue of unknown outcome can remove one of the elements in front that no
-            // answer contains.
-            let in_front = &queued[..position.unwrap_or(queued.len())];
-            let stays = |element: &&Value| !earlier().any(|other| other.answer == Some(*element));
-            let unknown = earlier().filter(|other| other.answer.is_none()).count();
-            in_front.iter().filter(stays).nth(unknown).is_some()
-        };
-        let mut required = dequeues().filter(|dequeue| dequeue.is_required);
-        required.any(|dequeue| dequeue.answer.is_some_and(|element| is_blocked(dequeue, element)))
+        let lookahead = lookahead();
+        lookahead.iter().any(|next| {
+            next.operation.function == DEQUEUE
+                && next.is_required
+                && is_blocked(next, state.elements(), &lookahead)
+        })
     }
+}
+
+/// Whether a dequeue can never get its answer, given the `queued` elements and the next operations.
+fn is_blocked(
+    dequeue: &RemainingOperation<'_>,
+    queued: &[Value],
+    lookahead: &[RemainingOperation<'_>],
+) -> bool {
+    let Some(element) = dequeue.answer else { return false };
+    let earlier = |function: &'static str| {
+        let of_function =
+            lookahead.iter().filter(move |other| other.operation.function == function);
+        of_function.filter(|other| other.may_precede(dequeue))
+    };
+
+    // The element must be in the queue, or be enqueued in time.
+    let position = queued.iter().position(|other| other == element);
+    if position.is_none()
+        && *element != Value::Nil
+        && !earlier(ENQUEUE).any(|enqueue| enqueue.operation.value == *element)
+    {
+        return true;
+    }
+
+    // Each dequeue of unknown outcome can remove one of the elements in front that no answer
+    // contains.
+    let in_front = &queued[..position.unwrap_or(queued.len())];
+    let stays = |element: &&Value| !earlier(DEQUEUE).any(|other| other.answer == Some(*element));
+    let unknown = earlier(DEQUEUE).filter(|other| other.answer.is_none()).count();
+    in_front.iter().filter(stays).nth(unknown).is_some()
 }
 
 #[cfg(test)]
@@ -93,10 +108,11 @@ mod tests {
 
     #[test]
     fn elements_leave_in_the_order_of_arrival() {
-        let (enqueue, dequeue) =
-            (Operation::new("enqueue", 1, 3), Operation::new("dequeue", 1, Value::Nil));
+        let enqueue = Operation::new("enqueue", 1, 3);
+        let dequeue = Operation::new("dequeue", 1, Value::Nil);
         let pair = Value::list([1.into(), 3.into()]);
         let one = Value::list([1.into()]);
+
         assert_eq!(Queue.step(&one, &enqueue), Some((pair.clone(), Value::Nil)));
         assert_eq!(Queue.step(&pair, &dequeue), Some((Value::list([3.into()]), 1.into())));
         assert_eq!(Queue.step_with_answer(&pair, &dequeue, &3.into()), None);

@@ -42,7 +42,9 @@ impl SequentialSpecification for Set {
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let (members, element) = (state.elements(), &operation.value);
+        let members = state.elements();
+        let element = &operation.value;
+
         let next = match (&*operation.function, members.binary_search(element)) {
             (functions::READ, _) => return Some((state.clone(), state.clone())),
             (ADD, Err(position)) => {
@@ -65,7 +67,8 @@ impl SequentialSpecification for Set {
         answer: &Value,
     ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
-        (operation.function != functions::READ || Some(expected) == sorted(answer)).then_some(next)
+        let agrees = operation.function != functions::READ || Some(expected) == sorted(answer);
+        agrees.then_some(next)
     }
 
     fn required_state(
@@ -87,40 +90,54 @@ impl SequentialSpecification for Set {
         state: &Value,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let (members, lookahead) = (state.elements(), lookahead());
-        let contains = |sorted: &[Value], element: &Value| sorted.binary_search(element).is_ok();
-        let is_impossible = |read: &RemainingOperation<'_>, answer: &[Value]| {
-            let may_happen = |function: &str, element: &Value| {
-                lookahead.iter().any(|update| {
-                    update.operation.function == function
-                        && update.operation.value == *element
-                        && update.may_precede(read)
-                })
-            };
-            let is_missing =
-                |element: &Value| !contains(answer, element) && !may_happen(REMOVE, element);
-            let is_lost = |update: &RemainingOperation<'_>| {
-                let element = &update.operation.value;
-                match &*update.operation.function {
-                    ADD => is_missing(element),
-                    REMOVE => contains(answer, element) && !may_happen(ADD, element),
-                    _ => false,
-                }
-            };
-            members.iter().any(is_missing)
-                || answer
-                    .iter()
-                    .any(|element| !contains(members, element) && !may_happen(ADD, element))
-                || lookahead.iter().any(|update| update.must_precede(read) && is_lost(update))
-        };
+        let lookahead = lookahead();
         let mut reads = lookahead
             .iter()
             .filter(|next| next.is_required && next.operation.function == functions::READ);
+
         reads.any(|read| {
-            let answer = read.answer.and_then(sorted);
-            answer.is_some_and(|answer| is_impossible(read, answer.elements()))
+            let Some(answer) = read.answer.and_then(sorted) else { return false };
+            is_impossible(read, answer.elements(), state.elements(), &lookahead)
         })
     }
+}
+
+/// Whether a read can never get `answer`, given the current `members` and the next operations. Both
+/// lists of elements are sorted.
+fn is_impossible(
+    read: &RemainingOperation<'_>,
+    answer: &[Value],
+    members: &[Value],
+    lookahead: &[RemainingOperation<'_>],
+) -> bool {
+    let contains = |sorted: &[Value], element: &Value| sorted.binary_search(element).is_ok();
+    let may_happen_before = |function: &str, element: &Value| {
+        lookahead.iter().any(|update| {
+            update.operation.function == function
+                && update.operation.value == *element
+                && update.may_precede(read)
+        })
+    };
+
+    // The answer lacks an element that nothing removes, or has one that nothing adds.
+    let is_missing =
+        |element: &Value| !contains(answer, element) && !may_happen_before(REMOVE, element);
+    let is_extra =
+        |element: &Value| !contains(members, element) && !may_happen_before(ADD, element);
+    if members.iter().any(is_missing) || answer.iter().any(is_extra) {
+        return true;
+    }
+
+    // The answer lacks the effect of an update that must precede it, and that nothing undoes.
+    let is_lost = |update: &RemainingOperation<'_>| {
+        let element = &update.operation.value;
+        match &*update.operation.function {
+            ADD => is_missing(element),
+            REMOVE => contains(answer, element) && !may_happen_before(ADD, element),
+            _ => false,
+        }
+    };
+    lookahead.iter().any(|update| update.must_precede(read) && is_lost(update))
 }
 
 #[cfg(test)]
