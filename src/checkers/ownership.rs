@@ -1,5 +1,5 @@
-//! Checkers of ownership: who holds a lock, who owns a data partition (shard), and to which
-//! partition a key maps.
+//! Checkers of ownership: the holder of a lock, the owner of a data partition (shard), and the
+//! partition to which a key maps.
 
 pub mod mapping_stability;
 pub mod mutual_exclusion;

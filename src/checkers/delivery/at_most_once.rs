@@ -47,12 +47,14 @@ struct AtMostOnce {
 }
 
 impl AtMostOnce {
+    /// Records an execution. Fails if the request was executed at another position before.
     fn execute(&mut self, request: RequestId, new: Execution) -> Result<(), Violation> {
         let Execution { index, digest, group, node, at } = new;
         let first = self.executions.or_insert_with(request, || new);
-        if (first.group, first.index) == (group, index) {
+        if first.group == group && first.index == index {
             return Ok(());
         }
+
         let position = |entry_group: GroupId, index: LogIndex| {
             if first.group == group {
                 index.to_string()
@@ -60,8 +62,10 @@ impl AtMostOnce {
                 format!("{index} of {entry_group}")
             }
         };
-        let (before, now) = (position(first.group, first.index), position(group, index));
+        let before = position(first.group, first.index);
+        let now = position(group, index);
         let message = format!("request {request} was executed twice, at {before} and at {now}");
+
         let applies = |at, node, index, digest| {
             Evidence::claimed(at, node, Claim::Apply { index, digest, request: Some(request) })
         };
@@ -80,13 +84,15 @@ impl BuiltInChecker for AtMostOnce {
         else {
             return Ok(());
         };
+
         // Fast path: another node has already applied this entry.
         let first = run.log().applied.get(index);
         if first.is_some_and(|first| first.request == Some(request)) {
             return Ok(());
         }
-        let (group, at) = (event.group, event.moment());
-        self.execute(request, Execution { index, digest, group, node, at })
+
+        let execution = Execution { index, digest, group: event.group, node, at: event.moment() };
+        self.execute(request, execution)
     }
 
     fn can_continue(&self) -> bool {

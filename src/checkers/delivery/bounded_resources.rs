@@ -1,7 +1,7 @@
 //! **Bounded resources**: queues, disks, stalls and fan-outs stay under their stated caps.
 //!
 //! A queue that grows without bound is a delayed failure: by Little's law, the waiting time grows
-//! with it. Source: Little 1961; Joshi 2023, chapters 5 (low-water mark) and 31 (request batch),
+//! with fact. Source: Little 1961; Joshi 2023, chapters 5 (low-water mark) and 31 (request batch),
 //! for ways to bound them.
 //!
 //! Input: `Gauge`, whenever the value has grown. Not covered: resources without a gauge, and
@@ -48,6 +48,7 @@ impl BuiltInChecker for BoundedResources {
         let Some((node, &Claim::Gauge { resource, value, cap })) = event.claim() else {
             return Ok(());
         };
+
         let values = self.values.entry((node, resource)).or_default();
         if value > cap {
             let message = format!("{node} uses {value} of {resource}; the limit is {cap}");
@@ -56,6 +57,7 @@ impl BuiltInChecker for BoundedResources {
             });
             return Err(Violation::new(event.at, message).because_all(growth).because(event));
         }
+
         if values.len() == EARLIER_VALUES {
             values.pop_front();
         }
@@ -104,11 +106,12 @@ mod tests {
             script.uses(0, "queue", value).uses(1, "queue", 0).uses(0, "stall-ns", 9)
         });
         let Verdict::Violation(violation) = grows.uses(0, "queue", 12).check(NAME) else {
-            panic!("it is a violation")
+            panic!("expected a violation")
         };
+
         let gauge = |value| Claim::Gauge { resource: "queue", value, cap: 10 };
         let expected = [3, 4, 5, 6, 12].map(|value| Observation::Fact(Fact::Claimed(gauge(value))));
-        let facts: Vec<_> = violation.evidence.into_iter().map(|it| it.observation).collect();
+        let facts: Vec<_> = violation.evidence.into_iter().map(|fact| fact.observation).collect();
         assert_eq!(facts, expected);
     }
 

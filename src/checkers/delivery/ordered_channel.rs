@@ -41,12 +41,20 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 /// The epoch and the sequence number of a frame.
 type FramePosition = (u64, u64);
 
+/// A node's claim that it has sent or delivered a frame.
+#[derive(Clone, Copy, Debug)]
+struct FrameClaim {
+    frame: ChannelFrame,
+    node: NodeId,
+    at: Moment,
+}
+
 #[derive(Debug, Default)]
 struct Channel {
-    /// Frames in flight, with digest, sender and time.
-    sent: SortedMap<FramePosition, (u64, NodeId, Moment)>,
+    /// The frames in flight.
+    sent: SortedMap<FramePosition, FrameClaim>,
     evicted_through: Option<FramePosition>,
-    last_delivered: Option<(ChannelFrame, NodeId, Moment)>,
+    last_delivered: Option<FrameClaim>,
 }
 
 #[derive(Debug, Default)]
@@ -57,12 +65,13 @@ struct OrderedChannel {
 
 impl Channel {
     fn send(&mut self, frame: ChannelFrame, node: NodeId, at: Moment) {
-        self.sent.insert((frame.epoch, frame.sequence), (frame.digest, node, at));
+        self.sent.insert((frame.epoch, frame.sequence), FrameClaim { frame, node, at });
         if self.sent.len() > CAPACITY {
             self.evicted_through = self.sent.pop_first().map(|(position, _)| position);
         }
     }
 
+    /// Checks that a frame arrives in order, and with the content that was sent.
     fn deliver(
         &mut self,
         event: &Event,
@@ -70,25 +79,27 @@ impl Channel {
         frame: ChannelFrame,
     ) -> Result<(), Violation> {
         let ChannelFrame { channel, epoch, sequence, .. } = frame;
-        let last_delivered = self.last_delivered.replace((frame, node, event.moment()));
+        let delivered = FrameClaim { frame, node, at: event.moment() };
+        let last_delivered = self.last_delivered.replace(delivered);
         let violation = |message: String| {
-            let previous = last_delivered.map(|(frame, node, at)| {
-                Evidence::claimed(at, node, Delivery::FrameDelivered(frame))
+            let previous = last_delivered.map(|last| {
+                Evidence::claimed(last.at, last.node, Delivery::FrameDelivered(last.frame))
             });
             Violation::new(event.at, message)
                 .because_all(previous)
                 .because(event)
                 .blaming(event.moment())
         };
-        let expected = match last_delivered.map(|(last, ..)| (last.epoch, last.sequence)) {
-            Some((newest, _)) if epoch < newest => {
+
+        let expected = match last_delivered.map(|last| last.frame) {
+            Some(last) if epoch < last.epoch => {
                 let message = format!(
-                    "a frame of epoch {epoch} arrives on channel {channel} after one of epoch \
-                     {newest}"
+                    "a frame of epoch {epoch} arrives on channel {channel} after one of epoch {}",
+                    last.epoch
                 );
                 return Err(violation(message));
             }
-            Some((newest, sequence)) if epoch == newest => sequence + 1,
+            Some(last) if epoch == last.epoch => last.sequence + 1,
             _ => 1,
         };
         if sequence != expected {
@@ -98,21 +109,20 @@ impl Channel {
             );
             return Err(violation(message));
         }
+
         // No frame of an older epoch may arrive any more.
         while self.sent.pop_first_if(|&(sent_epoch, _)| sent_epoch < epoch).is_some() {}
+
         match self.sent.remove(&(epoch, sequence)) {
-            Some((digest, ..)) if digest == frame.digest => Ok(()),
-            Some((digest, node, at)) => {
+            Some(sent) if sent.frame.digest == frame.digest => Ok(()),
+            Some(sent) => {
                 let message = format!(
                     "frame {sequence} of epoch {epoch} on channel {channel} arrives with different \
                      content than was sent"
                 );
-                let sent = Evidence::claimed(
-                    at,
-                    node,
-                    Delivery::FrameSent(ChannelFrame { digest, ..frame }),
-                );
-                Err(violation(message).because(sent))
+                let evidence =
+                    Evidence::claimed(sent.at, sent.node, Delivery::FrameSent(sent.frame));
+                Err(violation(message).because(evidence))
             }
             None if self.evicted_through.is_some_and(|position| (epoch, sequence) <= position) => {
                 Ok(())
@@ -183,6 +193,7 @@ mod tests {
         assert_ok(&sent().arrive(&[(1, 1), (1, 2), (1, 3), (2, 1), (2, 2)]).check(NAME));
         assert_ok(&sent().arrive(&[(1, 1), (2, 1)]).check(NAME));
         assert_ok(&sent().arrive(&[(2, 1), (2, 2)]).check(NAME));
+
         let other = ChannelFrame { channel: 4, ..frame((1, 1)) };
         let script = sent().arrive(&[(2, 1)]).claim(0, Delivery::FrameSent(other)).receives(other);
         assert_ok(&script.check(NAME));
@@ -237,11 +248,14 @@ mod tests {
     fn forgotten_frames_cause_no_violation() {
         let many = Script::new().frames((1..=CAPACITY as u64 + 2).map(|sequence| (1, sequence)));
         assert_ok(&many.clone().arrive(&[(1, 1), (1, 2), (1, 3)]).check(NAME));
+
         let mut channel = Channel::default();
         let at = Script::new().start(1).events()[0].moment();
-        (1..=CAPACITY as u64 + 2)
-            .for_each(|sequence| channel.send(frame((1, sequence)), NodeId(0), at));
+        for sequence in 1..=CAPACITY as u64 + 2 {
+            channel.send(frame((1, sequence)), NodeId(0), at);
+        }
         assert_eq!((channel.sent.len(), channel.evicted_through), (CAPACITY, Some((1, 2))));
+
         (1..=3).for_each(|sequence| channel.send(frame((2, sequence)), NodeId(0), at));
         let event = Script::new().start(1).events()[0].clone();
         assert!(channel.deliver(&event, NodeId(0), frame((2, 1))).is_ok());

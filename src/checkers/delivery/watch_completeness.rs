@@ -73,6 +73,7 @@ impl Changes {
         self.recent.get(self.recent.partition_point(|change| change.revision <= revision))
     }
 
+    /// Whether the object has changed at this revision. An evicted revision counts as a change.
     fn contains(&self, revision: u64) -> bool {
         let found = self.recent.binary_search_by_key(&revision, |change| change.revision);
         revision <= self.evicted_through || found.is_ok()
@@ -130,7 +131,8 @@ impl WatchCompleteness {
             Delivery::WatchEnded { watcher } => {
                 for ((other, _), watch) in &mut self.watches {
                     if *other == watcher {
-                        (watch.since, watch.has_ended) = (None, true);
+                        watch.since = None;
+                        watch.has_ended = true;
                     }
                 }
                 Ok(())
@@ -139,6 +141,7 @@ impl WatchCompleteness {
         }
     }
 
+    /// Starts, resumes or restarts a watch at the revision `from`.
     fn on_watch(
         &mut self,
         event: &Event,
@@ -147,9 +150,12 @@ impl WatchCompleteness {
         from: u64,
     ) -> Result<(), Violation> {
         let through = from.saturating_sub(1);
-        let (since, notified_at) = (Some(event.at), event.moment());
+        let since = Some(event.at);
+        let notified_at = event.moment();
         let new = || WatchedObject { node, through, since, has_ended: false, notified_at };
         let watch = self.watches.entry((watcher, object)).or_insert_with(new);
+
+        // After a watch has ended, the watcher may restart with any state that is not older.
         if watch.has_ended && watch.through <= through {
             *watch = new();
         } else if watch.has_ended {
@@ -161,14 +167,17 @@ impl WatchCompleteness {
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
             return Err(violation.because(event));
         }
-        let missed =
-            self.changes.get(&object).and_then(|changes| changes.first_after(watch.through));
-        if let Some(missed) = missed.filter(|missed| missed.revision <= through) {
+
+        if let Some(changes) = self.changes.get(&object)
+            && let Some(missed) = changes.first_after(watch.through)
+            && missed.revision <= through
+        {
             let action = format!("resumes its watch of object {object} at revision {from}");
             return Err(gap(event.at, watcher, &action, watch, missed)
                 .because(event)
                 .blaming(event.moment()));
         }
+
         *watch = WatchedObject {
             node,
             through: watch.through.max(through),
@@ -185,10 +194,11 @@ impl WatchCompleteness {
         (watcher, object): WatchKey,
         revision: u64,
     ) -> Result<(), Violation> {
-        let Some(watch) = self.watches.get_mut(&(watcher, object)).filter(|watch| !watch.has_ended)
-        else {
+        let Some(watch) = self.watches.get_mut(&(watcher, object)) else { return Ok(()) };
+        if watch.has_ended {
             return Ok(());
-        };
+        }
+
         if revision <= watch.through {
             let message = format!(
                 "watcher {watcher:#018x} is notified of revision {revision} of object {object}, \
@@ -198,15 +208,17 @@ impl WatchCompleteness {
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
             return Err(violation.because(event));
         }
+
         let changes = self.changes.entry(object).or_default();
-        if let Some(missed) =
-            changes.first_after(watch.through).filter(|missed| missed.revision < revision)
+        if let Some(missed) = changes.first_after(watch.through)
+            && missed.revision < revision
         {
             let action = format!("is notified of revision {revision} of object {object}");
             return Err(gap(event.at, watcher, &action, watch, missed)
                 .because(event)
                 .blaming(event.moment()));
         }
+
         if !changes.contains(revision) {
             let message = format!(
                 "watcher {watcher:#018x} is notified of revision {revision} of object {object}, \
@@ -214,7 +226,9 @@ impl WatchCompleteness {
             );
             return Err(Violation::new(event.at, message).because(event));
         }
-        (watch.through, watch.notified_at) = (revision, event.moment());
+
+        watch.through = revision;
+        watch.notified_at = event.moment();
         self.has_notified = true;
         Ok(())
     }
@@ -223,11 +237,12 @@ impl WatchCompleteness {
     fn missing_notification(&self, limit: Instant, run: &RunState) -> Option<Violation> {
         self.watches.iter().find_map(|((watcher, object), watch)| {
             let missed = self.changes.get(object)?.first_after(watch.through)?;
-            let live = run.recovery.live_since(watch.node)?;
-            let since = watch.since?.max(missed.at.at).max(live);
-            if limit <= since {
+            let live_since = run.recovery.live_since(watch.node)?;
+            let waiting_since = watch.since?.max(missed.at.at).max(live_since);
+            if limit <= waiting_since {
                 return None;
             }
+
             let action = format!("watches object {object} to the end");
             Some(gap(limit, *watcher, &action, watch, missed))
         })
@@ -256,8 +271,9 @@ impl BuiltInChecker for WatchCompleteness {
                 self.on_claim(event, node, claim)
             }
             (Fact::Stopped(_), Some(node)) => {
-                let on_node = self.watches.values_mut().filter(|watch| watch.node == node);
-                on_node.for_each(|watch| watch.since = None);
+                for watch in self.watches.values_mut().filter(|watch| watch.node == node) {
+                    watch.since = None;
+                }
                 Ok(())
             }
             _ => Ok(()),
@@ -320,6 +336,7 @@ mod tests {
     fn every_notification_once_and_in_order_is_complete() {
         let script = changed().notified(5, 2).notified(5, 4).at(100).recovery_phase();
         assert_ok(&check(&script.clone().at(200).limit_passes()));
+
         let resumed = script.stop(2).start(2).watches(5, 5).changes(0, 5, 7).notified(5, 7);
         assert_ok(&check(&resumed.at(200).limit_passes()));
         assert_ok(&check(&changed().watches(6, 1).notified(6, 3).notified(5, 2).notified(5, 4)));
@@ -338,6 +355,7 @@ mod tests {
             &verdict,
             "node#2 runs watcher 0x0000000000000008, which expects only revisions after 1",
         );
+
         let Verdict::Violation(violation) = verdict else { panic!("it is one") };
         assert_eq!(violation.at, Instant::from_nanos(9_000_000));
     }
@@ -356,6 +374,7 @@ mod tests {
                 "runs watcher 0x0000000000000008, which expects only revisions after 4",
             );
         }
+
         assert_violation(&check(&changed().notified(5, 1)), "but knows all up to 1");
         assert_violation(&check(&script.watches(5, 3).notified(5, 4)), "but knows all up to 4");
     }
@@ -386,13 +405,14 @@ mod tests {
     fn a_watcher_that_begins_anew_with_an_older_state_is_a_violation() {
         let ended = changed().notified(5, 2).notified(5, 4).ended();
         let verdict = check(&ended.clone().watches(5, 4));
-        let says =
+        let expected =
             "0x0000000000000008 begins anew with object 5 at revision 3, but it knew revision 4";
-        assert_violation(&verdict, says);
+        assert_violation(&verdict, expected);
         assert_violation(
             &verdict,
             "runs watcher 0x0000000000000008, which expects only revisions after 4",
         );
+
         assert_ok(&check(&ended.watches(5, 5).changes(0, 5, 5).notified(5, 5)));
     }
 
@@ -404,16 +424,20 @@ mod tests {
             &verdict,
             "0x0000000000000008 watches object 5 to the end, and was never notified of revision 4",
         );
+
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().stop(2).at(200).limit_passes()));
         assert_ok(&check(&script.clone().stop(2).start(2).at(200).limit_passes()));
         assert_ok(&check(&script.clone().pause(2).at(200).limit_passes()));
+
         let resumed = script.clone().pause(2).at(150).resume(2);
         assert_ok(&check(&resumed.clone().at(160)));
         assert_violation(&check(&resumed.at(161).limit_passes()), "never notified");
+
         let again = script.clone().stop(2).start(2).at(150).watches(5, 4);
         assert_ok(&check(&again.clone().at(160)));
         assert_violation(&check(&again.at(161).limit_passes()), "never notified");
+
         let fresh = script.notified(5, 4).at(150).changes(0, 5, 9);
         assert_ok(&check(&fresh.clone().at(160)));
         assert_violation(&check(&fresh.at(161).limit_passes()), "never notified of revision 9");
@@ -430,13 +454,16 @@ mod tests {
     #[test]
     fn old_changes_are_forgotten() {
         let mut changes = Changes::default();
-        let (node, at) = (NodeId(0), Script::new().start(0).events()[0].moment());
+        let node = NodeId(0);
+        let at = Script::new().start(0).events()[0].moment();
         for revision in [1, 1] {
             changes.add(Change { object: 0, revision, node, at });
         }
         assert_eq!(changes.recent.len(), 1, "a replica that applies it too changes nothing");
-        (1..=CAPACITY as u64 + 3)
-            .for_each(|revision| changes.add(Change { object: 0, revision, node, at }));
+
+        for revision in 1..=CAPACITY as u64 + 3 {
+            changes.add(Change { object: 0, revision, node, at });
+        }
         assert_eq!((changes.recent.len(), changes.evicted_through), (CAPACITY, 3));
         assert!(
             changes.contains(3) && changes.contains(4) && !changes.contains(CAPACITY as u64 + 4)

@@ -37,7 +37,7 @@ struct FailureDetectorAccuracy {
 
 impl FailureDetectorAccuracy {
     /// The first live node that suspects another.
-    fn mistake(&self) -> Option<(Pair, HeldOpinion)> {
+    fn false_suspicion(&self) -> Option<(Pair, HeldOpinion)> {
         self.opinions.explicit().find(|&(pair, held)| {
             held.opinion == Opinion::Suspects && self.opinions.both_live_since(pair).is_some()
         })
@@ -51,11 +51,11 @@ impl BuiltInChecker for FailureDetectorAccuracy {
     }
 
     fn awaits(&self, _: Instant, _: &RunState) -> Option<Awaited> {
-        self.mistake().map(|_| Awaited::Nodes)
+        self.false_suspicion().map(|_| Awaited::Nodes)
     }
 
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
-        let Some((pair @ (watcher, watched), held)) = self.mistake() else {
+        let Some((pair @ (watcher, watched), held)) = self.false_suspicion() else {
             return Verdict::ok_if(
                 self.opinions.has_live_pair(),
                 "in the end no node watched a live one",
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_watches_all_is_checked_by_its_later_claims() {
+    fn a_node_that_watches_all_trusts_a_peer_until_it_suspects_it() {
         let watching = Script::new().start(0).start(1).claim(0, Membership::WatchesAll);
         assert_ok(&check(&watching));
         assert_violation(&check(&watching.thinks(0, 1, Suspects)), "which is alive");

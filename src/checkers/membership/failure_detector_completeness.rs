@@ -1,8 +1,8 @@
 //! **Strong completeness** of failure detectors: a node that has stopped is suspected by every live
 //! node that watches it.
 //!
-//! The recovery phase goes on until that is so. Source: Chandra and
-//! Toueg, *Unreliable Failure Detectors for Reliable Distributed Systems*, 1996, section 2.2.
+//! The recovery phase goes on until that is so. Source: Chandra and Toueg, *Unreliable Failure
+//! Detectors for Reliable Distributed Systems*, 1996, section 2.2.
 //!
 //! Input: `Thinks` and `WatchesAll`. A node watches another one from its first opinion about that
 //! node on, until the watcher claims `Ignores` or stops. `WatchesAll` is an opinion about every
@@ -40,10 +40,11 @@ struct FailureDetectorCompleteness {
 
 impl FailureDetectorCompleteness {
     /// The first live node that has this opinion about a stopped one.
-    fn find(&self, opinion: Opinion) -> Option<(Pair, HeldOpinion)> {
+    fn opinion_about_stopped(&self, opinion: Opinion) -> Option<(Pair, HeldOpinion)> {
         let recovery = &self.opinions.recovery;
         let stopped = recovery.nodes().filter(|node| recovery.stopped_since(*node).is_some());
-        stopped.flat_map(|node| self.opinions.about(node)).find(|&((watcher, _), held)| {
+        let mut opinions = stopped.flat_map(|node| self.opinions.about(node));
+        opinions.find(|&((watcher, _), held)| {
             held.opinion == opinion && recovery.live_since(watcher).is_some()
         })
     }
@@ -56,12 +57,13 @@ impl BuiltInChecker for FailureDetectorCompleteness {
     }
 
     fn awaits(&self, _: Instant, _: &RunState) -> Option<Awaited> {
-        self.find(Opinion::Trusts).map(|_| Awaited::Nodes)
+        self.opinion_about_stopped(Opinion::Trusts).map(|_| Awaited::Nodes)
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let Some((pair @ (watcher, watched), held)) = self.find(Opinion::Trusts) else {
-            let has_suspected = self.find(Opinion::Suspects).is_some();
+        let Some((pair @ (watcher, watched), held)) = self.opinion_about_stopped(Opinion::Trusts)
+        else {
+            let has_suspected = self.opinion_about_stopped(Opinion::Suspects).is_some();
             return Verdict::ok_if(has_suspected, "in the end no live node watched a stopped one");
         };
 
@@ -126,7 +128,7 @@ mod tests {
         assert_eq!(script.awaited_by(NAME), Some(Awaited::Nodes));
     }
 
-    /// It has news of the stopped node that the others do not have.
+    /// The reconnected node may have a heartbeat of the stopped node that the others have not seen.
     #[test]
     fn a_reconnected_node_may_bring_old_news() {
         let suspected = stopped().thinks(0, 2, Suspects).thinks(1, 2, Suspects);
@@ -141,6 +143,7 @@ mod tests {
             &check(&stopped().start(2).at(200).limit_passes()),
             "no live node watched a stopped one",
         );
+
         let live = Script::new()
             .start(0)
             .start(1)

@@ -40,6 +40,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 struct FalseSuspicions {
     opinions: Opinions,
+    /// The latest false suspicion of each pair.
     latest: SortedMap<Pair, HeldOpinion>,
 }
 

@@ -47,10 +47,17 @@ struct NamedLeader {
     has_left: bool,
 }
 
+/// The first claim about the leader of a view.
+#[derive(Clone, Copy, Debug)]
+struct FirstViewClaim {
+    leader: NodeId,
+    node: NodeId,
+    at: Moment,
+}
+
 #[derive(Debug, Default)]
 struct LeaderAgreement {
-    /// The leader of each view, and the first node that named it.
-    views: Recent<u64, (NodeId, NodeId, Moment)>,
+    views: Recent<u64, FirstViewClaim>,
     /// The current leader of each node.
     leaders: SortedMap<NodeId, NamedLeader>,
 }
@@ -64,38 +71,35 @@ impl LeaderAgreement {
         leader: NodeId,
     ) -> Result<(), Violation> {
         let at = event.moment();
-        let (first_leader, first_node, since) =
-            *self.views.or_insert_with(view, || (leader, node, at));
-        if first_leader != leader {
+        let first = *self.views.or_insert_with(view, || FirstViewClaim { leader, node, at });
+        if first.leader != leader {
             let message = format!(
-                "in view {view:#018x} {first_node} names {first_leader} leader, and {node} names \
-                 {leader}"
+                "in view {view:#018x} {} names {} leader, and {node} names {leader}",
+                first.node, first.leader
             );
-            let violation = Violation::new(at, message);
-            let named = Evidence::claimed(
-                since,
-                first_node,
-                Membership::Viewed { view, leader: first_leader },
+            let claim = Membership::Viewed { view, leader: first.leader };
+            let earlier = Evidence::claimed(first.at, first.node, claim);
+            return Err(Violation::new(at, message).because_both(earlier, event));
+        }
+
+        let previous = self.leaders.get(&node).copied();
+        let has_left = previous.is_some_and(|old| old.leader == leader && old.has_left);
+        self.leaders.insert(node, NamedLeader { view, leader, at, has_left });
+
+        // The node may name another leader only after it has removed the old one.
+        if let Some(old) = previous
+            && old.leader != leader
+            && !old.has_left
+        {
+            let message = format!(
+                "{node} names {leader} leader, but has not removed {} from its view",
+                old.leader
             );
-            return Err(violation.because_both(named, event));
+            let claim = Membership::Viewed { view: old.view, leader: old.leader };
+            let earlier = Evidence::claimed(old.at, node, claim);
+            return Err(Violation::new(at, message).because_both(earlier, event));
         }
-        let previous = self.leaders.get(&node).filter(|previous| previous.leader == leader);
-        let has_left = previous.is_some_and(|previous| previous.has_left);
-        let previous = self.leaders.insert(node, NamedLeader { view, leader, at, has_left });
-        match previous {
-            Some(NamedLeader { view, leader: old, at: since, has_left: false })
-                if old != leader =>
-            {
-                let message = format!(
-                    "{node} names {leader} leader, but has not removed {old} from its view"
-                );
-                let violation = Violation::new(at, message);
-                let named =
-                    Evidence::claimed(since, node, Membership::Viewed { view, leader: old });
-                Err(violation.because_both(named, event))
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 }
 
@@ -107,8 +111,9 @@ impl BuiltInChecker for LeaderAgreement {
                 return self.on_view(event, node, view, leader);
             }
             Fact::Claimed(Claim::Membership(Membership::Left { member })) => {
-                let named = self.leaders.get_mut(&node).filter(|named| named.leader == member);
-                if let Some(named) = named {
+                if let Some(named) = self.leaders.get_mut(&node)
+                    && named.leader == member
+                {
                     named.has_left = true;
                 }
             }

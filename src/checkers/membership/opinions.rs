@@ -52,13 +52,18 @@ impl Opinions {
     /// Observes an event. A repeated opinion keeps its first time.
     pub fn observe(&mut self, event: &Event) {
         self.recovery.observe(event);
-        if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
+
+        if matches!(event.fact, Fact::Stopped(_))
+            && let Some(node) = event.node
+        {
             self.held.retain(|(watcher, _), _| *watcher != node);
             self.watches_all.remove(&node);
         }
+
         if let Some((node, Claim::Membership(Membership::WatchesAll))) = event.claim() {
             self.watches_all.insert(node, event.moment());
         }
+
         if let Some((pair, opinion)) = Self::parse_claim(event) {
             let before = self.get(pair);
             if before.is_none_or(|before| before.opinion != opinion) {
@@ -69,11 +74,17 @@ impl Opinions {
 
     /// The opinion of one node about another.
     pub fn get(&self, pair: Pair) -> Option<HeldOpinion> {
+        if let Some(explicit) = self.held.get(&pair) {
+            return Some(*explicit);
+        }
+
+        // A node that watches all others trusts them by default.
         let (watcher, watched) = pair;
-        let trusts = |&since: &Moment| HeldOpinion { opinion: Opinion::Trusts, since };
-        let explicit = self.held.get(&pair).copied();
-        explicit
-            .or_else(|| self.watches_all.get(&watcher).filter(|_| watcher != watched).map(trusts))
+        if watcher == watched {
+            return None;
+        }
+        let since = *self.watches_all.get(&watcher)?;
+        Some(HeldOpinion { opinion: Opinion::Trusts, since })
     }
 
     /// The opinions that were claimed one by one, in the order of the nodes. They include all

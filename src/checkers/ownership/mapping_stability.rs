@@ -39,10 +39,17 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 const EVIDENCE_MOVES_MAX: usize = 5;
 
+/// The first claim about the partition of a key.
+#[derive(Clone, Copy, Debug)]
+struct FirstMapping {
+    partition: u64,
+    node: NodeId,
+    at: Moment,
+}
+
 #[derive(Debug, Default)]
 struct MappingStability {
-    /// The partition to which each key was first mapped, by which node, and when.
-    mapped: Recent<u64, (u64, NodeId, Moment)>,
+    mapped: Recent<u64, FirstMapping>,
     /// The node of each partition.
     table: SortedMap<u64, NodeId>,
     /// The epoch of the table.
@@ -61,18 +68,19 @@ impl MappingStability {
         key: u64,
         partition: u64,
     ) -> Result<(), Violation> {
-        let (first, first_node, at) =
-            *self.mapped.or_insert_with(key, || (partition, node, event.moment()));
-        if first == partition {
+        let new = FirstMapping { partition, node, at: event.moment() };
+        let first = *self.mapped.or_insert_with(key, || new);
+        if first.partition == partition {
             return Ok(());
         }
+
         let message = format!(
-            "the key with hash {key:#018x} is mapped to partition {first} and to partition \
-             {partition}"
+            "the key with hash {key:#018x} is mapped to partition {} and to partition {partition}",
+            first.partition
         );
         let violation = Violation::new(event.at, message);
-        let mapped = Ownership::Mapped { key, partition: first };
-        Err(violation.because_both(Evidence::claimed(at, first_node, mapped), event))
+        let mapped = Ownership::Mapped { key, partition: first.partition };
+        Err(violation.because_both(Evidence::claimed(first.at, first.node, mapped), event))
     }
 
     fn on_placed(
@@ -85,16 +93,20 @@ impl MappingStability {
         if self.epoch.is_some_and(|current| epoch < current) {
             return Ok(());
         }
+
         if self.epoch != Some(epoch) {
             self.check_moves()?;
             self.epoch = Some(epoch);
             self.previous_table.clone_from(&self.table);
             self.placed.clear();
         }
+
         self.last_placed_at = event.at;
         let earlier = self.table.insert(partition, on);
-        if !self.placed.insert(partition)
-            && let Some(other) = earlier.filter(|other| *other != on)
+        let is_repeated = !self.placed.insert(partition);
+        if is_repeated
+            && let Some(other) = earlier
+            && other != on
         {
             let message =
                 format!("in {epoch} partition {partition} is placed on {other} and on {on}");
@@ -105,20 +117,30 @@ impl MappingStability {
 
     /// Fails if the complete table of this epoch has moved too many partitions.
     fn check_moves(&self) -> Result<(), Violation> {
-        let moves: Vec<(&u64, &NodeId, &NodeId)> = self
-            .previous_table
-            .iter()
-            .filter_map(|(partition, from)| Some((partition, from, self.table.get(partition)?)))
-            .filter(|(_, from, to)| from != to)
-            .collect();
+        let Some(epoch) = self.epoch else { return Ok(()) };
+
+        let mut moves = Vec::new();
+        for (partition, from) in &self.previous_table {
+            if let Some(to) = self.table.get(partition)
+                && from != to
+            {
+                moves.push((partition, from, to));
+            }
+        }
+
+        // The header of this file explains the limit.
         let nodes =
             |table: &SortedMap<u64, NodeId>| table.values().copied().collect::<SortedSet<_>>();
-        let (before, after) = (nodes(&self.previous_table), nodes(&self.table));
+        let before = nodes(&self.previous_table);
+        let after = nodes(&self.table);
         let changed_nodes =
             (before.difference(&after).count() + after.difference(&before).count()).max(1);
         let fewer_nodes = before.len().min(after.len()).max(1);
         let allowed = changed_nodes * (self.table.len().div_ceil(fewer_nodes) + 1);
-        let Some(epoch) = self.epoch.filter(|_| moves.len() > allowed) else { return Ok(()) };
+        if moves.len() <= allowed {
+            return Ok(());
+        }
+
         let message = format!(
             "{epoch} moves {} of {} partitions ({} nodes before, {} after); the limit is {allowed}",
             moves.len(),
@@ -169,8 +191,9 @@ mod tests {
 
         fn places(self, epoch: u64, lines: impl IntoIterator<Item = (u64, u32)>) -> Self {
             lines.into_iter().fold(self, |script, (partition, on)| {
-                let (on, epoch) = (NodeId(on), Generation(epoch));
-                script.claim(0, Ownership::Placed { partition, on, epoch })
+                let claim =
+                    Ownership::Placed { partition, on: NodeId(on), epoch: Generation(epoch) };
+                script.claim(0, claim)
             })
         }
     }
@@ -210,8 +233,10 @@ mod tests {
             "generation 2 moves 6 of 12 partitions (3 nodes before, 4 after); the limit is 5",
         );
         assert_violation(&verdict, "partition 0 moves from node#1 to node#4");
+
         let Verdict::Violation(violation) = verdict else { panic!("it is one") };
         assert_eq!(violation.at, Instant::from_nanos(17_000_000));
+
         let more = script.places(3, [(0, 4)]);
         assert_violation(&more.check(NAME), "generation 2 moves 6 of 12");
     }
@@ -229,9 +254,15 @@ mod tests {
         assert_ok(&placed().places(2, two.clone()).check(NAME));
         let verdict = placed().places(2, two.chain([(9, 2), (10, 1)])).check(NAME);
         assert_violation(&verdict, "(3 nodes before, 5 after); the limit is 10");
+
         let gone = (0..12).filter(|partition| partition % 3 == 2).map(|partition| (partition, 1));
         assert_ok(&placed().places(2, gone).check(NAME));
-        assert_ok(&placed().places(2, (0..12).step_by(3).take(3).map(|p| (p, 2))).check(NAME));
+        assert_ok(
+            &placed()
+                .places(2, (0..12).step_by(3).take(3).map(|partition| (partition, 2)))
+                .check(NAME),
+        );
+
         let swapped = (0..6).map(|partition| (partition, 1 + (partition as u32 + 1) % 3));
         assert_violation(&placed().places(2, swapped).check(NAME), "3 after); the limit is 5");
     }

@@ -63,6 +63,7 @@ struct MutualExclusion {
 impl MutualExclusion {
     fn on_token_accepted(&mut self, resource: u64, write: AcceptedWrite) -> Result<(), Violation> {
         let Some(last) = self.last_writes.insert(resource, write) else { return Ok(()) };
+
         let message = if write.token < last.token {
             format!(
                 "resource {resource} accepts token {} after token {}: this write of holder {} \
@@ -77,6 +78,7 @@ impl MutualExclusion {
         } else {
             return Ok(());
         };
+
         Err(Violation::new(write.at, message)
             .because_both(last.evidence(resource), write.evidence(resource)))
     }
@@ -92,6 +94,7 @@ impl MutualExclusion {
         if holder == node {
             return Ok(());
         }
+
         let message = format!(
             "{holder} and {node} have both held the lease on {resource} under token {token}"
         );

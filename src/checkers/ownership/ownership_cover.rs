@@ -45,8 +45,8 @@ struct OwnedRange {
 
 impl OwnedRange {
     fn evidence(&self) -> Evidence {
-        let Self { range, epoch, node, at } = self;
-        Evidence::claimed(*at, *node, Ownership::Owns { range: *range, epoch: *epoch })
+        let Self { range, epoch, node, at } = *self;
+        Evidence::claimed(at, node, Ownership::Owns { range, epoch })
     }
 
     /// The parts of this range outside `removed`: none, one or two.
@@ -55,13 +55,19 @@ impl OwnedRange {
         let below = removed.first.checked_sub(1).map(|end| KeyRange { first, last: end.min(last) });
         let above =
             removed.last.checked_add(1).map(|start| KeyRange { first: start.max(first), last });
+
         let parts = [below, above].into_iter().flatten();
         parts.filter(|part| part.first <= part.last).map(move |range| Self { range, ..self })
     }
 }
 
-/// The last accepted write to a key: its epoch, its node and its time.
-type LastWrite = (Generation, NodeId, Moment);
+/// The last accepted write to a key.
+#[derive(Clone, Copy, Debug)]
+struct LastWrite {
+    epoch: Generation,
+    node: NodeId,
+    at: Moment,
+}
 
 #[derive(Debug, Default)]
 struct OwnershipCover {
@@ -73,6 +79,7 @@ struct OwnershipCover {
 }
 
 impl OwnershipCover {
+    /// Takes these keys out of the ranges that a node owns.
     fn remove_range(&mut self, node: NodeId, removed: KeyRange, at: Instant) {
         let without = |owned: OwnedRange| -> Vec<OwnedRange> {
             let is_affected = owned.node == node && owned.range.overlaps(removed);
@@ -84,12 +91,14 @@ impl OwnershipCover {
 
     fn on_owns(&mut self, new: OwnedRange) -> Result<(), Violation> {
         self.remove_range(new.node, new.range, new.at.at);
+
         let range = new.range;
         let key_space = self.key_space.get_or_insert(range);
         *key_space = KeyRange {
             first: key_space.first.min(range.first),
             last: key_space.last.max(range.last),
         };
+
         let conflicts =
             |owned: &&OwnedRange| owned.epoch == new.epoch && owned.range.overlaps(range);
         if let Some(other) = self.ranges.iter().find(conflicts) {
@@ -100,6 +109,7 @@ impl OwnershipCover {
             let violation = Violation::new(new.at, message);
             return Err(violation.because_both(other.evidence(), new.evidence()));
         }
+
         self.ranges.push(new);
         Ok(())
     }
@@ -119,18 +129,20 @@ impl OwnershipCover {
             let facts = owned_range.iter().map(OwnedRange::evidence);
             return Err(Violation::new(event.at, message).because_all(facts).because(event));
         }
-        let new = (epoch, node, event.moment());
-        let last = self.last_writes.or_insert_with(key, || new);
-        let (last_epoch, last_node, at) = std::mem::replace(last, new);
-        if last_node == node || last_epoch < epoch {
+
+        let new = LastWrite { epoch, node, at: event.moment() };
+        let last = std::mem::replace(self.last_writes.or_insert_with(key, || new), new);
+        if last.node == node || last.epoch < epoch {
             return Ok(());
         }
+
         let message = format!(
-            "{node} accepts a write to key {key} in {epoch} after {last_node} did in {last_epoch}"
+            "{node} accepts a write to key {key} in {epoch} after {} did in {}",
+            last.node, last.epoch
         );
-        let violation = Violation::new(event.at, message);
-        let accepted = Ownership::WriteAccepted { key, epoch: last_epoch };
-        Err(violation.because_both(Evidence::claimed(at, last_node, accepted), event))
+        let accepted = Ownership::WriteAccepted { key, epoch: last.epoch };
+        let earlier = Evidence::claimed(last.at, last.node, accepted);
+        Err(Violation::new(event.at, message).because_both(earlier, event))
     }
 
     /// The violation if a key has two live owners, or none.
@@ -138,40 +150,46 @@ impl OwnershipCover {
         let key_space = self.key_space?;
         let health = run.recovery.health();
         let is_live = |owned: &&OwnedRange| health.live_since(owned.node).is_some();
+
         // An owner that reaches only a part of the core may still have a majority.
         let reaches_core = |node| {
-            let mut core = health.core().into_iter().flatten();
-            health.up_since(node).is_some()
-                && core
-                    .any(|&peer| health.reaches(node, peer, end) && health.reaches(peer, node, end))
+            let is_connected =
+                |&peer: &NodeId| health.reaches(node, peer, end) && health.reaches(peer, node, end);
+            health.up_since(node).is_some() && health.core().into_iter().flatten().any(is_connected)
         };
         let may_serve = |owned: &&OwnedRange| is_live(owned) || reaches_core(owned.node);
         let mut ranges: Vec<&OwnedRange> = self.ranges.iter().filter(may_serve).collect();
         ranges.sort_by_key(|owned| (owned.range, owned.node));
 
         let live: Vec<&OwnedRange> = ranges.iter().copied().filter(is_live).collect();
-        if let Some(pair) = live.windows(2).find(|pair| pair[0].range.overlaps(pair[1].range)) {
-            let message = format!(
-                "{} and {} both own key {} in the end",
-                pair[0].node, pair[1].node, pair[1].range.first
-            );
-            let violation = Violation::new(end, message);
-            return Some(violation.because_both(pair[0].evidence(), pair[1].evidence()));
+        for (lower, upper) in live.iter().zip(live.iter().skip(1)) {
+            if lower.range.overlaps(upper.range) {
+                let message = format!(
+                    "{} and {} both own key {} in the end",
+                    lower.node, upper.node, upper.range.first
+                );
+                let violation = Violation::new(end, message);
+                return Some(violation.because_both(lower.evidence(), upper.evidence()));
+            }
         }
 
         // The first key that no range covers so far, and the range that ends before it.
-        let mut next = Some(key_space.first);
+        let mut gap = key_space.first;
         let mut before: Option<&OwnedRange> = None;
         for owned in ranges {
-            if next.is_some_and(|next| next < owned.range.first) {
+            if gap < owned.range.first {
                 break;
             }
-            if next.is_some_and(|next| next <= owned.range.last) {
-                next = owned.range.last.checked_add(1);
+            if gap <= owned.range.last {
+                // There is no gap if the range reaches the greatest key.
+                gap = owned.range.last.checked_add(1)?;
                 before = Some(owned);
             }
         }
-        let gap = next.filter(|next| *next <= key_space.last)?;
+        if gap > key_space.last {
+            return None;
+        }
+
         let message = format!("in the end nobody owns key {gap}, of the keys {key_space}");
         let violation = Violation::new(end, message)
             .because(format!("{} ownership changed for the last time", self.last_change));
@@ -280,13 +298,16 @@ mod tests {
     #[test]
     fn disjoint_ranges_without_gaps_are_a_cover() {
         assert_ok(&check(&recovery(shared().puts(0, 0, 1).puts(0, 49, 1).puts(1, 50, 1))));
+
         let moved =
             shared().disowns(0, (20, 49)).owns(2, (20, 49), 2).puts(2, 20, 2).puts(0, 19, 1);
         assert_ok(&check(&recovery(moved.clone().puts(2, 49, 2))));
         assert_ok(&check(&recovery(
             moved.disowns(2, (20, 49)).owns(0, (20, 49), 3).puts(0, 49, 3),
         )));
+
         assert_ok(&check(&recovery(shared().owns(0, (0, 49), 2).puts(0, 3, 2))));
+
         let narrow = shared().disowns(0, (1, 48)).puts(0, 0, 1).puts(0, 49, 1);
         assert_ok(&check(&recovery(narrow.owns(2, (1, 48), 2))));
     }
@@ -311,6 +332,7 @@ mod tests {
         );
         assert_violation(&verdict, "node#2 accepts a write to key 30 in generation 2");
         assert_ok(&check(&recovery(script.puts(0, 31, 1).disowns(0, (0, 49)))));
+
         let again = shared().puts(0, 30, 1).stop(0).owns(2, (0, 49), 1).puts(2, 30, 1);
         assert_violation(&check(&again), "in generation 1 after node#0 did in generation 1");
     }
@@ -340,6 +362,7 @@ mod tests {
             );
             assert_violation(&verdict, "ownership changed for the last time");
         }
+
         let top = check(&recovery(shared().disowns(1, (u64::MAX, u64::MAX))));
         assert_violation(&top, "nobody owns key 18446744073709551615");
         assert_violation(&top, "node#1 owns keys 50 to 18446744073709551614");
@@ -363,6 +386,7 @@ mod tests {
         assert_unknown(&check(&script.clone().at(160)), UNSETTLED);
         assert_violation(&check(&script.clone().at(161).limit_passes()), "nobody owns key 0");
         assert_ok(&check(&script.at(160).owns(2, (0, 9), 2).at(300)));
+
         let stops = shared().at(100).recovery_phase().at(150).stop(0);
         assert_unknown(&check(&stops.clone().at(160)), UNSETTLED);
         assert_violation(&check(&stops.stop(2).at(161).limit_passes()), "nobody owns key 0");

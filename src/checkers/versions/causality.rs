@@ -45,6 +45,7 @@ impl Causality {
         let mut visited = SortedSet::from([newer]);
         let mut stack = vec![newer];
         let mut result = Ancestry::NotAncestor;
+
         while let Some(dot) = stack.pop() {
             let Some(context) = self.contexts.get(&(object, dot)) else {
                 result = Ancestry::Unknown;
@@ -53,7 +54,12 @@ impl Causality {
             if context.contains(&older) {
                 return Ancestry::Ancestor;
             }
-            stack.extend(context.iter().filter(|ancestor| visited.insert(**ancestor)));
+
+            for &ancestor in context {
+                if visited.insert(ancestor) {
+                    stack.push(ancestor);
+                }
+            }
         }
         result
     }
@@ -77,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn knowledge_is_transitive_and_has_a_direction() {
+    fn ancestry_is_transitive_and_has_a_direction() {
         let causality = chain();
         let knows = |newer, older| causality.ancestry((7, dot(newer)), dot(older));
         assert_eq!(
@@ -92,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_versions_may_know_anything() {
+    fn the_ancestry_of_a_forgotten_version_is_unknown() {
         let mut causality = chain();
         assert_eq!(causality.ancestry((8, dot(3)), dot(1)), Ancestry::Unknown);
         causality.add_to_context((7, dot(4)), dot(9));

@@ -50,6 +50,7 @@ struct ClockBounds {
     wrong_stamps: SortedMap<NodeId, WallTime>,
 }
 
+/// Whether a clock reading is more than `bound` away from the true time `at`.
 fn exceeds_bound(reading: WallTime, at: Instant, bound: Duration) -> bool {
     let error = i128::from(reading.as_nanos()) - i128::from(at.as_nanos());
     error.unsigned_abs() > bound.as_nanos()
@@ -63,27 +64,36 @@ impl BuiltInChecker for ClockBounds {
         if stamp.wall == WallTime::ZERO && clock == WallTime::ZERO {
             return Ok(()); // a purely logical clock
         }
-        let bound = run.options.clock_bound;
+
         let previous = self.last_stamps.insert(node, (stamp, event.clone()));
-        if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
+        if let Some((last, stamped)) = previous
+            && last >= stamp
+        {
             let message = format!("the hybrid clock of {node} goes back from {last} to {stamp}");
             let violation = Violation::new(event.at, message);
             return Err(violation.because(&stamped).because(event));
         }
+
+        // While the node's own wall clock is wrong, its stamps only have to grow.
+        let bound = run.options.clock_bound;
         if exceeds_bound(clock, event.at, bound) {
             self.wrong_clock = Some((node, event.at));
             let highest = self.wrong_stamps.entry(node).or_insert(stamp.wall);
             *highest = stamp.wall.max(*highest);
             return Ok(());
         }
+
+        // After that, they may keep the highest wrong time until true time has reached it.
         let is_ahead = i128::from(stamp.wall.as_nanos()) > i128::from(event.at.as_nanos());
         if is_ahead && self.wrong_stamps.get(&node).is_some_and(|highest| stamp.wall <= *highest) {
             return Ok(());
         }
+
         self.has_checked = true;
         if !exceeds_bound(stamp.wall, event.at, bound) {
             return Ok(());
         }
+
         let message = format!(
             "the hybrid clock of {node} shows {}ns at {}, further off than {bound:?}, though its \
              wall clock is right",
@@ -155,6 +165,7 @@ mod tests {
         let verdict = script.clone().hybrid(0, (1000, 2), 1000).check(NAME);
         assert_violation(&verdict, "the hybrid clock of node#0 goes back from (1.000 s, 3)");
         assert_violation(&verdict, "node#0 issues timestamp (1.000 s, 3)");
+
         assert_violation(&script.clone().hybrid(0, (1000, 3), 1000).check(NAME), "goes back");
         assert_ok(&script.hybrid(1, (1000, 2), 1000).check(NAME));
     }
@@ -179,6 +190,7 @@ mod tests {
         assert_ok(&right.check(NAME));
         assert_violation(&right.clone().hybrid(0, (9001, 0), 2000).check(NAME), "further off");
         assert_violation(&right.clone().hybrid(0, (2000, 0), 2000).check(NAME), "goes back");
+
         let stuck = right.at(60_000).hybrid(0, (9000, 7), 60_000);
         assert_violation(&stuck.check(NAME), "further off");
     }
@@ -187,6 +199,7 @@ mod tests {
     fn logical_clocks_have_no_bounds() {
         let logical = Script::new().at(9000).hybrid(0, (0, 17), 0).hybrid(0, (0, 16), 0);
         assert_unknown(&logical.check(NAME), "no node ever stamped anything by a hybrid clock");
+
         let early = Script::new().at(400).hybrid(0, (1, 0), 0);
         assert_ok(&early.check(NAME));
     }

@@ -39,12 +39,26 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::Once(new_checker::<ClockCondition>),
 };
 
+/// The first claim that a version was written.
+#[derive(Clone, Copy, Debug)]
+struct VersionWrite {
+    request: RequestId,
+    node: NodeId,
+    at: Moment,
+}
+
+impl VersionWrite {
+    fn evidence(self, (object, dot): Version) -> Evidence {
+        let claim = Versioning::Wrote { object, dot, request: self.request };
+        Evidence::claimed(self.at, self.node, claim)
+    }
+}
+
 #[derive(Debug, Default)]
 struct ClockCondition {
     last_stamps: SortedMap<NodeId, (Stamp, Event)>,
     causality: Causality,
-    /// The request, the node and the time of each version's write.
-    written: Recent<Version, (RequestId, NodeId, Moment)>,
+    written: Recent<Version, VersionWrite>,
     has_checked: bool,
 }
 
@@ -58,7 +72,9 @@ impl ClockCondition {
     ) -> Result<(), Violation> {
         self.has_checked = true;
         let previous = self.last_stamps.insert(node, (stamp, event.clone()));
-        if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
+        if let Some((last, stamped)) = previous
+            && last >= stamp
+        {
             let message = if last == stamp {
                 format!("{node} issues a duplicate timestamp, {stamp}")
             } else {
@@ -67,6 +83,7 @@ impl ClockCondition {
             let violation = Violation::new(event.at, message);
             return Err(violation.because_both(&stamped, event).blaming(event.moment()));
         }
+
         if after != Stamp::NONE && after >= stamp {
             let message =
                 format!("{node} gives stamp {stamp} to an event whose cause has stamp {after}");
@@ -75,6 +92,7 @@ impl ClockCondition {
         Ok(())
     }
 
+    /// Checks that no other request has written the same version.
     fn on_write(
         &mut self,
         event: &Event,
@@ -83,21 +101,23 @@ impl ClockCondition {
         request: RequestId,
     ) -> Result<(), Violation> {
         self.causality.add_version(version);
-        let (first, first_node, at) =
-            *self.written.or_insert_with(version, || (request, node, event.moment()));
-        if first == request {
+        let new = VersionWrite { request, node, at: event.moment() };
+        let first = *self.written.or_insert_with(version, || new);
+        if first.request == request {
             return Ok(());
         }
+
         let (object, dot) = version;
         let message = format!(
-            "request {first} and request {request} both write version {dot} of object {object}"
+            "request {} and request {request} both write version {dot} of object {object}",
+            first.request
         );
         let violation = Violation::new(event.at, message);
-        let written =
-            Evidence::claimed(at, first_node, Versioning::Wrote { object, dot, request: first });
-        Err(violation.because_both(written, event).about(first).about(request))
+        let violation = violation.because_both(first.evidence(version), event);
+        Err(violation.about(first.request).about(request))
     }
 
+    /// Checks that the writer of the version `by` knew the discarded version `dot`.
     fn on_discard(
         &mut self,
         event: &Event,
@@ -109,15 +129,15 @@ impl ClockCondition {
         if dot == by || self.causality.ancestry((object, by), dot) != Ancestry::NotAncestor {
             return Ok(());
         }
+
         let message = format!(
             "version {dot} of object {object} is dropped for {by}, which is not newer: its writer \
              did not know {dot}"
         );
         let mut violation = Violation::new(event.at, message);
-        for dot in [dot, by] {
-            if let Some(&(request, node, at)) = self.written.get(&(object, dot)) {
-                let wrote = Versioning::Wrote { object, dot, request };
-                violation = violation.because(Evidence::claimed(at, node, wrote)).about(request);
+        for version in [(object, dot), (object, by)] {
+            if let Some(write) = self.written.get(&version) {
+                violation = violation.because(write.evidence(version)).about(write.request);
             }
         }
         Err(violation.because(event))
@@ -164,8 +184,9 @@ mod tests {
     impl Script {
         /// A node stamps an event whose cause has the stamp `after`.
         fn stamps(self, node: u32, now: (i64, u64), after: (i64, u64)) -> Self {
-            let (stamp, after) = (stamp(now), stamp(after));
-            self.claim(node, Claim::Stamped { stamp, after, clock: WallTime::ZERO })
+            let claim =
+                Claim::Stamped { stamp: stamp(now), after: stamp(after), clock: WallTime::ZERO };
+            self.claim(node, claim)
         }
 
         fn drops(self, old: (u32, u64), new: (u32, u64)) -> Self {
@@ -237,6 +258,7 @@ mod tests {
     #[test]
     fn a_dot_of_two_writes_is_a_violation() {
         let script = Script::new().writes(7, (1, 1), 1).writes(7, (1, 1), 1).writes(8, (1, 1), 3);
+
         let verdict = script.clone().writes(7, (1, 1), 2).check(NAME);
         assert_violation(
             &verdict,

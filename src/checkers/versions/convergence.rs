@@ -1,15 +1,14 @@
 //! **Convergence**: once the faults and the load are over, all live replicas of an object become
 //! equal.
 //!
-//! The final reads and the probes wait for that, because they could hide a difference. If
-//! the nodes themselves keep changing an object, its replicas need not be equal at any moment, and
-//! the verdict is *unknown*. Source: Demers et al.,
-//! *Epidemic Algorithms for Replicated Database Maintenance*, 1987, section 1; Shapiro et al. 2011
-//! (strong eventual consistency), section 2.
+//! The final reads and the probes wait for that, because they could hide a difference. If the nodes
+//! themselves keep changing an object, its replicas need not be equal at any moment, and the
+//! verdict is *unknown*. Source: Demers et al., *Epidemic Algorithms for Replicated Database
+//! Maintenance*, 1987, section 1; Shapiro et al. 2011 (strong eventual consistency), section 2.
 //!
-//! Input: `Holds`, at each change of a replica and after each start. Not covered:
-//! a node that never claims an object. If all nodes must have some state, claim it as one object,
-//! for example the whole member table.
+//! Input: `Holds`, at each change of a replica and after each start. Not covered: a node that never
+//! claims an object. If all nodes must have some state, claim it as one object, for example the
+//! whole member table.
 
 use std::collections::VecDeque;
 
@@ -20,8 +19,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
-use crate::recovery_phase::RecoveryPhase;
-use crate::recovery_phase::stale_before;
+use crate::recovery_phase::{RecoveryPhase, stale_before};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::{Awaited, Evidence, Property, Verdict, Violation, When};
@@ -70,9 +68,11 @@ impl ReplicatedObject {
     /// Whether the live replicas differ; `None` if fewer than two are live.
     fn differs(&self, recovery: &RecoveryPhase) -> Option<bool> {
         let live = self.replicas.iter().filter(|(node, _)| recovery.live_since(**node).is_some());
-        let mut live = live.map(|(_, (digest, _))| digest);
-        let (first, second) = (live.next()?, live.next()?);
-        Some(second != first || live.any(|digest| digest != first))
+        let mut digests = live.map(|(_, (digest, _))| digest);
+
+        let first = digests.next()?;
+        let second = digests.next()?;
+        Some(second != first || digests.any(|digest| digest != first))
     }
 
     fn add_evidence(&self, object: u64, violation: Violation) -> Violation {
@@ -132,6 +132,7 @@ impl BuiltInChecker for Convergence {
                 "the replicas of object {id} differ, but it is still changing"
             ));
         }
+
         let has_replicas =
             self.objects.values().any(|object| object.differs(&run.recovery).is_some());
         Verdict::ok_if(has_replicas, "no object had two live replicas in the end")
@@ -182,6 +183,7 @@ mod tests {
     fn only_a_new_state_counts_as_a_change() {
         let swap = differing().at(9_000).holds_of(0, 7, 2).holds_of(1, 7, 1);
         assert_violation(&check(&swap.limit_passes()), "never become equal");
+
         let changed = differing().at(9_000).holds_of(0, 7, 3);
         assert_unknown(&check(&changed.limit_passes()), "still changing");
     }
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_that_changes_hides_no_other() {
+    fn a_changing_object_does_not_hide_the_violation_of_another() {
         let other = differing().holds_of(0, 8, 5).holds_of(1, 8, 6).at(9_000).holds_of(0, 7, 3);
         assert_violation(&check(&other.limit_passes()), "object 8 never");
     }

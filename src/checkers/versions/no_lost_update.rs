@@ -94,14 +94,17 @@ impl NoLostUpdate {
         }
     }
 
+    /// Adds a write to the frontier of its object, unless a write there knew it.
     fn on_acknowledged(&mut self, object: u64, write: AcknowledgedWrite) {
         let frontier = self.frontier.entry(object).or_default();
         let descends_from =
             |newer, older| self.causality.ancestry((object, newer), older) == Ancestry::Ancestor;
+
         frontier.retain(|other| !descends_from(write.dot, other.dot));
         if frontier.iter().any(|other| descends_from(other.dot, write.dot)) {
             return;
         }
+
         if frontier.len() >= FRONTIER_MAX {
             frontier.remove(0);
         }
@@ -136,6 +139,7 @@ impl NoLostUpdate {
                 if answer.request != request {
                     return Ok(());
                 }
+
                 answer.siblings.insert(dot);
                 answer.missing -= 1;
                 if answer.missing == 0 {
@@ -156,6 +160,17 @@ impl NoLostUpdate {
         answer: &ReadAnswer,
         run: &RunState,
     ) -> Result<(), Violation> {
+        self.check_siblings(event, node, answer)?;
+        self.check_acknowledged_writes(event, node, answer, run)
+    }
+
+    /// Fails if the writer of one sibling knew another one.
+    fn check_siblings(
+        &self,
+        event: &Event,
+        node: NodeId,
+        answer: &ReadAnswer,
+    ) -> Result<(), Violation> {
         let ReadAnswer { object, request, siblings, .. } = answer;
         for newer in siblings {
             let is_ancestor = |older: &&VersionId| {
@@ -171,6 +186,18 @@ impl NoLostUpdate {
                 return Err(violation.about(*request));
             }
         }
+        Ok(())
+    }
+
+    /// Notes whether the answer lacks an acknowledged write, and fails if that proves a loss.
+    fn check_acknowledged_writes(
+        &mut self,
+        event: &Event,
+        node: NodeId,
+        answer: &ReadAnswer,
+        run: &RunState,
+    ) -> Result<(), Violation> {
+        let ReadAnswer { object, request, siblings, .. } = answer;
         let Some(&invoked) = self.invoked.get(request) else { return Ok(()) };
         let covers = |dot: VersionId| {
             siblings.contains(&dot)
@@ -183,6 +210,7 @@ impl NoLostUpdate {
         let mut expected =
             writes.filter(|write| run.recovery.should_show(write.at.at, invoked.at)).peekable();
         self.has_compared |= expected.peek().is_some();
+
         let mut missing = expected.filter(|write| !covers(write.dot)).peekable();
         if missing.peek().is_some() {
             self.behind.insert(*object);
@@ -192,6 +220,7 @@ impl NoLostUpdate {
 
         let lost = missing.find(|write| run.recovery.must_show(write.at.at, invoked.at));
         let Some(AcknowledgedWrite { dot, request: writer, at, .. }) = lost else { return Ok(()) };
+
         let message = format!(
             "request {writer} was acknowledged, and is lost: request {request} finds neither \
              version {dot} of object {object} nor one whose writer knew it"
@@ -279,7 +308,8 @@ mod tests {
         }
 
         fn answers(self, sequence: u64, dots: &[(u32, u64)]) -> Self {
-            let (request, siblings) = (request(sequence), dots.len() as u32);
+            let request = request(sequence);
+            let siblings = dots.len() as u32;
             let script = self.claim(0, Versioning::Answered { object: 7, request, siblings });
             dots.iter().fold(script, |script, returned| {
                 script.claim(0, Versioning::Returned { request, dot: dot(*returned) })
@@ -299,6 +329,7 @@ mod tests {
     #[test]
     fn a_read_returns_all_concurrent_versions_or_one_that_knew_them() {
         assert_ok(&check(&written().finds(4, &[(1, 2), (2, 1)])));
+
         let merged = written().invoke(1, write());
         let merged =
             merged.supersedes(7, (3, 1), (1, 2)).supersedes(7, (3, 1), (2, 1)).writes(7, (3, 1), 4);
@@ -363,6 +394,7 @@ mod tests {
         let script =
             unknown.clone().info(1).at(100).recovery_phase().at(200).limit_passes().finds(2, &[]);
         assert_unknown(&check(&script), "was read after the faults");
+
         let other = unknown.ok(1, 1).at(100).recovery_phase().at(200).limit_passes();
         let other =
             other.claim(0, Versioning::Answered { object: 8, request: request(2), siblings: 0 });
@@ -389,11 +421,13 @@ mod tests {
             .claim(0, Versioning::Answered { object: 7, request: request(4), siblings: 2 });
         let cut = script.claim(0, Versioning::Returned { request: request(4), dot: dot((1, 2)) });
         assert_unknown(&check(&cut), "was read after the faults");
+
         let again = cut
             .clone()
             .stop(0)
             .claim(0, Versioning::Returned { request: request(4), dot: dot((1, 2)) });
         assert_unknown(&check(&again), "was read after the faults");
+
         let other = cut.claim(0, Versioning::Returned { request: request(5), dot: dot((1, 2)) });
         assert_unknown(&check(&other), "was read after the faults");
     }
@@ -405,6 +439,7 @@ mod tests {
         let script = (1..=count).fold(Script::new(), |script, number| {
             script.invoke(1, write()).writes(7, (1, number), number).ok(1, 1)
         });
+
         script.pass_to(&mut checker);
         assert_eq!(checker.frontier[&7].len(), FRONTIER_MAX);
         assert_eq!(checker.frontier[&7][0].dot, dot((1, 11)));
