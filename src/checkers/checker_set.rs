@@ -19,7 +19,7 @@ pub(super) trait BuiltInChecker {
     /// The violation that this event proves. The checker then stops, unless it can continue.
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation>;
 
-    /// Looks into the nodes. It is called only for invariants.
+    /// Checks the memory of the nodes. It is called only for invariants.
     ///
     /// # Errors
     /// As [`observe`](Self::observe).
@@ -115,7 +115,7 @@ pub struct Check {
     instances: Vec<Box<dyn BuiltInChecker>>,
     /// Builds the instances that are still missing.
     build: Build,
-    /// Whether it looks into the nodes.
+    /// Whether it inspects the memory of the nodes.
     is_invariant: bool,
     is_stopped: bool,
     /// Its verdict, if it has awaited convergence until the limit. It still observes the run, to
@@ -138,7 +138,6 @@ impl From<Box<dyn Checker>> for Check {
 impl From<&Invariant> for Check {
     fn from(invariant: &Invariant) -> Self {
         let checker = Box::new(invariant.checker());
-
         Self { is_invariant: true, ..Self::new(invariant.property, Interest::NONE, checker) }
     }
 }
@@ -172,9 +171,12 @@ impl Check {
         let Build::ForEachGroup(build) = self.build else {
             return self.instances[0].observe(event, run);
         };
+
+        // A claim belongs to one group. All other events concern every group.
         if !matches!(event.fact, Fact::Claimed(_)) {
             return self.instances.iter_mut().try_for_each(|checker| checker.observe(event, run));
         }
+
         while self.instances.len() <= run.group {
             self.instances.push(build(&run.options));
         }
@@ -211,6 +213,7 @@ impl Check {
             run.group = group;
             checker.finish(end, run)
         });
+
         let severity = |verdict: &Verdict| match verdict {
             Verdict::Vacuous(_) => 0,
             Verdict::Ok => 1,
@@ -227,7 +230,7 @@ pub struct Checkers {
     active: Vec<Check>,
     /// For each class of events, the indices of the checkers that observe it.
     by_class: [Vec<usize>; Interest::CLASSES],
-    /// The indices of the checkers that look into the nodes.
+    /// The indices of the checkers that inspect the memory of the nodes.
     invariants: Vec<usize>,
     /// All classes that some checker observes.
     pub interest: Interest,
@@ -245,31 +248,37 @@ impl Checkers {
     /// An empty set. Built-in checkers that are added later get these options.
     #[must_use]
     pub fn new(options: CheckerOptions) -> Self {
-        let (by_class, interest) = (Default::default(), Interest::NONE);
         Self {
             run: RunState::new(options),
             active: Vec::new(),
-            by_class,
+            by_class: Default::default(),
             invariants: Vec::new(),
             triage: Box::new(|_, _| Novelty::New),
-            interest,
+            interest: Interest::NONE,
         }
     }
 
     /// Adds a checker.
     #[must_use]
     pub fn with(mut self, check: impl Into<Check>) -> Self {
-        let (mut check, index): (Check, _) = (check.into(), self.active.len());
+        let mut check: Check = check.into();
         if let Build::Once(build) | Build::ForEachGroup(build) = check.build {
             check.instances.push(build(&self.run.options));
         }
         // Panics have no checker.
-        if !check.instances.is_empty() {
-            self.interest = self.interest.and(check.interest);
-            check.interest.classes().for_each(|class| self.by_class[class].push(index));
-            self.invariants.extend(check.is_invariant.then_some(index));
-            self.active.push(check);
+        if check.instances.is_empty() {
+            return self;
         }
+
+        let index = self.active.len();
+        self.interest = self.interest.and(check.interest);
+        for class in check.interest.classes() {
+            self.by_class[class].push(index);
+        }
+        if check.is_invariant {
+            self.invariants.push(index);
+        }
+        self.active.push(check);
         self
     }
 
@@ -277,15 +286,19 @@ impl Checkers {
     /// takes precedence.
     pub fn awaited(&mut self, now: Instant) -> Option<Awaited> {
         let mut awaited = None;
-        for check in
-            self.active.iter().filter(|check| !check.is_stopped && check.early_verdict.is_none())
-        {
+        for check in &self.active {
+            if check.is_stopped || check.early_verdict.is_some() {
+                continue;
+            }
+
             for (group, checker) in check.instances.iter().enumerate() {
                 self.run.group = group;
                 awaited = awaited.max(checker.awaits(now, &self.run));
             }
-            if check.property.is_required && check.instances.iter().any(|it| it.lacks_first_claim())
-            {
+
+            let needs_claim = check.property.is_required
+                && check.instances.iter().any(|checker| checker.lacks_first_claim());
+            if needs_claim {
                 awaited = awaited.max(Some(Awaited::Nodes));
             }
         }
@@ -299,7 +312,8 @@ impl Checkers {
         waiting.map(|check| check.property.name).collect()
     }
 
-    /// Fixes the verdicts of those checkers, before clients can repair anything.
+    /// Settles the verdicts of the checkers that await convergence now, before the requests of
+    /// clients can repair anything.
     pub fn judge_convergence(&mut self, now: Instant) {
         for check in &mut self.active {
             if check.awaits_convergence(now, &self.run) {
@@ -328,7 +342,7 @@ impl Checkers {
         self.run.recovery.has_partial_cut()
     }
 
-    /// Whether any checker looks into the nodes.
+    /// Whether any checker inspects the memory of the nodes.
     #[must_use]
     #[inline]
     pub const fn has_invariants(&self) -> bool {
@@ -364,12 +378,14 @@ impl Checkers {
         mut on_violation: impl FnMut(Property, Violation, Novelty),
     ) {
         let Self { run, active, by_class, triage, .. } = self;
+
         // The meter needs the health of the cluster even if no checker does.
         let changes_state =
             class == Interest::FAULTS || (!active.is_empty() && class.intersects(Interest::CLAIMS));
         if changes_state {
             run.select_group(event);
         }
+
         for &index in &by_class[class.number()] {
             let checker = &mut active[index];
             if !checker.is_stopped
@@ -379,6 +395,7 @@ impl Checkers {
                 on_violation(checker.property, violation, novelty);
             }
         }
+
         if changes_state {
             run.observe(event);
         }
@@ -395,7 +412,8 @@ impl Checkers {
     /// Moves the watched period, whose times count from the end of a set-up that took this long.
     pub fn postpone_watch(&mut self, by: std::time::Duration) {
         if let Some(watch) = &mut self.run.options.watch {
-            (watch.from, watch.to) = (watch.from + by, watch.to + by);
+            watch.from = watch.from + by;
+            watch.to = watch.to + by;
         }
     }
 
@@ -403,8 +421,8 @@ impl Checkers {
     /// whole run.
     #[must_use]
     pub fn figures(&self) -> Vec<Figure> {
-        let running = self.active.iter().filter(|checker| !checker.is_stopped);
-        running.flat_map(|checker| &checker.instances).flat_map(|it| it.figures()).collect()
+        let running = self.active.iter().filter(|check| !check.is_stopped);
+        running.flat_map(|check| &check.instances).flat_map(|checker| checker.figures()).collect()
     }
 
     /// The verdicts of all checkers that no violation has stopped.
@@ -431,6 +449,7 @@ mod tests {
             let event = Event { group: GroupId(*group), ..event.clone() };
             checkers.observe(&event, event.fact.class(), |_, violation, _| found.push(violation));
         }
+
         let verdicts = checkers.finish(Instant::MAX);
         (found, verdicts.into_iter().next().map_or(Verdict::Ok, |(_, verdict)| verdict))
     }

@@ -6,7 +6,7 @@ use elara_base::trace::{Event, Fact, Moment};
 
 use crate::{Evidence, Observation, Violation};
 
-/// An operation of a client, as far as it has come.
+/// An operation of a client, pending or complete.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClientCall {
@@ -30,7 +30,7 @@ impl ClientCall {
     /// The violation that its end proves.
     #[must_use]
     pub fn violation(&self, message: String) -> Violation {
-        self.accused(message).because(self.evidence())
+        self.violation_without_evidence(message).because(self.evidence())
     }
 
     /// The violation that its end proves together with that of an earlier call.
@@ -39,11 +39,11 @@ impl ClientCall {
         if earlier.end == self.end {
             return self.violation(message);
         }
-        let violation = self.accused(message);
+        let violation = self.violation_without_evidence(message);
         violation.because_both(earlier.evidence(), self.evidence()).about(earlier.ended.request)
     }
 
-    fn accused(&self, message: String) -> Violation {
+    fn violation_without_evidence(&self, message: String) -> Violation {
         Violation::new(self.end.at, message).about(self.ended.request)
     }
 
@@ -54,7 +54,7 @@ impl ClientCall {
     }
 }
 
-/// The operations that have not ended.
+/// The operations that have not ended: the invocation and the argument of each, by process.
 #[derive(Clone, Debug, Default)]
 pub struct ClientCalls(SortedMap<u64, (Moment, Value)>);
 
@@ -63,6 +63,7 @@ impl ClientCalls {
     pub fn observe(&mut self, event: &Event) -> Option<ClientCall> {
         let Fact::History(history) = &event.fact else { return None };
         let end = Moment { at: event.at, event: event.number };
+
         let (invoked, argument) = if history.phase == Phase::Invoke {
             self.0.insert(history.process, (end, history.operation.value.clone()));
             (end, history.operation.value.clone())

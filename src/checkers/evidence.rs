@@ -37,13 +37,13 @@ pub struct Violation {
     /// Whether the run ends with it, because the rest could show only its consequences.
     #[doc(hidden)]
     pub ends_run: bool,
-    /// Whether it is only a missed deadline. That goes without saying for a property of
-    /// [liveness](crate::Property::is_liveness).
+    /// Whether it is only a missed deadline. A property of
+    /// [liveness](crate::Property::is_liveness) implies that.
     pub kind: ViolationKind,
     /// The node whose own failure this is, if a fault has affected its disk before.
     #[doc(hidden)]
     pub damaged: Option<DamagedNode>,
-    /// For an invariant or a panic: the inside of the nodes, if the run has recorded states.
+    /// For an invariant or a panic: the state of the nodes, if the run has recorded it.
     #[doc(hidden)]
     pub dump: Option<Box<crate::invariant::StateDump>>,
 }
@@ -97,7 +97,8 @@ impl Violation {
     /// Adds two facts that contradict each other.
     #[must_use]
     pub fn because_both(mut self, one: impl Into<Evidence>, other: impl Into<Evidence>) -> Self {
-        let (one, other) = (one.into(), other.into());
+        let one = one.into();
+        let other = other.into();
         self.contradiction = one.event.zip(other.event);
         self.because(one).because(other)
     }
@@ -180,7 +181,7 @@ impl From<ClientId> for Actor {
 /// The content of a piece of evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observation {
-    /// The fact of an event. It gets its words when it is shown, like any other event.
+    /// The fact of an event. It is formatted when it is shown, like any other event.
     Fact(Fact),
     /// The node waits for this, as it describes it at the end of the run.
     Waits(Text),

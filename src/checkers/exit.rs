@@ -1,8 +1,8 @@
-//! The checker of the ends of programs, which every run of programs or async services has.
+//! Checks the exits of programs. Every run of programs or async services has this checker.
 //!
-//! A node must never end. A server may, since its supervisor starts it again. But it must not
-//! crash, and after the faults it must not keep ending until the limit `recovery`. The recovery
-//! phase goes on until each server has been up for a while.
+//! A node must never exit. A server may, since its supervisor starts it again. But it must not
+//! crash, and after the faults it must not stay in a crash loop until the limit `recovery`. The
+//! recovery phase goes on until each server has been up for a while.
 
 use std::time::Duration;
 
@@ -16,55 +16,54 @@ use elara_base::trace::{Event, Fact, Interest, Milestone, Stop};
 use crate::incidents::DamagedDisks;
 use crate::{Awaited, Checker, Property, RecoveryPhase, Verdict, Violation, ViolationKind, When};
 
-/// A server that ends within this time has not got beyond its start.
+/// A server that exits within this time has failed at start-up.
 pub const START_MAX: Duration = Duration::from_secs(5);
 
-/// A server that has run for less than this time at the end of a run may be about to end again.
+/// A server that has run for less than this time at the end of a run may be about to exit again.
 const JUST_STARTED: Duration = Duration::from_secs(1);
 
-/// The number of ends in a row from which a server counts as one that keeps ending.
-const ENDS_MIN: u32 = 3;
+/// The number of consecutive exits from which a server is in a crash loop.
+const CRASH_LOOP_EXITS_MIN: u32 = 3;
 
-/// Checks that no program ends.
+/// Checks that no program crashes, no node exits, and no server stays in a crash loop.
 #[derive(Debug, Default)]
 pub struct ExitChecker {
     /// Whether the programs are servers, and not nodes.
     is_supervised: bool,
     damaged: DamagedDisks,
     recovery: RecoveryPhase,
-    nodes: SortedMap<NodeId, Ends>,
+    nodes: SortedMap<NodeId, ProgramStatus>,
 }
 
-/// The ends of one node.
+/// The starts and exits of one node's program.
 #[derive(Debug, Default)]
-struct Ends {
+struct ProgramStatus {
     started_at: Instant,
     is_up: bool,
-    /// How long it ran before its latest end.
+    /// How long it ran before its latest exit.
     lifetime: Duration,
     /// The reason for the stop that comes next.
     incident: Option<Incident>,
-    /// The last fault that has stopped it, as a phrase.
-    after: &'static str,
-    /// Its latest ends in a row.
-    row: Option<ExitRow>,
+    /// The last fault that has stopped it, as a phrase such as ` after a power failure`.
+    fault_phrase: &'static str,
+    exits: Option<ConsecutiveExits>,
 }
 
-/// Exits of a server that have followed each other.
+/// The latest exits of a server.
 #[derive(Debug)]
-struct ExitRow {
+struct ConsecutiveExits {
     count: u32,
     last: Event,
     reason: Incident,
 }
 
-impl Ends {
+impl ProgramStatus {
     /// Whether it has run for long enough to count as recovered. A server that takes a while to
     /// fail has not recovered until it has run for longer.
     fn is_stable(&self, now: Instant) -> bool {
-        let time_to_fail = match self.row {
+        let time_to_fail = match self.exits {
             None => Duration::ZERO,
-            Some(ExitRow { count: 1, .. }) => START_MAX,
+            Some(ConsecutiveExits { count: 1, .. }) => START_MAX,
             Some(_) => self.lifetime,
         };
         self.is_up && time_to_fail + JUST_STARTED <= now.since(self.started_at)
@@ -78,45 +77,51 @@ impl ExitChecker {
         Self { is_supervised: true, ..Self::default() }
     }
 
-    fn on_end(&mut self, node: NodeId, event: &Event) -> Result<(), Violation> {
-        let ends = self.nodes.entry(node).or_default();
-        ends.is_up = false;
-        let earlier = ends.row.take().map_or(0, |row| row.count);
-        let Some(reason) = ends.incident.take() else { return Ok(()) };
+    fn on_exit(&mut self, node: NodeId, event: &Event) -> Result<(), Violation> {
+        let status = self.nodes.entry(node).or_default();
+        status.is_up = false;
+        let earlier = status.exits.take().map_or(0, |exits| exits.count);
+        let Some(reason) = status.incident.take() else { return Ok(()) };
 
         if reason.kind != IncidentKind::Exit || !self.is_supervised {
             let message = Text::from(format!("the program of {node} ended: ")).quote(&reason.text);
             let violation = Violation::new(event.at, message).because(event);
             return Err(self.damaged.mark(violation.with_signature(reason.signature), reason.kind));
         }
-        ends.lifetime = event.at.since(ends.started_at);
-        ends.row = Some(ExitRow { count: earlier + 1, last: event.clone(), reason });
+
+        status.lifetime = event.at.since(status.started_at);
+        status.exits = Some(ConsecutiveExits { count: earlier + 1, last: event.clone(), reason });
         Ok(())
     }
 
     /// The servers that should be up, and have not shown that they stay up.
-    fn unstable(&self, now: Instant) -> impl Iterator<Item = (NodeId, &Ends)> {
+    fn unstable(&self, now: Instant) -> impl Iterator<Item = (NodeId, &ProgramStatus)> {
         let core = self.recovery.health().core();
-        let servers = self.nodes.iter().map(|(node, ends)| (*node, ends));
-        servers.filter(move |(node, ends)| {
+        let servers = self.nodes.iter().map(|(node, status)| (*node, status));
+        servers.filter(move |(node, status)| {
             self.is_supervised
                 && core.is_none_or(|core| core.contains(node))
-                && !ends.is_stable(now)
+                && !status.is_stable(now)
         })
     }
 
-    fn check_at_limit(&self, now: Instant) -> Result<(), Violation> {
+    /// Fails if a server is in a crash loop that has continued in the recovery phase.
+    fn check_crash_loops(&self, now: Instant) -> Result<(), Violation> {
         let began = self.recovery.phase_began();
-        let looping = self.unstable(now).filter_map(|(node, ends)| {
-            let row = ends.row.as_ref()?;
-            (row.count >= ENDS_MIN && began <= Some(row.last.at)).then_some((node, ends, row))
+        let looping = self.unstable(now).filter_map(|(node, status)| {
+            let exits = status.exits.as_ref()?;
+            let is_looping = exits.count >= CRASH_LOOP_EXITS_MIN && began <= Some(exits.last.at);
+            is_looping.then_some((node, status, exits))
         });
-        // A damaged disk is an excuse, which must not hide a server that has none.
-        let worst = looping.min_by_key(|(node, ..)| self.damaged.contains(*node));
-        let Some((node, ends, ExitRow { last, reason, .. })) = worst else { return Ok(()) };
 
-        let problem = if ends.lifetime < START_MAX { "refuses to start" } else { "keeps ending" };
-        let message = Text::from(format!("{node} {problem}{}: ", ends.after)).quote(&reason.text);
+        // Prefer a server with an intact disk, since a damaged one may excuse the violation.
+        let worst = looping.min_by_key(|(node, ..)| self.damaged.contains(*node));
+        let Some((node, status, exits)) = worst else { return Ok(()) };
+        let ConsecutiveExits { last, reason, .. } = exits;
+
+        let problem = if status.lifetime < START_MAX { "refuses to start" } else { "keeps ending" };
+        let message =
+            Text::from(format!("{node} {problem}{}: ", status.fault_phrase)).quote(&reason.text);
         let violation = Violation {
             ends_run: true,
             // It may only lack another server.
@@ -145,29 +150,32 @@ impl Checker for ExitChecker {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.recovery.observe(event);
         if matches!(event.fact, Fact::Recovery(Milestone::LimitPassed)) {
-            return self.check_at_limit(event.at);
+            return self.check_crash_loops(event.at);
         }
         if self.is_supervised {
             self.damaged.observe(event);
         }
+
         let Some(node) = event.node else { return Ok(()) };
-        let ends = self.nodes.entry(node).or_default();
+        let status = self.nodes.entry(node).or_default();
         match &event.fact {
             Fact::Started { .. } => {
-                (ends.started_at, ends.is_up, ends.incident) = (event.at, true, None);
+                status.started_at = event.at;
+                status.is_up = true;
+                status.incident = None;
             }
             Fact::Incident(incident)
                 if matches!(incident.kind, IncidentKind::Crash | IncidentKind::Exit) =>
             {
-                ends.incident = Some((**incident).clone());
+                status.incident = Some((**incident).clone());
             }
-            Fact::Stopped(Stop::Exit(_)) => return self.on_end(node, event),
-            // A later fault cannot be the reason for ends that have begun before it.
-            Fact::Stopped(_) if ends.row.as_ref().is_some_and(|row| row.count > 1) => {}
-            Fact::Stopped(Stop::PowerFailure) => ends.after = " after a power failure",
-            Fact::Upgraded(_) => ends.after = " after a change of its version",
-            Fact::Stopped(Stop::Crash | Stop::Killed) if ends.after.is_empty() => {
-                ends.after = " after it was killed";
+            Fact::Stopped(Stop::Exit(_)) => return self.on_exit(node, event),
+            // A later fault cannot be the reason for exits that have begun before it.
+            Fact::Stopped(_) if status.exits.as_ref().is_some_and(|exits| exits.count > 1) => {}
+            Fact::Stopped(Stop::PowerFailure) => status.fault_phrase = " after a power failure",
+            Fact::Upgraded(_) => status.fault_phrase = " after a change of its version",
+            Fact::Stopped(Stop::Crash | Stop::Killed) if status.fault_phrase.is_empty() => {
+                status.fault_phrase = " after it was killed";
             }
             _ => {}
         }
@@ -183,8 +191,8 @@ impl Checker for ExitChecker {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
-        for (node, ends) in self.unstable(end) {
-            if let Some(ExitRow { count: count @ 2.., reason, .. }) = &ends.row
+        for (node, status) in self.unstable(end) {
+            if let Some(ConsecutiveExits { count: count @ 2.., reason, .. }) = &status.exits
                 && !self.damaged.contains(node)
             {
                 return Verdict::Unknown(format!(
@@ -194,6 +202,7 @@ impl Checker for ExitChecker {
                 ));
             }
         }
+
         Verdict::ok_if(!self.nodes.is_empty(), "no program was started")
     }
 }

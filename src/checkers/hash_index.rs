@@ -27,6 +27,7 @@ impl HashIndex {
             if slot == EMPTY {
                 return None;
             }
+
             let id = slot as u32 - 1;
             if slot >> 32 == hash >> 32 && is_item(id) {
                 return Some(id);
@@ -38,6 +39,8 @@ impl HashIndex {
     /// Adds the id of an item that `find` has not found.
     pub fn insert(&mut self, hash: u64, id: u32) {
         assert!(id < u32::MAX, "a table holds at most 2^32 - 1 items");
+
+        // Keep a quarter of the slots free, so that probing ends soon.
         if (self.len + 1) * 4 > self.slots.len() * 3 {
             let grown = vec![EMPTY; self.slots.len() * 2];
             for slot in std::mem::replace(&mut self.slots, grown) {
@@ -46,6 +49,7 @@ impl HashIndex {
                 }
             }
         }
+
         self.insert_slot((hash >> 32) << 32 | u64::from(id + 1));
         self.len += 1;
     }

@@ -8,8 +8,8 @@ use elara_base::trace::{Event, Fact};
 
 use crate::{DamagedNode, Violation};
 
-/// The nodes from whose disks a fault may have taken durable data. To give up is a correct reaction
-/// to that.
+/// The nodes whose disks may have lost durable data in a fault. It is correct for such a node to
+/// stop.
 #[derive(Debug, Default)]
 pub struct DamagedDisks(SortedSet<NodeId>);
 
@@ -24,19 +24,21 @@ impl DamagedDisks {
         None
     }
 
-    /// Whether this node is among them.
+    /// Whether this node's disk is damaged.
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.0.contains(&node)
     }
 
-    /// Marks the failure of a node that is among them. It does not end the run, since it may be
-    /// excused.
+    /// Marks the violation if it is the failure of a node with a damaged disk. It then does not end
+    /// the run, since it may be excused.
     #[must_use]
     pub fn mark(&self, violation: Violation, kind: IncidentKind) -> Violation {
-        let Some(node) = violation.failed_node().filter(|node| self.contains(*node)) else {
+        let Some(node) = violation.failed_node() else { return violation };
+        if !self.contains(node) {
             return violation;
-        };
+        }
+
         let damaged = Some(DamagedNode { node, has_crashed: kind == IncidentKind::Crash });
         Violation { damaged, ends_run: false, ..violation }
     }
@@ -46,7 +48,9 @@ impl DamagedDisks {
 #[must_use]
 pub fn violation(event: &Event, incident: &Incident) -> Violation {
     let node = event.node.map(|node| node.to_string());
-    let actor = node.or(incident.client.map(|it| it.to_string())).expect("a program has a machine");
+    let client = incident.client.map(|client| client.to_string());
+    let actor = node.or(client).expect("a program has a machine");
+
     let message = Text::from(actor).then(" ").quote(event.fact.to_string());
     let violation = Violation::new(event.at, message);
     violation.because(event).with_signature(&incident.signature)

@@ -5,7 +5,7 @@
 //! call, so an invariant sees its result even if a crash later cuts it short. That state is one
 //! which the node would have reached with a faster disk, so it must be safe too.
 //!
-//! Looking changes no event: a run has the same digest with and without invariants, unless an
+//! An invariant changes no event: a run has the same digest with and without invariants, unless an
 //! `eventually` needs a longer recovery phase than the run would have had.
 
 use std::any::Any;
@@ -62,7 +62,7 @@ impl fmt::Debug for StateFormat {
     }
 }
 
-/// The inside of the nodes at a violation, as a debugger would show it.
+/// The state of the nodes at a violation, as a debugger would show it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StateDump {
     /// When it was taken.
@@ -73,7 +73,7 @@ pub struct StateDump {
     pub handled_by: Option<NodeId>,
     /// Its state before that handler, if that is known.
     pub before: Option<String>,
-    /// Whether it is unknown because the run had used up its budget for states.
+    /// Whether `before` is unknown because the run had used up its budget for states.
     pub is_late: bool,
     /// The notes and the log lines of that handler.
     pub notes: Vec<Text>,
@@ -183,7 +183,7 @@ impl Invariant {
             let mut holds = holds.clone();
             Box::new(move |nodes, handled_by| {
                 let nodes = NodeStates { nodes, handled_by, node_type: PhantomData };
-                // While only other kinds run, `all` would reach any coverage point.
+                // Without any node of this type, a closure that uses `all` would be trivially true.
                 if when == When::Sometimes && nodes.iter().next().is_none() {
                     return Some(String::new());
                 }
@@ -195,14 +195,13 @@ impl Invariant {
 
     /// The checker for one run.
     pub(super) fn checker(&self) -> InvariantChecker {
-        let (Property { name, when, .. }, condition) = (self.property, (self.new_condition)());
         InvariantChecker {
-            name,
-            when,
-            condition,
+            name: self.property.name,
+            when: self.property.when,
+            condition: (self.new_condition)(),
             has_held: false,
             problem: None,
-            since: None,
+            current: None,
             has_relapsed: false,
             dump: None,
         }
@@ -220,10 +219,17 @@ pub struct Inspection<'a> {
     pub handled_by: Option<NodeId>,
     /// The running nodes.
     pub nodes: &'a [NodeMemory<'a>],
-    /// Those that wait for their disks inside a handler. Their memory is ahead of the run.
+    /// The nodes that wait for their disks inside a handler. Their memory is ahead of the run.
     pub unfinished: &'a [NodeId],
     /// Dumps their states, if the run records states now.
     pub dump: &'a dyn Fn() -> Option<Box<StateDump>>,
+}
+
+/// The latest result of an invariant, and since when it has been the same.
+#[derive(Clone, Copy)]
+struct Evaluation {
+    holds: bool,
+    since: Instant,
 }
 
 pub(super) struct InvariantChecker {
@@ -233,8 +239,8 @@ pub(super) struct InvariantChecker {
     has_held: bool,
     /// The latest problem; `None` if it has never been false.
     problem: Option<String>,
-    /// Whether it is true now, and since when; `None` until it is evaluated.
-    since: Option<(bool, Instant)>,
+    /// `None` until it is evaluated.
+    current: Option<Evaluation>,
     /// Whether it has become false after it was true.
     has_relapsed: bool,
     /// The latest states in which an eventual invariant was false.
@@ -247,6 +253,7 @@ impl InvariantChecker {
         if nodes.is_empty() {
             return;
         }
+
         let result = catch_unwind(AssertUnwindSafe(|| (self.condition)(nodes, handled_by)));
         let problem = result.unwrap_or_else(|panic| {
             Some(panic_text(&*panic).lines().map(str::trim).collect::<Vec<_>>().join("; "))
@@ -255,8 +262,8 @@ impl InvariantChecker {
         let holds = problem.is_none();
         self.has_relapsed |= self.has_held && !holds;
         self.has_held |= holds;
-        if self.since.is_none_or(|(held, _)| held != holds) {
-            self.since = Some((holds, at));
+        if self.current.is_none_or(|current| current.holds != holds) {
+            self.current = Some(Evaluation { holds, since: at });
         }
         if !holds {
             self.problem = problem;
@@ -264,15 +271,16 @@ impl InvariantChecker {
     }
 
     const fn is_false(&self) -> bool {
-        matches!(self.since, Some((false, _)))
+        matches!(self.current, Some(Evaluation { holds: false, .. }))
     }
 
     /// Whether it is false, or has been so a moment ago.
     fn is_unsteady(&self, now: Instant) -> bool {
-        let is_recent = self.since.is_some_and(|(_, since)| now < since + STEADY);
+        let is_recent = self.current.is_some_and(|current| now < current.since + STEADY);
         self.is_false() || (self.has_relapsed && is_recent)
     }
 
+    /// Appends the closure's description of the problem, if it gave one.
     fn with_problem(&self, message: String) -> String {
         match self.problem.as_deref() {
             None | Some("") => message,
@@ -280,8 +288,15 @@ impl InvariantChecker {
         }
     }
 
+    /// The verdict on an invariant that must hold eventually.
     fn finish_eventually(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let name = self.name;
+        let Some(Evaluation { holds, since }) = self.current else {
+            return Verdict::Vacuous("no node ran in the recovery phase".to_owned());
+        };
+        if !self.is_unsteady(end) {
+            return Verdict::Ok;
+        }
+
         let setting = match run.recovery.lasting_faults() {
             None => "after the faults".to_owned(),
             Some(faults) => {
@@ -292,17 +307,14 @@ impl InvariantChecker {
             }
         };
 
-        let message = match self.since {
-            None => return Verdict::Vacuous("no node ran in the recovery phase".to_owned()),
-            _ if !self.is_unsteady(end) => return Verdict::Ok,
-            Some((false, since)) if !self.has_relapsed || since + STEADY <= end => {
-                format!(
-                    "`{name}` has been false for {} {setting}",
-                    format_duration(end.since(since))
-                )
-            }
-            Some(_) => format!("`{name}` does not stay true {setting}"),
+        let name = self.name;
+        let is_flapping = self.has_relapsed && end < since + STEADY;
+        let message = if holds || is_flapping {
+            format!("`{name}` does not stay true {setting}")
+        } else {
+            format!("`{name}` has been false for {} {setting}", format_duration(end.since(since)))
         };
+
         let violation = Violation::new(end, self.with_problem(message));
         Verdict::Violation(Violation { dump: self.dump.take(), ..violation })
     }
@@ -323,6 +335,7 @@ impl BuiltInChecker for InvariantChecker {
                     let finished = nodes.iter().filter(|(node, _)| !unfinished.contains(node));
                     self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>(), handled_by);
                 }
+
                 if self.is_false() {
                     let message = format!("`{}` is false after a step of {node}", self.name);
                     let violation = Violation::new(moment, self.with_problem(message));
@@ -331,9 +344,9 @@ impl BuiltInChecker for InvariantChecker {
                 }
             }
             (When::Eventually, _) if run.recovery.has_begun() => {
-                let mut healed = nodes.to_vec();
-                healed.retain(|(node, _)| run.recovery.live_since(*node).is_some());
-                self.evaluate(moment.at, &healed, handled_by);
+                let mut live = nodes.to_vec();
+                live.retain(|(node, _)| run.recovery.live_since(*node).is_some());
+                self.evaluate(moment.at, &live, handled_by);
                 if self.is_false() {
                     self.dump = dump().or(self.dump.take());
                 }

@@ -109,10 +109,10 @@ pub trait Checker {
         false
     }
 
-    /// Why the recovery phase must go on for its sake; `None` if it is content now. The run ends
-    /// when all checkers have been content for a while, or when the limit `recovery` has passed.
-    /// So a checker of liveness needs no deadline: it reports in [`finish`](Self::finish) whatever
-    /// it still awaits.
+    /// Why this checker needs the recovery phase to go on; `None` if it waits for nothing. The run
+    /// ends when no checker has waited for a while, or when the limit `recovery` has passed. So a
+    /// checker of liveness needs no deadline: it reports in [`finish`](Self::finish) whatever it
+    /// still awaits.
     fn awaits(&self, _now: Instant) -> Option<Awaited> {
         None
     }

@@ -19,7 +19,7 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// By this rule.
+    /// Uses this rule instead of the events of a recovery phase.
     #[must_use]
     #[doc(hidden)]
     pub fn stated(rule: Settling) -> Self {
@@ -47,8 +47,8 @@ impl Patience {
         }
     }
 
-    /// Whether it must show that in order to count as complete. After an incomplete read, a checker
-    /// [awaits data](crate::Awaited::Data).
+    /// Whether a read must show the update in order to count as complete. After an incomplete read,
+    /// a checker [awaits data](crate::Awaited::Data).
     #[must_use]
     pub fn should_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
         match &self.stated {
@@ -59,7 +59,7 @@ impl Patience {
         }
     }
 
-    /// The limit, to end a sentence: `20 s after the faults`.
+    /// The deadline as the end of a sentence, such as `20 s after the faults`.
     #[must_use]
     pub fn limit_in_words(&self) -> String {
         let times = match self.stated {
@@ -67,6 +67,7 @@ impl Patience {
             Some(Settling::Recovery { since, limit_passed }) => Some(since).zip(limit_passed),
             Some(Settling::FinalReads(_) | Settling::AtOnce) => None,
         };
+
         match times {
             Some((since, limit)) => {
                 format!("{} after the faults", format_duration(limit.since(since)))

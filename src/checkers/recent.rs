@@ -35,6 +35,7 @@ impl<K: Ord + Copy, V> Recent<K, V> {
             self.items.remove(&oldest_key);
             self.has_evicted = true;
         }
+
         self.items.entry(key).or_insert_with(|| {
             self.insertion_order.push_back(key);
             value()
@@ -78,8 +79,10 @@ mod tests {
         for key in 0..CAPACITY {
             *recent.entry(key) = 1;
         }
+
         *recent.entry(0) += 1;
         assert_eq!((recent.get(&0), recent.has_evicted()), (Some(&2), false));
+
         assert_eq!(*recent.or_insert_with(CAPACITY, || 7), 7);
         assert_eq!((recent.get(&0), recent.get(&1), recent.has_evicted()), (None, Some(&1), true));
         assert_eq!(recent.iter().next(), Some((&1, &1)));

@@ -58,8 +58,8 @@ impl From<HistoryVerdict> for Verdict {
     }
 }
 
-/// When the reads of a recorded history must show what was known before. In a run, the [recovery
-/// phase](crate::RecoveryPhase) decides that.
+/// The rule for when the reads of a recorded history must show earlier updates. In a run, the
+/// [recovery phase](crate::RecoveryPhase) decides that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settling {
     /// As in the recovery phase of the run that has written the history.
@@ -71,35 +71,45 @@ pub enum Settling {
     },
     /// These reads must show everything that was known when they began; the others nothing.
     FinalReads(SortedSet<RequestId>),
-    /// Every read must.
+    /// Every read must show everything that was known when it began.
     AtOnce,
 }
 
 /// Gives a recorded history to a checker of runs. Each operation needs a request id of its own.
 #[must_use]
 pub fn replay(checker: &mut dyn Checker, history: &[HistoryEvent]) -> HistoryVerdict {
-    let counterexample = |violation: Violation, prefix: Option<usize>| {
-        let lines = violation.evidence.iter().filter_map(|fact| fact.event);
-        let witnesses = lines.map(|number| history[number as usize - 1].request);
-        let requests: SortedSet<RequestId> = witnesses.chain(violation.requests.clone()).collect();
-        let is_involved = |line: &usize| {
-            history[*line].phase == Phase::Invoke && requests.contains(&history[*line].request)
+    for (line, recorded) in history.iter().enumerate() {
+        let event = Event {
+            at: recorded.at,
+            number: line as u64 + 1,
+            cause: 0,
+            node: None,
+            group: GroupId(0),
+            fact: Fact::History(Box::new(recorded.clone())),
         };
-        let operations = (0..history.len()).filter(is_involved).collect();
-        // The facts repeat these operations.
-        let violation = Violation { evidence: Vec::new(), ..violation };
-        Counterexample { prefix, ..Counterexample::new(violation, operations) }
-    };
-    for (line, event) in history.iter().enumerate() {
-        let (at, number, fact) =
-            (event.at, line as u64 + 1, Fact::History(Box::new(event.clone())));
-        let event = Event { at, number, cause: 0, node: None, group: GroupId(0), fact };
         if let Err(violation) = checker.observe(&event) {
-            return Verdict::Violation(counterexample(violation, Some(line)));
+            let found = counterexample_of(violation, history);
+            return Verdict::Violation(Counterexample { prefix: Some(line), ..found });
         }
     }
+
     let end = history.last().map_or(Instant::ZERO, |event| event.at);
-    checker.finish(end).map(|violation| counterexample(violation, None))
+    checker.finish(end).map(|violation| counterexample_of(violation, history))
+}
+
+/// Finds the lines of the operations that a violation from [`replay`] refers to.
+fn counterexample_of(violation: Violation, history: &[HistoryEvent]) -> Counterexample {
+    let event_numbers = violation.evidence.iter().filter_map(|fact| fact.event);
+    let witnesses = event_numbers.map(|number| history[number as usize - 1].request);
+    let requests: SortedSet<RequestId> = witnesses.chain(violation.requests.clone()).collect();
+
+    let is_involved = |line: &usize| {
+        history[*line].phase == Phase::Invoke && requests.contains(&history[*line].request)
+    };
+    let operations = (0..history.len()).filter(is_involved).collect();
+
+    // The evidence would only repeat these operations.
+    Counterexample::new(Violation { evidence: Vec::new(), ..violation }, operations)
 }
 
 /// The lengths of a history at the moments when a disk may have lost data. A checker of whole
@@ -111,12 +121,12 @@ impl Losses {
     /// The classes of events that such a checker observes.
     pub const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS);
 
+    /// Observes an event, before which the history has this `length`.
     pub fn observe(&mut self, event: &Event, length: usize) {
-        // A disk that lies loses its data at a later power failure.
-        let is_outage = matches!(event.fact, Fact::Stopped(Stop::PowerFailure));
-        if matches!(event.fact, Fact::Wiped | Fact::DiskSuspect)
-            || (is_outage && !self.0.is_empty())
-        {
+        let is_disk_fault = matches!(event.fact, Fact::Wiped | Fact::DiskSuspect);
+        // A disk that ignores fsync loses its data at a later power failure.
+        let is_power_failure = matches!(event.fact, Fact::Stopped(Stop::PowerFailure));
+        if is_disk_fault || (is_power_failure && !self.0.is_empty()) {
             self.0.push(length);
         }
     }
@@ -125,7 +135,9 @@ impl Losses {
     /// Returns whether there is such a loss.
     pub fn shorten<T>(&self, history: &mut Vec<T>, is_violated: impl Fn(&[T]) -> bool) -> bool {
         let first = self.0.partition_point(|&length| !is_violated(&history[..length]));
-        self.0.get(first).inspect(|&&length| history.truncate(length)).is_some()
+        let Some(&length) = self.0.get(first) else { return false };
+        history.truncate(length);
+        true
     }
 }
 
@@ -162,6 +174,7 @@ impl BuiltInChecker for HistoryChecker {
         {
             verdict = (self.check)(&self.history);
         }
+
         match verdict {
             HistoryVerdict::Violation(mut found) if found.violation.requests.is_empty() => {
                 let requests = found.operations.iter().map(|line| self.history[*line].request);

@@ -145,18 +145,20 @@ impl RecoveryPhase {
         self.health.fault_free_since(NOW)
     }
 
-    /// The longest part of a period in which no fault could hinder a
-    /// node. The recovery phase counts only if the node is live now, and only since it has been.
+    /// The longest part of a period in which no fault could hinder a node. The recovery phase
+    /// counts only if the node is live now, and only since it has been.
     #[must_use]
     pub fn longest_without_faults(&self, node: NodeId, period: Range<Instant>) -> Duration {
         let length = |part: Range<Instant>| {
-            let Some(recovery) = self.phase_began().filter(|recovery| *recovery < part.end) else {
-                return part.end.since(part.start);
+            let recovery_start = match self.phase_began() {
+                Some(began) if began < part.end => began,
+                _ => return part.end.since(part.start),
             };
-            let before_recovery = recovery.since(part.start);
-            let Some(live) = self.live_since(node) else { return before_recovery };
-            let start = part.start.max(live);
-            part.end.since(start).max(before_recovery)
+
+            let before_recovery = recovery_start.since(part.start);
+            let Some(live_since) = self.live_since(node) else { return before_recovery };
+            let while_live = part.end.since(part.start.max(live_since));
+            while_live.max(before_recovery)
         };
 
         let parts = self.health.fault_free_periods(period, |_| true);
@@ -208,14 +210,20 @@ impl RecoveryPhase {
             return false;
         }
 
+        // In a clean cut, a live node exchanges messages with exactly the other live nodes.
         let is_live = |node| self.live_since(node).is_some();
         let running = || self.nodes().filter(|node| !self.is_down(*node));
-        running().filter(|node| is_live(*node)).any(|live| {
-            running().filter(|peer| *peer != live).any(|peer| {
-                self.health.reaches(live, peer, NOW) != is_live(peer)
-                    || self.health.reaches(peer, live, NOW) != is_live(peer)
-            })
-        })
+        for live in running().filter(|node| is_live(*node)) {
+            for peer in running().filter(|peer| *peer != live) {
+                let should_reach = is_live(peer);
+                if self.health.reaches(live, peer, NOW) != should_reach
+                    || self.health.reaches(peer, live, NOW) != should_reach
+                {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// A clause about the faults that the recovery phase has left in place, such as `n3 stays
@@ -227,10 +235,9 @@ impl RecoveryPhase {
         let mut clauses = Vec::new();
         for node in self.nodes().filter(|node| !core.contains(node)) {
             let is_cut = |peer: &NodeId| {
+                // The cut between two nodes outside the core is named only once.
                 let is_listed = *peer <= node && !core.contains(peer);
-                let links = self.health.severed(NOW);
-                !is_listed
-                    && links.is_some_and(|links| links.separates(node.into(), (*peer).into()))
+                !is_listed && self.is_link_cut(node, *peer)
             };
             let peers: Vec<_> = self.nodes().filter(is_cut).map(|peer| peer.to_string()).collect();
 
@@ -238,8 +245,10 @@ impl RecoveryPhase {
                 Some(down) if down.is_pause() => clauses.push(format!("{node} stays paused")),
                 Some(_) if self.is_left_out(node) => clauses.push(format!("{node} stays down")),
                 _ if peers.is_empty() => {}
-                _ => clauses
-                    .push(format!("the cut of {node} from {} lasts for ever", peers.join(", "))),
+                _ => {
+                    let peers = peers.join(", ");
+                    clauses.push(format!("the cut of {node} from {peers} lasts for ever"));
+                }
             }
         }
 
@@ -249,6 +258,7 @@ impl RecoveryPhase {
         Some(clauses.join(", and "))
     }
 
+    /// Whether a node is stopped or paused.
     pub(super) fn is_down(&self, node: NodeId) -> bool {
         self.health.absence(node, NOW).is_some()
     }
@@ -286,7 +296,8 @@ impl RecoveryPhase {
         is_after_faults && known <= invoked && !self.is_any_node_away()
     }
 
-    /// Whether such a read proves that the update is lost.
+    /// Whether a read that lacks this update proves that it is lost: the limit `recovery` has
+    /// passed between the two.
     pub(crate) fn must_show(&self, known: Instant, invoked: Instant) -> bool {
         let is_late = self.limit_passed.is_some_and(|limit| known < limit && limit <= invoked);
         is_late && self.should_show(known, invoked)
@@ -319,6 +330,7 @@ mod tests {
             (None, Some(at(4)))
         );
         assert_eq!(recovery.stopped_since(NodeId(0)), None);
+
         let paused = after(&Script::new().start(0).pause(0));
         assert_eq!(paused.live_since(NodeId(0)).or(paused.stopped_since(NodeId(0))), None);
     }
@@ -328,11 +340,13 @@ mod tests {
         let left = Script::new().start(0).start(1).recovery_phase();
         let left = left.left_cut_off(1, 0).left_cut_off(1, 1);
         assert_eq!(after(&left).live_since(NodeId(0)), Some(at(0)));
+
         let once = left.clone().at(40).fault_ends(0);
         for script in [&left, &once, &left.clone().stop(1).start(1)] {
             let recovery = after(script);
             assert_eq!(recovery.live_since(NodeId(1)).or(recovery.stopped_since(NodeId(1))), None);
         }
+
         let reconnected = after(&once.at(50).fault_ends(1));
         assert_eq!(reconnected.live_since(NodeId(1)), Some(at(50)));
         assert_eq!(reconnected.running_since(NodeId(1)), Some(at(1)));

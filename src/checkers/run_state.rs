@@ -9,6 +9,12 @@ use crate::log::logs::ReplicatedLog;
 use crate::metrics::Meter;
 use crate::recovery_phase::RecoveryPhase;
 
+/// A replication group and its log.
+struct GroupLog {
+    group: GroupId,
+    log: ReplicatedLog,
+}
+
 /// The state of a run that all checkers share. Checkers observe an event before this state includes
 /// it.
 pub(super) struct RunState {
@@ -16,14 +22,14 @@ pub(super) struct RunState {
     pub recovery: RecoveryPhase,
     pub meter: Meter,
     /// Each replication group has its own log. A node may belong to several groups.
-    logs: Vec<(GroupId, ReplicatedLog)>,
+    logs: Vec<GroupLog>,
     /// The index in `logs` of the group whose claim the checkers observe.
     pub group: usize,
 }
 
 impl RunState {
     pub fn new(options: CheckerOptions) -> Self {
-        let logs = vec![(GroupId(0), ReplicatedLog::default())];
+        let logs = vec![GroupLog { group: GroupId(0), log: ReplicatedLog::default() }];
         Self {
             recovery: RecoveryPhase::default(),
             meter: Meter::default(),
@@ -35,51 +41,54 @@ impl RunState {
 
     /// Selects the log of the event's group, before the checkers observe the event.
     pub fn select_group(&mut self, event: &Event) {
-        if self.logs[self.group].0 != event.group {
-            let index = self.logs.iter().position(|(group, _)| *group == event.group);
+        if self.logs[self.group].group != event.group {
+            let index = self.logs.iter().position(|entry| entry.group == event.group);
             self.group = index.unwrap_or_else(|| {
-                self.logs.push((event.group, ReplicatedLog::default()));
+                self.logs.push(GroupLog { group: event.group, log: ReplicatedLog::default() });
                 self.logs.len() - 1
             });
         }
+
         if let Some(node) = event.node {
-            self.logs[self.group].1.add_node(node);
+            self.logs[self.group].log.add_node(node);
         }
     }
 
     /// Updates the state with an event that the checkers have observed.
     pub fn observe(&mut self, event: &Event) {
         if matches!(event.fact, Fact::Claimed(_)) {
-            self.logs[self.group].1.observe(event);
+            self.logs[self.group].log.observe(event);
         } else {
             self.recovery.observe(event);
-            self.logs.iter_mut().for_each(|(_, log)| log.observe(event));
+            for entry in &mut self.logs {
+                entry.log.observe(event);
+            }
         }
     }
 
     /// The log of the group whose claim the checkers observe.
     pub fn log(&self) -> &ReplicatedLog {
-        &self.logs[self.group].1
+        &self.logs[self.group].log
     }
 
     /// Whether several groups have applied entries: their indices are independent.
     pub fn has_several_logs(&self) -> bool {
-        self.logs.iter().filter(|(_, log)| log.applied.last() > LogIndex(0)).nth(1).is_some()
+        self.logs.iter().filter(|entry| entry.log.applied.last() > LogIndex(0)).count() > 1
     }
 
     /// The log of a group that has made a claim.
     pub fn log_of(&self, group: GroupId) -> &ReplicatedLog {
-        let log = self.logs.iter().find(|(other, _)| *other == group);
-        &log.expect("the group has made a claim").1
+        let entry = self.logs.iter().find(|entry| entry.group == group);
+        &entry.expect("the group has made a claim").log
     }
 
     /// Whether the final log of any group ends with entries that no node has applied yet.
     pub fn has_unapplied_entries(&self) -> bool {
-        self.logs.iter().any(|(_, log)| log.final_index() > log.applied.last())
+        self.logs.iter().any(|GroupLog { log, .. }| log.final_index() > log.applied.last())
     }
 
     /// When a node last became leader, in any group.
     pub fn last_election(&self) -> Instant {
-        self.logs.iter().filter_map(|(_, log)| log.last_leader_since).max().unwrap_or_default()
+        self.logs.iter().filter_map(|entry| entry.log.last_leader_since).max().unwrap_or_default()
     }
 }

@@ -4,7 +4,6 @@
 pub(crate) mod random;
 
 use std::sync::Arc;
-
 use std::time::Duration;
 
 use elara_base::claim::membership::{Membership, Opinion};
@@ -30,6 +29,7 @@ const ENDPOINTS: u32 = 10;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Script {
     events: Vec<Event>,
+    /// The time of the next event, in milliseconds.
     now: u64,
     /// The pending operation of each process, with its request.
     pending: SortedMap<u64, (RequestId, Operation)>,
@@ -85,10 +85,15 @@ impl Script {
         self
     }
 
+    fn instant(&self) -> Instant {
+        Instant::from_nanos(self.now * 1_000_000)
+    }
+
     fn push(mut self, node: Option<u32>, fact: Fact) -> Self {
-        let at = Instant::from_nanos(self.now * 1_000_000);
-        let (number, node, group) = (self.events.len() as u64 + 1, node.map(NodeId), GroupId(0));
-        self.events.push(Event { at, number, cause: 0, node, group, fact });
+        let at = self.instant();
+        let number = self.events.len() as u64 + 1;
+        let node = node.map(NodeId);
+        self.events.push(Event { at, number, cause: 0, node, group: GroupId(0), fact });
         self.now += 1;
         self
     }
@@ -151,6 +156,7 @@ impl Script {
         if self.events.iter().collect::<Health>().nodes().all(|known| known != NodeId(node)) {
             self = self.start(node).at_once();
         }
+
         let core = (0..ENDPOINTS).filter(|other| *other != node).map(NodeId).collect();
         self.push(None, Fact::CoreHealed(core)).at_once().isolate(node, index)
     }
@@ -161,6 +167,7 @@ impl Script {
         self.sever_isolated()
     }
 
+    /// Cuts exactly the links of the isolated nodes.
     fn sever_isolated(self) -> Self {
         let all: Vec<Endpoint> = (0..ENDPOINTS).map(Endpoint).collect();
         let mut links = LinkSet::empty(all.len());
@@ -190,8 +197,14 @@ impl Script {
     }
 
     pub fn sent(self, from: u32, to: u32) -> Self {
-        let (sender, to) = (Endpoint(from), Endpoint(to));
-        self.push(Some(from), Fact::Sent { from: sender, to, number: 0, kind: "probe", digest: 0 })
+        let fact = Fact::Sent {
+            from: Endpoint(from),
+            to: Endpoint(to),
+            number: 0,
+            kind: "probe",
+            digest: 0,
+        };
+        self.push(Some(from), fact)
     }
 
     pub fn role(self, node: u32, generation: u64, role: Role) -> Self {
@@ -211,9 +224,9 @@ impl Script {
         self.claim(node, Claim::Vote { generation: Generation(generation), candidate })
     }
 
-    pub fn append(self, node: u32, entry: (u64, u64), digest: u64) -> Self {
-        let (index, generation) = (LogIndex(entry.0), Generation(entry.1));
-        self.claim(node, Claim::Append { index, generation, digest })
+    pub fn append(self, node: u32, (index, generation): (u64, u64), digest: u64) -> Self {
+        let generation = Generation(generation);
+        self.claim(node, Claim::Append { index: LogIndex(index), generation, digest })
     }
 
     pub fn truncate(self, node: u32, from: u64) -> Self {
@@ -224,9 +237,9 @@ impl Script {
         self.claim(node, Claim::Durable { index: LogIndex(index) })
     }
 
-    pub fn snapshot(self, node: u32, entry: (u64, u64), state: u64) -> Self {
-        let (index, generation) = (LogIndex(entry.0), Generation(entry.1));
-        self.claim(node, Claim::Snapshot { index, generation, state })
+    pub fn snapshot(self, node: u32, (index, generation): (u64, u64), state: u64) -> Self {
+        let generation = Generation(generation);
+        self.claim(node, Claim::Snapshot { index: LogIndex(index), generation, state })
     }
 
     pub fn commit(self, node: u32, index: u64) -> Self {
@@ -245,9 +258,8 @@ impl Script {
     }
 
     /// Shows an entry `(index, digest)` to a reader, at this high-water mark.
-    pub fn shown(self, node: u32, entry: (u64, u64), mark: u64) -> Self {
-        let (index, digest) = (LogIndex(entry.0), entry.1);
-        self.claim(node, Claim::Shown { index, digest, mark: LogIndex(mark) })
+    pub fn shown(self, node: u32, (index, digest): (u64, u64), mark: u64) -> Self {
+        self.claim(node, Claim::Shown { index: LogIndex(index), digest, mark: LogIndex(mark) })
     }
 
     /// A node's opinion of another node.
@@ -257,30 +269,30 @@ impl Script {
 
     /// Node 0 writes the version `(actor, counter)` of an object for the `sequence`-th operation.
     pub fn writes(self, object: u64, version: (u32, u64), sequence: u64) -> Self {
-        let (dot, request) = (dot(version), request(sequence));
-        self.claim(0, Versioning::Wrote { object, dot, request })
+        self.claim(0, Versioning::Wrote { object, dot: dot(version), request: request(sequence) })
     }
 
     /// The writer of the newer version knew the older one.
     pub fn supersedes(self, object: u64, newer: (u32, u64), older: (u32, u64)) -> Self {
-        let (newer, older) = (dot(newer), dot(older));
-        self.claim(0, Versioning::Supersedes { object, newer, older })
+        self.claim(0, Versioning::Supersedes { object, newer: dot(newer), older: dot(older) })
     }
 
     pub fn recovering(self, node: u32) -> Self {
         self.claim(node, Claim::Recovering)
     }
 
-    /// Recovery ends with a log up to `last` and the state `(index, digest)`.
-    pub fn recovered(self, node: u32, last: u64, state: (u64, u64)) -> Self {
-        let (applied, state) = (LogIndex(state.0), state.1);
+    /// Recovery ends with a log up to `last`, and with the digest `state` after index `applied`.
+    pub fn recovered(self, node: u32, last: u64, (applied, state): (u64, u64)) -> Self {
+        let applied = LogIndex(applied);
         self.claim(node, Claim::Recovered { last: LogIndex(last), applied, state })
     }
 
     /// A process (and the client of the same number) invokes an operation. The n-th operation of a
     /// script has request n.
     pub fn invoke(mut self, process: u64, mut operation: Operation) -> Self {
-        operation.function = elara_workloads::resolve(None, &operation.function).1;
+        let (_, function) = elara_workloads::resolve(None, &operation.function);
+        operation.function = function;
+
         self.sequence += 1;
         self.pending.insert(process, (request(self.sequence), operation));
         self.history(process, Phase::Invoke, None, 0)
@@ -288,7 +300,7 @@ impl Script {
 
     /// The request of a process arrives at a node.
     pub fn arrives_at(self, process: u64, node: u32) -> Self {
-        let request = self.pending[&process].0;
+        let (request, _) = self.pending[&process];
         self.push(Some(node), Fact::Requested(request))
     }
 
@@ -327,6 +339,7 @@ impl Script {
         self.push(None, Fact::History(Box::new(event)))
     }
 
+    /// Adds an event to the pending operation of a process. `value` replaces the operation's value.
     fn history(self, process: u64, phase: Phase, value: Option<Value>, version: u64) -> Self {
         let ended_by = if phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer };
         let mut event = HistoryEvent { phase, version, ended_by, ..self.invocation_of(process) };
@@ -340,7 +353,7 @@ impl Script {
     fn invocation_of(&self, process: u64) -> HistoryEvent {
         let (request, operation) = self.pending[&process].clone();
         HistoryEvent {
-            at: Instant::from_nanos(self.now * 1_000_000),
+            at: self.instant(),
             process,
             client: ClientId(process as u32),
             request,
@@ -356,7 +369,7 @@ impl Script {
     /// A transaction of reads and writes; a read of 0 finds nothing.
     pub fn steps_of(steps: &[(&str, &str, i64)]) -> Operation {
         let step = |&(function, key, value): &(&str, &str, i64)| {
-            let value = if (function, value) == ("r", 0) { Value::Nil } else { Value::Int(value) };
+            let value = if function == "r" && value == 0 { Value::Nil } else { Value::Int(value) };
             Value::list([function.into(), key.into(), value])
         };
         Operation::new(functions::TRANSACTION, Value::Nil, Value::list(steps.iter().map(step)))
@@ -391,22 +404,27 @@ impl Script {
         let groups = vec![(String::new(), 100)];
         *checkers.meter() =
             Meter::new(MeasuredClients { groups, timeout: Duration::MAX, has_rate: false });
+
         let mut found = None;
         for event in &self.events {
             checkers.observe(event, event.fact.class(), |_, violation, _| found = Some(violation));
         }
-        let end = Instant::from_nanos(self.now * 1_000_000);
-        found.map_or_else(|| checkers.finish(end).remove(0).1, Verdict::Violation)
+        if let Some(violation) = found {
+            return Verdict::Violation(violation);
+        }
+
+        let (_, verdict) = checkers.finish(self.instant()).remove(0);
+        verdict
     }
 
-    /// What a checker awaits at the end of the trace, in which it finds no violation.
+    /// The reason for which a checker prolongs the run after this trace. Panics on a violation.
     pub fn awaited_by(&self, name: &str) -> Option<Awaited> {
         let entry = crate::registry::entry(name).expect("the checker is registered");
         let mut checkers = Checkers::default().with(entry);
         for event in &self.events {
             checkers.observe(event, event.fact.class(), |_, found, _| panic!("{found:?}"));
         }
-        checkers.awaited(Instant::from_nanos(self.now * 1_000_000))
+        checkers.awaited(self.instant())
     }
 
     /// Passes the trace to a checker, which finds no violation, and returns the state of the run.
