@@ -193,6 +193,7 @@ impl<'a> CrashTest<'a> {
             Some(_) => phase::earlier_outcome(number),
         };
         OUTCOMES.with_borrow_mut(|outcomes| outcomes.push(outcome.clone()));
+
         match outcome {
             Ok(report) => report,
             Err(error) => panic!("the crash test cannot be made: {error}"),
@@ -202,14 +203,17 @@ impl<'a> CrashTest<'a> {
     fn execute(&self, number: usize) -> Outcome {
         let commands = OUTCOMES
             .with_borrow(|earlier| phase::commands(earlier, self.place, self.seed, self.faults))?;
-        let parse = |it: &String| it.parse().map_err(|error| format!("`known({it:?})`: {error}"));
+        let parse = |pattern: &String| {
+            pattern.parse().map_err(|error| format!("`known({pattern:?})`: {error}"))
+        };
         let known: Vec<KnownMistake> = self.known.iter().map(parse).collect::<Result<_, _>>()?;
         let options = CrashOptions { known: &known, ..self.options };
+
         let export = env::var_os(EXPORT).map(PathBuf::from);
         let mut report = match replayed_case()? {
             Some((replayed, case)) if replayed == number => {
                 let mut report = replay_case(&commands, &options, &case, export.as_deref())?;
-                report.remarks.extend(export.map(|folder| real_check(&commands, &folder)));
+                report.remarks.extend(export.map(|folder| real_check_remark(&commands, &folder)));
                 report
             }
             None if export.is_some() => {
@@ -217,6 +221,7 @@ impl<'a> CrashTest<'a> {
             }
             _ => crash_test(&commands, &options)?,
         };
+
         report.subject = format!("the crash test at {}", self.place);
         for group in report.groups.iter_mut().chain(&mut report.known) {
             group.replay = replay_command(number, &group.case);
@@ -233,10 +238,10 @@ fn replayed_case() -> Result<Option<(usize, CrashCase)>, String> {
         let (number, case) = text.split_once(':')?;
         Some((number.parse().ok()?, serde_json::from_str(case).ok()?))
     };
-    let parsed = value.to_str().and_then(parse);
-    parsed
-        .map(Some)
-        .ok_or_else(|| format!("{REPLAY} is invalid; copy it from a failure, or unset it"))
+    match value.to_str().and_then(parse) {
+        Some(replayed) => Ok(Some(replayed)),
+        None => Err(format!("{REPLAY} is invalid; copy it from a failure, or unset it")),
+    }
 }
 
 fn replay_command(number: usize, case: &CrashCase) -> String {
@@ -247,12 +252,14 @@ fn replay_command(number: usize, case: &CrashCase) -> String {
 }
 
 /// The sentence with the command that executes the check in an exported folder.
-fn real_check(commands: &Commands, folder: &Path) -> String {
-    let path = |path: &Path| quoted(&path.to_string_lossy());
-    let (input, folder) = (path(&printed_path(folder)), path(folder));
-    let variables = commands.environment.iter().map(|it| format!("export {} && ", quoted(it)));
-    let (variables, check): (String, _) = (variables.collect(), commands.check.as_deref());
-    let check = check.expect("a crash test has a check");
+fn real_check_remark(commands: &Commands, folder: &Path) -> String {
+    let quoted_path = |path: &Path| quoted(&path.to_string_lossy());
+    let input = quoted_path(&printed_path(folder));
+    let folder = quoted_path(folder);
+
+    let export = |variable: &String| format!("export {} && ", quoted(variable));
+    let variables: String = commands.environment.iter().map(export).collect();
+    let check = commands.check.as_deref().expect("a crash test has a check");
     format!(
         "The state is in {folder}. To check it on the real kernel: (cd {folder} && \
          {variables}{check}) < {input}"

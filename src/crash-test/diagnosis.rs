@@ -3,7 +3,7 @@
 //! 1. *Which loss matters?* The losses are reduced until none can be left out.
 //! 2. *Since when?* The power failure is moved back, with the same loss, as long as the recovery
 //!    fails. The step before which it passes is the one that relies on the lost data.
-//! 3. *Is a sync missing?* Only if the failure goes when the disk adds that sync before that step.
+//! 3. *Is a sync missing?* Only if adding that sync before that step fixes the failure.
 //!
 //! ```text
 //!   steps       write 12.sst    write MANIFEST.new    sync it    rename it    print "ok 7"
@@ -28,6 +28,9 @@ use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
 /// doubles.
 const SINGLE_STEPS: usize = 8;
 
+/// The number of later steps among which a diagnosis looks for one that ends the failure.
+const LOOKAHEAD_STEPS: usize = 32;
+
 /// The cause of a failure.
 #[derive(Clone, Debug)]
 pub struct CrashDiagnosis {
@@ -45,23 +48,30 @@ impl CrashDiagnosis {
     /// Adds the places in the source at which the subject takes the steps of the explanation.
     #[must_use]
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
+        let steps = subject.steps();
+        let mut sentences = Vec::new();
         let mut stacks = Vec::new();
-        let sentence = |&index: &usize| {
-            let step = &subject.steps()[index];
-            let is_call = !step.is_acknowledgement();
-            let place = is_call.then(|| subject.place(index))??;
-            stacks.push(place.clone());
-            let is_twin =
-                |other: &usize| subject.steps()[*other].description() == step.description();
-            let which =
-                match self.steps.iter().filter(|other| **other != index).find(|it| is_twin(it)) {
-                    Some(twin) if *twin > index => "earlier ",
-                    Some(_) => "later ",
-                    None => "",
-                };
-            Some(format!("The {which}{} is in {place}.", step.description()))
-        };
-        self.finding.places = self.steps.iter().filter_map(sentence).collect();
+
+        for &index in &self.steps {
+            if steps[index].is_acknowledgement() {
+                continue;
+            }
+            let Some(place) = subject.place(index) else { continue };
+
+            // Tell apart two steps that have the same description.
+            let description = steps[index].description();
+            let is_alike =
+                |other: &usize| *other != index && steps[*other].description() == description;
+            let which = match self.steps.iter().copied().find(is_alike) {
+                Some(other) if other > index => "earlier ",
+                Some(_) => "later ",
+                None => "",
+            };
+            sentences.push(format!("The {which}{description} is in {place}."));
+            stacks.push(place);
+        }
+
+        self.finding.places = sentences;
         self.finding.likeness.stacks = stacks;
         self
     }
@@ -86,10 +96,11 @@ pub(crate) fn diagnose_command(
     keeps_apart: bool,
 ) -> Option<CrashDiagnosis> {
     let mut failure = earliest_failure(subject, point, losses, keeps_apart)?;
-    failure.spare_synced_bytes();
+    failure.narrow_to_unsynced_bytes();
     Some(failure.explain())
 }
 
+/// Tests a state, and returns the complaint if it fails.
 fn complaint(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Option<Complaint> {
     match subject.test(point, losses).verdict {
         StateVerdict::Failed(complaint) => Some(complaint),
@@ -97,14 +108,16 @@ fn complaint(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Opti
     }
 }
 
-/// The same losses in another view. Paths change from step to step, but calls and inodes do not.
+/// The same losses at another crash point. Paths change from step to step, but calls and inodes do
+/// not.
 fn translate(losses: &[Loss], from: &Unsynced, to: &Unsynced) -> Vec<Loss> {
     let translate = |loss: &Loss| {
         if let Some(change) = from.change_of(loss) {
-            return Some(to.changes.iter().find(|it| it.call == change.call)?.loss());
+            return Some(to.changes.iter().find(|other| other.call == change.call)?.loss());
         }
+
         let inode = from.file_of(loss)?.inode;
-        let file = to.files.iter().find(|it| it.inode == inode && it.loses(&loss.part))?;
+        let file = to.files.iter().find(|file| file.inode == inode && file.loses(&loss.part))?;
         Some(file.loss(loss.part.clone()))
     };
     losses.iter().filter_map(translate).collect()
@@ -112,33 +125,36 @@ fn translate(losses: &[Loss], from: &Unsynced, to: &Unsynced) -> Vec<Loss> {
 
 /// Whether a loss has no end within a block that the file system writes as a whole. Tearing a
 /// sector is up to the device.
-fn is_aligned(loss: &Loss, view: &Unsynced) -> bool {
-    let Some(file) = view.file_of(loss) else { return true };
-    let is_end = |offset: &u64| {
+fn is_aligned(loss: &Loss, unsynced: &Unsynced) -> bool {
+    let Some(file) = unsynced.file_of(loss) else { return true };
+    let is_allowed_bound = |offset: &u64| {
         !offset.is_multiple_of(SECTOR)
-            || view.boundary(file, *offset) == *offset
+            || unsynced.boundary(file, *offset) == *offset
             || file.lengths.contains(offset)
             || *offset >= file.len
     };
     match &loss.part {
-        LostPart::Tail(from) => is_end(from),
-        LostPart::Bytes(bytes) => is_end(&bytes.start) && is_end(&bytes.end),
+        LostPart::Tail(from) => is_allowed_bound(from),
+        LostPart::Bytes(bytes) => is_allowed_bound(&bytes.start) && is_allowed_bound(&bytes.end),
         LostPart::Change(_) => true,
     }
 }
 
 /// The file or the directory whose sync prevents a loss, and its path.
-fn sync_target(loss: &Loss, view: &Unsynced) -> Option<(SyncTarget, String)> {
-    let Some(change) = view.change_of(loss) else {
-        return Some((SyncTarget::File(view.file_of(loss)?.inode), loss.path.clone()));
+fn sync_target(loss: &Loss, unsynced: &Unsynced) -> Option<(SyncTarget, String)> {
+    let Some(change) = unsynced.change_of(loss) else {
+        return Some((SyncTarget::File(unsynced.file_of(loss)?.inode), loss.path.clone()));
     };
     let target = change.sync_target();
-    let path = if let SyncTarget::Directory(path) = &target { path } else { &loss.path }.clone();
+    let path = match &target {
+        SyncTarget::Directory(path) => path.clone(),
+        SyncTarget::File(_) => loss.path.clone(),
+    };
     Some((target, path))
 }
 
 /// The simplest failing state so far.
-struct Failing<'a> {
+struct FailingState<'a> {
     subject: &'a dyn Subject,
     point: CrashPoint,
     losses: Vec<Loss>,
@@ -147,23 +163,25 @@ struct Failing<'a> {
     keeps_apart: bool,
 }
 
-impl Failing<'_> {
+impl FailingState<'_> {
     fn explain(self) -> CrashDiagnosis {
         let steps = &self.subject.steps()[..self.point.steps];
-        let view = self.subject.unsynced(&self.point);
-        let missing = self.prove_missing_sync(&view);
-        let passes_again = self.losses.is_empty().then(|| self.passes_again()).flatten();
-        let mistake = self.mistake(&view, missing.is_some(), passes_again);
+        let unsynced = self.subject.unsynced(&self.point);
+        let missing = self.prove_missing_sync(&unsynced);
+        let passes_again = if self.losses.is_empty() { self.passes_again() } else { None };
+        let mistake = self.mistake(&unsynced, missing.is_some(), passes_again);
+
         let evidence = Evidence {
             name: self.subject.name(),
             mistake,
             steps,
-            view: &view,
+            unsynced: &unsynced,
             losses: &self.losses,
             missing,
             passes_again,
             is_kill: self.subject.is_only_killed(),
         };
+
         let finding = CrashFinding {
             mistake,
             signature: evidence.signature(),
@@ -173,29 +191,36 @@ impl Failing<'_> {
             conclusion: evidence.conclusion(),
             places: Vec::new(),
             steps: evidence.shown_steps(),
-            is_forbidden_on_ext4: self.is_forbidden_on_ext4(&view),
+            is_forbidden_on_ext4: self.is_forbidden_on_ext4(&unsynced),
             file_systems: FileSystem::ALL
                 .into_iter()
-                .filter(|it| !evidence.is_kill && self.fails_on(*it, &view))
+                .filter(|&file_system| !evidence.is_kill && self.fails_on(file_system, &unsynced))
                 .collect(),
         };
+
         let steps = evidence.named_steps();
         CrashDiagnosis { finding, point: self.point, losses: self.losses, steps }
     }
 
-    /// The kind of the mistake. A kind that blames the subject for more than the failure needs a
-    /// proof, and has a neutral counterpart.
-    fn mistake(&self, view: &Unsynced, lacks_sync: bool, cure: Option<&DiskStep>) -> Mistake {
+    /// Classifies the mistake. The more specific kinds need a proof; without one, a neutral kind is
+    /// chosen. `fixing_step` is the later step after which the subject passes again.
+    fn mistake(
+        &self,
+        unsynced: &Unsynced,
+        lacks_sync: bool,
+        fixing_step: Option<&DiskStep>,
+    ) -> Mistake {
         let steps = &self.subject.steps()[..self.point.steps];
         // A sync that has failed is not missing. After a failed write, one may be.
         let is_to_blame = |step: &DiskStep| {
             step.error.is_some() && (!lacks_sync || step.kind != DiskStepKind::Write)
         };
+
         match (steps.last(), steps.iter().position(is_to_blame)) {
             // The harmful step follows the error, and is taken without the error too.
             (Some(last), Some(failed)) => {
                 let mut usual = self.subject.steps_without_error().iter().skip(failed);
-                let is_usual = usual.any(|it| (&it.kind, &it.path) == (&last.kind, &last.path));
+                let is_usual = usual.any(|step| step.repeats(last));
                 if is_usual && last.error.is_none() {
                     Mistake::IgnoredError
                 } else {
@@ -203,18 +228,20 @@ impl Failing<'_> {
                 }
             }
             _ if lacks_sync => Mistake::MissingSync,
-            // A later step does the work. If another file was written before, that may have been
-            // it.
+            // The acknowledgement is early if a later step does the work. If another file was
+            // written before it, that write may have been the work.
             (Some(last), _) if last.is_acknowledgement() && self.losses.is_empty() => {
                 let write = acknowledged_write(steps).map(|index| &steps[index]);
-                if cure.is_some_and(|cure| write.is_none_or(|write| write.path == cure.path)) {
+                if fixing_step.is_some_and(|fixing_step| {
+                    write.is_none_or(|write| write.path == fixing_step.path)
+                }) {
                     Mistake::EarlyAcknowledgement
                 } else {
                     Mistake::NotRecovered
                 }
             }
             _ if self.losses.is_empty() => Mistake::NotAtomic,
-            (Some(last), _) if self.losses.iter().any(|it| last.is_hit_by(it, view)) => {
+            (Some(last), _) if self.losses.iter().any(|loss| last.is_hit_by(loss, unsynced)) => {
                 Mistake::TornWrite
             }
             _ => Mistake::Unexplained,
@@ -223,31 +250,42 @@ impl Failing<'_> {
 
     /// The sync with which the subject passes. A file that was renamed needs it before that: with a
     /// later one, the same code would fail as soon as the rename replaces something.
-    fn prove_missing_sync(&self, view: &Unsynced) -> Option<ProvedSync> {
-        let last = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty())?;
+    fn prove_missing_sync(&self, unsynced: &Unsynced) -> Option<ProvedSync> {
+        if self.losses.is_empty() {
+            return None;
+        }
+        let last = self.point.steps.checked_sub(1)?;
+
         let renames_lost_file = |step: &DiskStep| match &self.losses[..] {
-            [loss] if loss.back == 0 && view.file_of(loss).is_some() => {
+            [loss] if loss.back == 0 && unsynced.file_of(loss).is_some() => {
                 step.new_path.as_ref() == Some(&loss.path)
                     && step.kind == DiskStepKind::Change(ChangeKind::Rename)
             }
             _ => false,
         };
         let rename = self.subject.steps()[..=last].iter().rposition(renames_lost_file);
-        let earlier = rename.filter(|rename| *rename < last);
-        earlier.into_iter().chain([last]).find_map(|index| self.prove_sync_before(index, view))
+        if let Some(rename) = rename
+            && rename < last
+            && let Some(sync) = self.prove_sync_before(rename, unsynced)
+        {
+            return Some(sync);
+        }
+        self.prove_sync_before(last, unsynced)
     }
 
-    fn prove_sync_before(&self, index: usize, view: &Unsynced) -> Option<ProvedSync> {
+    /// Finds a sync that fixes the failure if the disk adds it before the step with this index.
+    fn prove_sync_before(&self, index: usize, unsynced: &Unsynced) -> Option<ProvedSync> {
         let before = self.subject.unsynced(&CrashPoint { steps: index, ..self.point.clone() });
         let step = &self.subject.steps()[index];
         let is_call = !step.is_acknowledgement();
         let after_call = step.call - u64::from(is_call);
-        let candidates = translate(&self.losses, view, &before);
+
+        let candidates = translate(&self.losses, unsynced, &before);
         let mut targets = candidates.iter().filter_map(|loss| sync_target(loss, &before));
         let (target, path) = targets.find(|(target, _)| {
             let added_sync = Some(AddedSync { after_call, target: target.clone() });
             let point = CrashPoint { added_sync, ..self.point.clone() };
-            let losses = translate(&self.losses, view, &self.subject.unsynced(&point));
+            let losses = translate(&self.losses, unsynced, &self.subject.unsynced(&point));
             match self.subject.test(&point, &losses).verdict {
                 StateVerdict::Passed => true,
                 StateVerdict::Unknown(_) => false,
@@ -268,59 +306,63 @@ impl Failing<'_> {
             let point = CrashPoint { steps: index + 1, ..self.point.clone() };
             self.subject.test(&point, &[]).verdict == StateVerdict::Passed
         };
-        later.take(4 * SINGLE_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
+        later.take(LOOKAHEAD_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
     }
 
     /// Whether the journal of ext4 forbids these losses: it would lose more with a lost change, or
     /// a later sync would have committed that change. It protects no data.
-    fn is_forbidden_on_ext4(&self, view: &Unsynced) -> bool {
+    fn is_forbidden_on_ext4(&self, unsynced: &Unsynced) -> bool {
         let file_system = FileSystem::Ext4;
-        let journaled = Unsynced { file_system, ..view.clone() };
+        let journaled = Unsynced { file_system, ..unsynced.clone() };
         let steps = &self.subject.steps()[..self.point.steps];
-        let last_sync = steps.iter().rfind(|it| {
-            matches!(it.kind, DiskStepKind::Sync | DiskStepKind::SyncDirectory)
-                && it.error.is_none()
+        let last_sync = steps.iter().rfind(|step| {
+            matches!(step.kind, DiskStepKind::Sync | DiskStepKind::SyncDirectory)
+                && step.error.is_none()
         });
+
         let is_committed = |loss: &Loss| {
+            let Some(change) = unsynced.change_of(loss) else { return false };
             let point = CrashPoint { file_system, ..self.point.clone() };
-            view.change_of(loss)
-                .zip(last_sync)
-                .is_some_and(|(change, sync)| change.call < sync.call)
+            last_sync.is_some_and(|sync| change.call < sync.call)
                 && self.subject.unsynced(&point).change_of(loss).is_none()
         };
-        journaled.effective(&self.losses) != view.effective(&self.losses)
+
+        journaled.effective(&self.losses) != unsynced.effective(&self.losses)
             || self.losses.iter().any(is_committed)
     }
 
     /// Whether the same things can be lost on a file system, with a failure. It may allow other
     /// shapes of them.
-    fn fails_on(&self, file_system: FileSystem, view: &Unsynced) -> bool {
+    fn fails_on(&self, file_system: FileSystem, unsynced: &Unsynced) -> bool {
         if file_system == self.point.file_system {
             return true;
         }
+
         let point = CrashPoint { file_system, ..self.point.clone() };
         let other = self.subject.unsynced(&point);
         // Inodes are reused at other times on another file system, but the paths are the same.
-        let losses = view.effective(&self.losses);
-        if self
-            .losses
-            .iter()
-            .any(|loss| other.change_of(loss).is_none() && other.file_of(loss).is_none())
-        {
+        let is_durable = |loss| other.change_of(loss).is_none() && other.file_of(loss).is_none();
+        if self.losses.iter().any(is_durable) {
             return false;
         }
+
+        let losses = unsynced.effective(&self.losses);
         let mut candidates = vec![losses.clone()];
+
+        // ext4 writes new blocks whole, so try its own shapes in place of a loss inside a block.
         let (aligned, unaligned): (Vec<_>, Vec<_>) =
             losses.into_iter().partition(|loss| is_aligned(loss, &other));
         if !unaligned.is_empty() && file_system == FileSystem::Ext4 {
             let files: Vec<_> = unaligned.iter().filter_map(|loss| other.file_of(loss)).collect();
-            let is_same_file = |loss| other.file_of(loss).is_some_and(|it| files.contains(&it));
-            let all =
-                StateSequence::new(&other, &self.subject.steps()[..point.steps], false).first();
+            let is_same_file = |loss| other.file_of(loss).is_some_and(|file| files.contains(&file));
+            let steps = &self.subject.steps()[..point.steps];
+            let tears_sectors = false;
+            let states = StateSequence::new(&other, steps, tears_sectors).first();
             let same =
-                all.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
+                states.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
             candidates = same.map(|shape| [&aligned[..], shape].concat()).collect();
         }
+
         candidates.iter().any(|losses| complaint(self.subject, &point, losses).is_some())
     }
 }

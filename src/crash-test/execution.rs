@@ -1,4 +1,4 @@
-//! One execution of a command: the order for it, and all that it leaves.
+//! One execution of a command: its parameters and its results.
 
 #![cfg_attr(
     not(all(feature = "programs", target_os = "linux")),
@@ -15,15 +15,16 @@ use elara_simulation::world::disk::SimulatedDisk;
 use crate::Commands;
 use crate::step::{DiskStep, InjectedErrorKind};
 
-/// The virtual time in which the set-up and the run must end, and that for a check.
+/// The virtual time in which the set-up and the run must end.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3600);
+/// The virtual time in which a check must end.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// The number of the last lines of a command that a report shows, and their length.
 const LINES_MAX: usize = 8;
-const LINE_MAX: usize = 200;
+const LINE_LENGTH_MAX: usize = 200;
 
-/// One execution of a command.
+/// The parameters of one execution of a command.
 #[derive(Clone, Copy)]
 pub(crate) struct CommandRun<'a> {
     pub commands: &'a Commands,
@@ -41,9 +42,17 @@ pub(crate) struct CommandRun<'a> {
 impl<'a> CommandRun<'a> {
     /// A run without input, of which nothing is recorded.
     pub fn new(commands: &'a Commands, command: &'a str, start: Instant) -> Self {
-        let (input, time_max, failing, stop) = (&[], RUN_TIME_MAX, None, &|| false);
-        let (is_recorded, acknowledges) = (false, false);
-        Self { commands, command, input, start, time_max, is_recorded, acknowledges, failing, stop }
+        Self {
+            commands,
+            command,
+            input: &[],
+            start,
+            time_max: RUN_TIME_MAX,
+            is_recorded: false,
+            acknowledges: false,
+            failing: None,
+            stop: &|| false,
+        }
     }
 
     /// The run of the check.
@@ -71,7 +80,7 @@ pub(crate) enum End {
     HostError(String),
 }
 
-/// All that an execution leaves.
+/// The results of an execution.
 pub(crate) struct Execution {
     pub end: End,
     pub ended: Instant,
@@ -122,7 +131,7 @@ impl Execution {
     pub fn last_lines(&self) -> Vec<String> {
         let lines: Vec<_> = self.tail.lines().filter(|line| !line.trim().is_empty()).collect();
         let last = &lines[lines.len().saturating_sub(LINES_MAX)..];
-        last.iter().map(|line| printable_line(line, LINE_MAX)).collect()
+        last.iter().map(|line| printable_line(line, LINE_LENGTH_MAX)).collect()
     }
 
     /// An error unless it has succeeded. `role` is "setup" or "run".
@@ -132,6 +141,7 @@ impl Execution {
             End::HostError(error) => return Err(error.clone()),
             End::Failed(reason) | End::Aborted(reason) => reason,
         };
+
         let lines: String = self.last_lines().iter().flat_map(|line| ["\n  | ", line]).collect();
         Err(format!(
             "the {role} command must succeed when power does not fail, but {reason}{lines}"

@@ -46,18 +46,19 @@ impl Exported {
     /// One clause for each difference, for the person who will use the folder.
     #[must_use]
     pub fn notices(&self) -> Vec<String> {
-        let outside =
-            self.outside.iter().map(|it| (it, "has the changes outside the working directory"));
-        let linked = self
-            .linked
-            .iter()
-            .map(|it| (it, "is too large to copy, so it is a link to the original"));
-        let omitted = self
-            .omitted
-            .iter()
-            .map(|it| (it, "is left out: it is a FIFO or a socket, or cannot be read"));
-        let all = outside.chain(linked).chain(omitted);
-        all.map(|(path, what)| format!("{} {what}", path.display())).collect()
+        let notice = |path: &Path, what| format!("{} {what}", path.display());
+
+        let mut notices = Vec::new();
+        if let Some(path) = &self.outside {
+            notices.push(notice(path, "has the changes outside the working directory"));
+        }
+        for path in &self.linked {
+            notices.push(notice(path, "is too large to copy, so it is a link to the original"));
+        }
+        for path in &self.omitted {
+            notices.push(notice(path, "is left out: it is a FIFO or a socket, or cannot be read"));
+        }
+        notices
     }
 }
 
@@ -66,7 +67,8 @@ impl Exported {
 /// # Errors
 /// If it exists, and is not an empty directory.
 pub fn check_destination(to: &Path) -> io::Result<()> {
-    match fs::read_dir(to).map(|mut entries| entries.next().is_none()) {
+    let is_empty = fs::read_dir(to).map(|mut entries| entries.next().is_none());
+    match is_empty {
         Ok(false) => Err(io::Error::other("it is not empty; remove it, or name a new folder")),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
@@ -89,6 +91,7 @@ pub fn export(disk: &mut dyn DiskDriver, folder: Option<&Path>, to: &Path) -> io
     check_destination(to)?;
     let folder = folder.map(Path::canonicalize).transpose()?;
     fs::create_dir_all(to)?;
+
     let mut effects = Effects::default();
     let mut disk = Disk::new(disk, &mut effects);
     let mut writer = Writer {
@@ -99,8 +102,10 @@ pub fn export(disk: &mut dyn DiskDriver, folder: Option<&Path>, to: &Path) -> io
         untouched: Vec::new(),
         exported: Exported::default(),
     };
-    writer.entries("", folder.as_deref(), to)?;
+
+    writer.write_directory("", folder.as_deref(), to)?;
     real::copy(writer.untouched, &to.canonicalize()?, &mut writer.exported)?;
+
     // A directory may forbid writing, so it gets its attributes after all its entries.
     for (path, attributes) in writer.directories {
         unix::set_attributes(&File::open(path)?, &attributes)?;
@@ -122,22 +127,34 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Fills the empty directory `to` from one of the disk, and from the real one that shows
-    /// through that.
-    fn entries(&mut self, directory: &str, real: Option<&Path>, to: &Path) -> io::Result<()> {
-        let (mut taken, mut has_outside) = (BTreeSet::new(), false);
+    /// Fills the empty directory `to` from a directory of the simulated disk, and from the `real`
+    /// directory that it overlays.
+    fn write_directory(
+        &mut self,
+        directory: &str,
+        real: Option<&Path>,
+        to: &Path,
+    ) -> io::Result<()> {
+        let mut taken = BTreeSet::new();
+        let mut has_outside = false;
+
         for name in self.disk.names(directory).map_err(io::Error::other)? {
             let path = join(directory, &name);
             let metadata = self.disk.metadata(DiskTarget::Path(&path)).map_err(io::Error::other)?;
             let attributes = Attributes::decode(&metadata.attributes);
+
+            // Only the files of programs have attributes, and their names are escaped.
             let bytes =
                 if attributes.is_some() { unescape(&name) } else { Some(name.into_bytes()) };
-            has_outside |= bytes.is_none() && path == OUTSIDE;
-            if let Some(name) = bytes.map(|bytes| single_name(&bytes)) {
-                self.entry(&path, &metadata, attributes, &to.join(&name))?;
-                taken.insert(name);
-            }
+            let Some(bytes) = bytes else {
+                has_outside |= path == OUTSIDE;
+                continue;
+            };
+            let name = single_name(&bytes);
+            self.write_entry(&path, &metadata, attributes, &to.join(&name))?;
+            taken.insert(name);
         }
+
         for path in real.map(real::entries).unwrap_or_default() {
             let name = PathBuf::from(path.file_name().expect("an entry has a name"));
             let is_hidden = self.whiteouts.contains(&whiteout(path.as_os_str().as_encoded_bytes()));
@@ -145,18 +162,19 @@ impl Writer<'_> {
                 self.untouched.push((path, to.join(name)));
             }
         }
+
         if has_outside {
-            let names = (0..).map(|count| PathBuf::from("_".repeat(count) + OUTSIDE_FOLDER));
-            let to =
-                to.join(names.into_iter().find(|it| !taken.contains(it)).expect("one is free"));
+            let mut names = (0..).map(|count| PathBuf::from("_".repeat(count) + OUTSIDE_FOLDER));
+            let to = to.join(names.find(|name| !taken.contains(name)).expect("one is free"));
             fs::create_dir(&to)?;
-            self.entries(OUTSIDE, None, &to)?;
+            self.write_directory(OUTSIDE, None, &to)?;
             self.exported.outside = Some(to);
         }
         Ok(())
     }
 
-    fn entry(
+    /// Writes one directory, link or file of the simulated disk to the path `to`.
+    fn write_entry(
         &mut self,
         path: &str,
         metadata: &DiskMetadata,
@@ -166,25 +184,37 @@ impl Writer<'_> {
         if metadata.is_directory {
             fs::create_dir(to)?;
             let is_inside = !Path::new(path).starts_with(OUTSIDE);
-            let origin =
-                attributes.as_ref().map(|it| &it.origin).filter(|it| is_inside && !it.is_empty());
-            self.entries(path, origin.map(|it| unix::path(it)).as_deref(), to)?;
-            self.directories.extend(attributes.map(|attributes| (to.to_owned(), attributes)));
+            let real = match &attributes {
+                Some(Attributes { origin, .. }) if is_inside && !origin.is_empty() => {
+                    Some(unix::path(origin))
+                }
+                _ => None,
+            };
+            self.write_directory(path, real.as_deref(), to)?;
+
+            if let Some(attributes) = attributes {
+                self.directories.push((to.to_owned(), attributes));
+            }
             return Ok(());
         }
+
         match &attributes {
-            Some(it) if it.kind() == SYMBOLIC_LINK => {
-                return unix::link(&unix::path(&it.target), to);
+            Some(attributes) if attributes.kind() == SYMBOLIC_LINK => {
+                return unix::link(&unix::path(&attributes.target), to);
             }
-            Some(it) if it.kind() != REGULAR_FILE => self.exported.omitted.push(to.to_owned()),
+            Some(attributes) if attributes.kind() != REGULAR_FILE => {
+                self.exported.omitted.push(to.to_owned());
+            }
             _ if self.files.contains_key(&metadata.inode) => {
                 fs::hard_link(&self.files[&metadata.inode], to)?;
             }
             _ => {
                 let mut file = File::create_new(to)?;
                 file.set_len(metadata.len)?;
-                self.content(path, &mut file)?;
-                attributes.map_or(Ok(()), |it| unix::set_attributes(&file, &it))?;
+                self.write_content(path, &mut file)?;
+                if let Some(attributes) = &attributes {
+                    unix::set_attributes(&file, attributes)?;
+                }
                 self.files.insert(metadata.inode, to.to_owned());
             }
         }
@@ -192,9 +222,10 @@ impl Writer<'_> {
     }
 
     /// Writes the bytes of a file that are not in holes.
-    fn content(&mut self, path: &str, to: &mut File) -> io::Result<()> {
+    fn write_content(&mut self, path: &str, to: &mut File) -> io::Result<()> {
         let failed = |error| io::Error::other(format!("{path} on the simulated disk: {error}"));
         let file = self.disk.open(path, OpenMode::Existing).map_err(failed)?;
+
         let mut offset = 0;
         while let Some(run) = self.disk.next_data(file, offset) {
             offset = run.end.min(run.start + CHUNK);
@@ -203,13 +234,14 @@ impl Writer<'_> {
             to.seek(SeekFrom::Start(run.start))?;
             to.write_all(&bytes)?;
         }
+
         self.disk.close(file);
         Ok(())
     }
 }
 
-/// The name itself. But if this system would take it for more than an entry of a directory, such as
-/// `..`, it is escaped.
+/// A name as a single path component. It is escaped if this system would give it a special meaning,
+/// as with `..`.
 fn single_name(name: &[u8]) -> PathBuf {
     let path = unix::path(name);
     let is_plain =

@@ -9,8 +9,8 @@ use crate::subject::Complaint;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mistake {
-    /// A file or a directory was not synced before a step that relies on it. With the sync, the
-    /// failure is gone.
+    /// A file or a directory was not synced before a step that relies on it. Adding the sync fixes
+    /// the failure.
     MissingSync,
     /// One write has survived in part. No sync can prevent that.
     TornWrite,
@@ -27,7 +27,7 @@ pub enum Mistake {
     /// Nothing was lost, and several nodes have taken part, so the disk of none of them explains
     /// it. Only scenarios have it.
     NoLoss,
-    /// Something was lost, but no single sync makes the failure go.
+    /// Something was lost, but no single sync fixes the failure.
     Unexplained,
 }
 
@@ -75,7 +75,7 @@ pub struct CrashFinding {
     pub likeness: Likeness,
     /// The steps that matter, and what the power failure has left: one sentence each.
     pub explanation: Vec<String>,
-    /// The objection to that state.
+    /// The reason why the check rejects that state.
     pub complaint: Complaint,
     /// "Missing fsync of ...", or the rule that was broken.
     pub conclusion: String,
@@ -109,23 +109,30 @@ impl CrashFinding {
     /// with the same complaint count as that.
     #[must_use]
     pub fn is_same_mistake(&self, other: &Self) -> bool {
-        let (own, its) = (&self.likeness, &other.likeness);
-        let is_same_code = if own.stacks.is_empty() || its.stacks.is_empty() {
-            own.file.is_some() && own.symptom == its.symptom
+        if self.signature == other.signature {
+            return true;
+        }
+
+        let ours = &self.likeness;
+        let theirs = &other.likeness;
+        let is_same_code = if ours.stacks.is_empty() || theirs.stacks.is_empty() {
+            ours.file.is_some() && ours.symptom == theirs.symptom
         } else {
-            own.stacks == its.stacks
+            ours.stacks == theirs.stacks
         };
-        self.signature == other.signature
-            || (self.mistake, &own.shape) == (other.mistake, &its.shape) && is_same_code
+        self.mistake == other.mistake && ours.shape == theirs.shape && is_same_code
     }
 
     /// All of it as sentences, with or without the complaint.
     #[must_use]
     pub fn lines(&self, has_complaint: bool) -> Vec<String> {
         let mut lines = self.explanation.clone();
-        lines.extend(has_complaint.then(|| self.complaint.message.clone()));
+        if has_complaint {
+            lines.push(self.complaint.message.clone());
+        }
         lines.push(self.conclusion.clone());
         lines.extend(self.places.iter().cloned());
+
         let place = match self.file_systems[..] {
             [] => return lines,
             [FileSystem::Posix] if self.is_forbidden_on_ext4 => {

@@ -66,22 +66,26 @@ pub(crate) fn execute(
         tail: Vec::new(),
         file_in_memory: None,
     };
+
     let (end, host_error) = catch_host_error(|| machine.run_to_end());
     let end = host_error.map_or(end, End::HostError);
+
+    // The end is the last step.
     let clause = if end == End::Succeeded { "exited with code 0" } else { "ended" };
     machine.disk.begin_step(machine.effects.now);
     // A command that fails may be in the middle of a line.
     let whole_lines = machine.marks.last().map_or(0, |mark| mark.printed);
     let printed = if end == End::Succeeded { machine.printed.len() } else { whole_lines };
     machine.acknowledge(clause.to_owned(), printed);
+
     let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
     let tail = String::from_utf8_lossy(&tail).into_owned();
-    let (log, ended) = (disk.log.unwrap_or_default(), effects.now);
+    let log = disk.log.unwrap_or_default();
     let mut possible_errors = disk.injector.possible;
     possible_errors.sort_unstable();
     Execution {
         end,
-        ended,
+        ended: effects.now,
         bytes: disk.bytes,
         disk: disk.disk,
         log,
@@ -95,13 +99,21 @@ pub(crate) fn execute(
     }
 }
 
+/// A sync that is running in the background.
+struct RunningSync {
+    end: Instant,
+    ticket: DiskTicket,
+    file: Option<DiskFile>,
+}
+
+/// A machine without a network, which runs one command.
 struct LoneMachine<'a> {
     run: &'a CommandRun<'a>,
     disk: Recorder,
     random: Stream,
     effects: Effects,
     /// The running background syncs, in the order in which they end.
-    syncs: VecDeque<(Instant, DiskTicket, Option<DiskFile>)>,
+    syncs: VecDeque<RunningSync>,
     steps: Vec<DiskStep>,
     marks: Vec<StepMark>,
     printed: Vec<u8>,
@@ -124,9 +136,12 @@ impl LoneMachine<'_> {
             Err(StartError::Disk(error)) => unreachable!("the disk has no fault yet: {error}"),
             Err(StartError::Program(reason)) => return End::Aborted(reason),
         };
+
         kernel.write_input(input);
         kernel.close_input();
-        let (mut last_words, mut sdk) = (LastWords::default(), SdkReader::default());
+
+        let mut last_words = LastWords::default();
+        let mut sdk = SdkReader::default();
         loop {
             let KernelStep { output, errors, assertions, next_after, end, refused, .. } =
                 self.with_machine(|machine| kernel.step(machine));
@@ -136,6 +151,7 @@ impl LoneMachine<'_> {
                     return End::Failed(format!("it failed the assertion {}", incident.text));
                 }
             }
+
             let now = self.effects.now;
             last_words.add(
                 LinearClock::default().local(now),
@@ -150,26 +166,32 @@ impl LoneMachine<'_> {
                     End::Failed(last_words.explain(&end.to_string()))
                 };
             }
+
+            // Advance to the kernel's next step or the end of a sync, whichever comes first.
             let wake = next_after.map(|after| now + after);
-            let Some(next) = wake.into_iter().chain(self.syncs.front().map(|sync| sync.0)).min()
-            else {
+            let sync_end = self.syncs.front().map(|sync| sync.end);
+            let Some(next) = wake.into_iter().chain(sync_end).min() else {
                 return End::Failed(last_words.explain("it waits or spins for ever"));
             };
+
             if next.since(start) > time_max {
                 let time = format_duration(time_max);
                 return End::Failed(format!("it did not end within {time} of virtual time"));
             }
-            if let Some(excess) = self.excess().or_else(|| stop().then(|| "it was stopped".into()))
-            {
-                return End::Aborted(excess);
+            if let Some(reason) = self.exceeded_limit() {
+                return End::Aborted(reason);
             }
+            if stop() {
+                return End::Aborted("it was stopped".into());
+            }
+
             self.effects.now = next.max(now + Duration::from_nanos(1));
             self.finish_syncs(&mut kernel);
         }
     }
 
     /// A clause about the limit that the command has exceeded, if any.
-    fn excess(&self) -> Option<String> {
+    fn exceeded_limit(&self) -> Option<String> {
         if self.disk.bytes + self.printed.len() as u64 > BYTES_MAX {
             return Some(format!("it wrote more than {} GiB", BYTES_MAX >> 30));
         }
@@ -184,17 +206,20 @@ impl LoneMachine<'_> {
         let clock = LinearClock::default();
         let result =
             work(&mut Machine::alone(&clock, &mut self.random, &mut self.disk, &mut self.effects));
+
         for (_, effect) in std::mem::take(&mut self.effects.list) {
             match effect {
                 Effect::Disk { action, error, file, .. } => {
-                    if let Some(step) = file.get().and_then(|it| self.step_of(action, error, it)) {
+                    if let Some(file) = file.get()
+                        && let Some(step) = self.step_of(action, error, file)
+                    {
                         // The attributes that follow a call belong to it.
                         let calls = self.log().partition_point(|call| call.number <= step.call);
                         self.add_step(step, calls);
                     }
                 }
                 Effect::Background(ticket, end, file) => {
-                    self.syncs.push_back((end, ticket, file.get().cloned()));
+                    self.syncs.push_back(RunningSync { end, ticket, file: file.get().cloned() });
                 }
                 _ => {}
             }
@@ -202,14 +227,16 @@ impl LoneMachine<'_> {
         result
     }
 
+    /// Hands the kernel the results of the background syncs that have ended.
     fn finish_syncs(&mut self, kernel: &mut Kernel) {
         let now = self.effects.now;
-        while self.syncs.front().is_some_and(|sync| sync.0 <= now) {
-            let (_, ticket, file) = self.syncs.pop_front().expect("it has a front");
+        while self.syncs.front().is_some_and(|sync| sync.end <= now) {
+            let RunningSync { ticket, file, .. } = self.syncs.pop_front().expect("it has a front");
             let result = self.disk.take_sync_result(now, ticket);
             kernel.on_synced(ticket, result);
-            if let Some(step) =
-                file.and_then(|it| self.step_of(DiskAction::Sync, result.err(), &it))
+
+            if let Some(file) = file
+                && let Some(step) = self.step_of(DiskAction::Sync, result.err(), &file)
             {
                 self.add_step(step, self.log().len());
             }
@@ -223,13 +250,13 @@ impl LoneMachine<'_> {
         error: Option<DiskError>,
         file: &DiskFile,
     ) -> Option<DiskStep> {
-        let Some(hit) = error.and_then(|_| self.disk.injector.hits.get(&file.effect.call)) else {
-            return DiskStep::of_operation(action, error, file);
-        };
-        Some(DiskStep {
-            short_at: hit.short_at,
-            ..DiskStep::of_call(hit.kind.clone(), error, file)
-        })
+        if error.is_some()
+            && let Some(failure) = self.disk.injector.failures.get(&file.effect.call)
+        {
+            let step = DiskStep::of_call(failure.kind.clone(), error, file);
+            return Some(DiskStep { short_at: failure.short_at, ..step });
+        }
+        DiskStep::of_operation(action, error, file)
     }
 
     fn log(&self) -> &[LoggedCall] {
@@ -248,37 +275,42 @@ impl LoneMachine<'_> {
     fn add_output(&mut self, output: &[u8], errors: &[u8]) {
         self.tail.extend(errors.iter().chain(output));
         self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
+
         if !self.run.acknowledges {
             return;
         }
+
         // The greeting of the Antithesis SDK acknowledges nothing. Its second line break may come
         // in a step of its own.
         if output.starts_with(GREETING.as_bytes()) || (self.is_greeting && output == b"\n") {
             self.is_greeting = !output.ends_with(b"\n\n") && output != b"\n";
             return;
         }
+
         self.printed.extend(output);
-        let Some(rest) = output.iter().rev().position(|&byte| byte == b'\n') else { return };
-        let end = self.printed.len() - rest;
+        let Some(unfinished) = output.iter().rev().position(|&byte| byte == b'\n') else { return };
+        let end = self.printed.len() - unfinished;
         let new = &self.printed[self.marks.last().map_or(0, |mark| mark.printed)..end];
         let line = String::from_utf8_lossy(new);
         let line = line.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
         self.acknowledge(format!("printed `{}`", printable_line(line, SHOWN_MAX)), end);
     }
 
-    /// Of the acknowledgements between two disk operations, the first and the last are steps, and
-    /// any after which time passes.
+    /// Adds an acknowledgement as a step. Of those between two disk operations, only the first, the
+    /// last, and any before a pause remain steps.
     fn acknowledge(&mut self, clause: String, printed: usize) {
-        let is_output = |step: &DiskStep| step.is_acknowledgement();
-        let is_third = self.steps.last_chunk::<2>().is_some_and(|last| last.iter().all(is_output));
-        let previous = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
-        if is_third
-            && self.effects.now.since(previous) < PAUSE_MIN
-            && self.marks.last().is_some_and(|mark| mark.printed < printed)
-        {
+        let previous_at = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
+        let last_two = self.steps.last_chunk::<2>();
+        let is_third = last_two.is_some_and(|steps| steps.iter().all(DiskStep::is_acknowledgement));
+
+        let replaces_previous = is_third
+            && self.effects.now.since(previous_at) < PAUSE_MIN
+            && self.marks.last().is_some_and(|mark| mark.printed < printed);
+        if replaces_previous {
             self.steps.pop();
             self.marks.pop();
         }
+
         self.steps.push(DiskStep::acknowledgement(clause, self.disk.calls()));
         self.marks.push(StepMark { calls: self.log().len(), printed });
     }

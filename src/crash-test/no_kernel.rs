@@ -1,4 +1,4 @@
-//! The module `kernel` where elara cannot trace a program.
+//! Replaces the module `kernel` on platforms where elara cannot trace a program.
 
 use std::path::PathBuf;
 

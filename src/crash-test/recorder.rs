@@ -18,9 +18,12 @@ use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::fault::DiskFault;
 
 use crate::execution::{FailingCall, LoggedCall};
-use crate::recorder::injector::{Hit, Injector, Space};
+use crate::recorder::injector::{InjectedFailure, Injector, SpaceNeeded};
 
-/// A disk, and the log of all that was done to it.
+/// The ID of the disk fault that makes a call fail.
+const FAULT_ID: u32 = 0;
+
+/// A disk, and the log of its calls.
 pub(crate) struct Recorder {
     pub disk: SimulatedDisk,
     /// `None` if nothing is recorded.
@@ -28,7 +31,7 @@ pub(crate) struct Recorder {
     /// The number of bytes in the logged writes.
     pub bytes: u64,
     pub injector: Injector,
-    /// The background sync that fails with a full disk.
+    /// The background sync that fails with `ENOSPC`.
     full_ticket: Option<DiskTicket>,
     now: Instant,
 }
@@ -60,19 +63,19 @@ impl Recorder {
     pub fn take_sync_result(&mut self, now: Instant, ticket: DiskTicket) -> DiskResult {
         self.now = now;
         let result = self.call(move |disk| disk.take_sync_result(ticket));
-        result
-            .map_err(|error| if self.full_ticket == Some(ticket) { DiskError::Full } else { error })
+        let is_full = self.full_ticket == Some(ticket);
+        result.map_err(|error| if is_full { DiskError::Full } else { error })
     }
 
     /// Makes a call, and logs it.
     fn call<T>(&mut self, call: impl Fn(&mut SimulatedDisk) -> T + Send + Sync + 'static) -> T {
         let result = call(&mut self.disk);
-        self.push(move |disk| drop(call(disk)));
+        self.add_to_log(move |disk| drop(call(disk)));
         result
     }
 
     /// Makes a call about an inode, and logs it.
-    fn call_on(
+    fn call_on_inode(
         &mut self,
         target: DiskTarget<'_>,
         call: impl Fn(&mut SimulatedDisk, DiskTarget<'_>) -> DiskResult + Send + Sync + 'static,
@@ -94,42 +97,59 @@ impl Recorder {
     ) -> TimedResult<T> {
         let timed = call(&mut self.disk);
         self.now = now + timed.took;
-        self.push(move |disk| drop(call(disk)));
+        self.add_to_log(move |disk| drop(call(disk)));
         timed
     }
 
-    fn push(&mut self, repeat: impl Fn(&mut SimulatedDisk) + Send + Sync + 'static) {
-        if let Some(log) = &mut self.log {
-            let (ended, number) = (self.now, self.disk.last_effect().call);
-            assert!(log.last().is_none_or(|last| last.number <= number), "calls are in order");
-            log.push(LoggedCall { repeat: Box::new(repeat), ended, number, bytes: self.bytes });
-        }
+    fn add_to_log(&mut self, repeat: impl Fn(&mut SimulatedDisk) + Send + Sync + 'static) {
+        let Some(log) = &mut self.log else { return };
+        let number = self.disk.last_effect().call;
+        assert!(log.last().is_none_or(|last| last.number <= number), "calls are in order");
+        log.push(LoggedCall {
+            repeat: Box::new(repeat),
+            ended: self.now,
+            number,
+            bytes: self.bytes,
+        });
     }
 
     /// Makes a call. If it is to fail, the disk has a fault for that call alone.
-    fn fallible<T>(&mut self, now: Instant, fails: bool, call: impl FnOnce(&mut Self) -> T) -> T {
+    fn with_fault_if<T>(
+        &mut self,
+        now: Instant,
+        fails: bool,
+        call: impl FnOnce(&mut Self) -> T,
+    ) -> T {
         if !fails {
             return call(self);
         }
+
         let always = Some(Probability::ALWAYS);
         let fault = DiskFault { write_error: always, sync_failure: always, ..DiskFault::default() };
-        self.call(move |disk| disk.begin_fault(0, 0, fault, Instant::MAX));
+        self.call(move |disk| disk.begin_fault(FAULT_ID, 0, fault, Instant::MAX));
         self.begin_step(now);
+
         let result = call(self);
-        self.call(|disk| disk.end_fault(0));
+        self.call(|disk| disk.end_fault(FAULT_ID));
         self.begin_step(self.now);
+
         result
     }
 
-    fn fallible_timed<T>(
+    /// Makes a call that takes time. With a `failure`, it fails with that error.
+    fn timed_with_failure<T>(
         &mut self,
         now: Instant,
-        hit: Option<Hit>,
+        failure: Option<InjectedFailure>,
         call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
     ) -> TimedResult<T> {
-        let timed = self.fallible(now, hit.is_some(), |recorder| recorder.timed(now, call));
-        assert!(hit.is_none() || timed.result.is_err(), "the fault fails every call");
-        TimedResult { result: hit.map_or(timed.result, |hit| Err(hit.error)), took: timed.took }
+        let timed =
+            self.with_fault_if(now, failure.is_some(), |recorder| recorder.timed(now, call));
+        assert!(failure.is_none() || timed.result.is_err(), "the fault fails every call");
+        TimedResult {
+            result: failure.map_or(timed.result, |failure| Err(failure.error)),
+            took: timed.took,
+        }
     }
 
     /// Changes a name or a length.
@@ -137,25 +157,27 @@ impl Recorder {
         &mut self,
         now: Instant,
         kind: ChangeKind,
-        needs: Space,
+        needs: SpaceNeeded,
         call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
     ) -> TimedResult<T> {
-        let hit = self.injector.change(self.calls() + 1, kind, needs);
-        self.fallible_timed(now, hit, call)
+        let failure = self.injector.change(self.calls() + 1, kind, needs);
+        self.timed_with_failure(now, failure, call)
     }
 
-    fn background(
+    /// Starts a background sync, and returns its ticket and the time at which it ends.
+    fn start_background_sync(
         &mut self,
         now: Instant,
         file: FileId,
         call: impl Fn(&mut SimulatedDisk) -> (DiskTicket, Instant) + Send + Sync + 'static,
     ) -> (DiskTicket, Instant) {
-        let hit = self.injector.sync(self.calls() + 1, Some(file));
-        let started = self.fallible(now, hit.is_some(), |recorder| recorder.call(call));
-        if hit.is_some_and(|hit| hit.error == DiskError::Full) {
-            self.full_ticket = Some(started.0);
+        let failure = self.injector.sync(self.calls() + 1, Some(file));
+        let (ticket, end) =
+            self.with_fault_if(now, failure.is_some(), |recorder| recorder.call(call));
+        if failure.is_some_and(|failure| failure.error == DiskError::Full) {
+            self.full_ticket = Some(ticket);
         }
-        started
+        (ticket, end)
     }
 
     fn length(&self, file: FileId) -> u64 {
@@ -168,7 +190,7 @@ impl DiskDriver for Recorder {
         let path = path.to_owned();
         let open = move |disk: &mut SimulatedDisk| disk.open(now, &path, mode);
         if mode == OpenMode::New {
-            self.change(now, ChangeKind::Create, Space::Name, open)
+            self.change(now, ChangeKind::Create, SpaceNeeded::Name, open)
         } else {
             self.timed(now, open)
         }
@@ -199,18 +221,27 @@ impl DiskDriver for Recorder {
     ) -> TimedResult<usize> {
         let timed = self.disk.read(now, file, offset, buffer);
         // Bytes take no time on this disk, so a read of none has the same effect on it.
-        self.push(move |disk| _ = disk.read(now, file, offset, &mut []));
+        self.add_to_log(move |disk| _ = disk.read(now, file, offset, &mut []));
         timed
     }
 
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
         let end = offset + bytes.len() as u64;
-        let hit = self.injector.write(self.calls() + 1, file, offset..end, self.length(file));
-        let count = hit.as_ref().map_or(end, |hit| hit.short_at.unwrap_or(offset)) - offset;
+        let failure = self.injector.write(self.calls() + 1, file, offset..end, self.length(file));
+
+        // A write that fails stores nothing, and a short write only its first bytes.
+        let written_end =
+            failure.as_ref().map_or(end, |failure| failure.short_at.unwrap_or(offset));
+        let count = written_end - offset;
         self.bytes += count;
         let bytes = bytes[..count as usize].to_vec();
+
         let timed = self.timed(now, move |disk| disk.write(now, file, offset, &bytes));
-        TimedResult { result: hit.map_or(timed.result, |hit| Err(hit.error)), took: timed.took }
+
+        TimedResult {
+            result: failure.map_or(timed.result, |failure| Err(failure.error)),
+            took: timed.took,
+        }
     }
 
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
@@ -220,17 +251,17 @@ impl DiskDriver for Recorder {
     }
 
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
-        let needs = if len > self.length(file) { Space::Data } else { Space::None };
+        let needs = if len > self.length(file) { SpaceNeeded::Data } else { SpaceNeeded::None };
         self.change(now, ChangeKind::Resize, needs, move |disk| disk.set_len(now, file, len))
     }
 
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
-        let hit = self.injector.sync(self.calls() + 1, Some(file));
-        self.fallible_timed(now, hit, move |disk| disk.sync(now, file))
+        let failure = self.injector.sync(self.calls() + 1, Some(file));
+        self.timed_with_failure(now, failure, move |disk| disk.sync(now, file))
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
-        self.background(now, file, move |disk| disk.start_sync(now, file))
+        self.start_background_sync(now, file, move |disk| disk.start_sync(now, file))
     }
 
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
@@ -239,7 +270,7 @@ impl DiskDriver for Recorder {
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.change(now, ChangeKind::MakeDirectory, Space::Data, move |disk| {
+        self.change(now, ChangeKind::MakeDirectory, SpaceNeeded::Data, move |disk| {
             disk.create_directory(now, &path)
         })
     }
@@ -251,20 +282,21 @@ impl DiskDriver for Recorder {
 
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        let hit = self.injector.sync(self.calls() + 1, None);
-        self.fallible_timed(now, hit, move |disk| disk.sync_directory(now, &path))
+        let failure = self.injector.sync(self.calls() + 1, None);
+        self.timed_with_failure(now, failure, move |disk| disk.sync_directory(now, &path))
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
         let replaces = self.disk.metadata(DiskTarget::Path(to)).is_ok();
-        let needs = if replaces { Space::None } else { Space::Name };
-        let (from, to) = (from.to_owned(), to.to_owned());
+        let needs = if replaces { SpaceNeeded::None } else { SpaceNeeded::Name };
+        let from = from.to_owned();
+        let to = to.to_owned();
         self.change(now, ChangeKind::Rename, needs, move |disk| disk.rename(now, &from, &to))
     }
 
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.change(now, ChangeKind::Remove, Space::None, move |disk| disk.remove(now, &path))
+        self.change(now, ChangeKind::Remove, SpaceNeeded::None, move |disk| disk.remove(now, &path))
     }
 
     fn power_failures(&self) -> u64 {
@@ -279,12 +311,15 @@ impl DiskDriver for Recorder {
 impl InodeDriver for Recorder {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.change(now, ChangeKind::Link, Space::Name, move |disk| disk.link(now, file, &path))
+        self.change(now, ChangeKind::Link, SpaceNeeded::Name, move |disk| {
+            disk.link(now, file, &path)
+        })
     }
 
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
-        let (first, second) = (first.to_owned(), second.to_owned());
-        self.change(now, ChangeKind::Exchange, Space::None, move |disk| {
+        let first = first.to_owned();
+        let second = second.to_owned();
+        self.change(now, ChangeKind::Exchange, SpaceNeeded::None, move |disk| {
             disk.exchange(now, &first, &second)
         })
     }
@@ -295,12 +330,14 @@ impl InodeDriver for Recorder {
         file: FileId,
         scope: SyncScope,
     ) -> (DiskTicket, Instant) {
-        self.background(now, file, move |disk| disk.start_range_sync(now, file, scope.clone()))
+        self.start_background_sync(now, file, move |disk| {
+            disk.start_range_sync(now, file, scope.clone())
+        })
     }
 
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
         let bytes = bytes.to_vec();
-        self.call_on(target, move |disk, target| disk.set_attributes(now, target, &bytes))
+        self.call_on_inode(target, move |disk, target| disk.set_attributes(now, target, &bytes))
     }
 
     fn change_attribute(
@@ -312,13 +349,17 @@ impl InodeDriver for Recorder {
     ) -> DiskResult {
         let bytes = bytes.to_vec();
         self.now = now;
-        self.call_on(target, move |disk, target| disk.change_attribute(now, target, kind, &bytes))
+        self.call_on_inode(target, move |disk, target| {
+            disk.change_attribute(now, target, kind, &bytes)
+        })
     }
 
     fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
         self.bytes += content.map_or(0, |content| content.len() as u64);
-        let (path, attributes, content) =
-            (path.to_owned(), attributes.to_vec(), content.map(<[u8]>::to_vec));
+
+        let path = path.to_owned();
+        let attributes = attributes.to_vec();
+        let content = content.map(<[u8]>::to_vec);
         self.call(move |disk| disk.install(&path, &attributes, content.as_deref()))
     }
 

@@ -36,16 +36,16 @@ use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// The number of further steps of its kernel in which a check must end once the user wants to stop.
-/// The failures so far are still diagnosed then, so only a check that seems endless is given up.
+/// Once the user wants to stop, a check must end within this many steps of its kernel. The failures
+/// so far are still diagnosed then, so only a check that seems endless is aborted.
 const STEPS_AFTER_STOP: u32 = 1000;
 
 /// The time of a sync. Other threads run meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(1);
 
-/// The greatest number of copies of the disk from which replays start, and the least number of
-/// calls between two.
+/// The greatest number of checkpoints: copies of the disk from which replays start.
 const CHECKPOINTS_MAX: u64 = 16;
+/// The least number of calls between two checkpoints.
 const CHECKPOINT_CALLS_MIN: usize = 500;
 
 /// The memory for those copies, in bytes, if they share nothing.
@@ -87,28 +87,29 @@ pub enum CrashFaults {
     PowerFailure,
 }
 
-/// The verdicts about all states so far. Most are met many times, and a second thread waits for the
-/// first.
+/// The verdicts so far, by the digest of the state. Most states occur many times. A thread waits if
+/// another one is already checking the same state.
 type Verdicts = Mutex<BTreeMap<u64, Arc<OnceLock<StateVerdict>>>>;
 
-/// All but the first disk that decides a recording.
+/// Everything that determines a recording, except for its first disk.
 #[derive(Clone)]
-struct Origin {
+struct RecordingInputs {
     commands: Arc<Commands>,
     verdicts: Arc<Verdicts>,
     host: Arc<Host>,
     /// The steps of the run without any fault.
-    usual_steps: Arc<[DiskStep]>,
+    steps_without_error: Arc<[DiskStep]>,
     file_system: FileSystem,
     start: Instant,
-    /// For a recovery: the output of the run before it, which it reads, as its own checks do.
+    /// For a recovery: the output of the run before it. The recovery and its checks read it.
     input: Option<Vec<u8>>,
     /// For a second life: the output of the first, which its checks read before its own.
     earlier_output: Vec<u8>,
     failing: Option<FailingCall>,
 }
 
-impl Origin {
+impl RecordingInputs {
+    /// Executes and records the command: the check for a recovery, and otherwise the run.
     fn execute(&self, disk: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Execution {
         let Self { commands, start, failing, .. } = self;
         let run = match &self.input {
@@ -130,14 +131,14 @@ impl Origin {
 /// check.
 pub struct RecordedCommand<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
-    origin: Origin,
+    inputs: RecordingInputs,
     execution: Execution,
-    /// The disk after some numbers of calls. That after 0 is the first state.
+    /// Copies of the disk, by the number of calls before each. The copy at 0 is the first state.
     checkpoints: BTreeMap<usize, SimulatedDisk>,
 }
 
 impl<'a> RecordedCommand<'a> {
-    /// Runs the set-up, and records the run. `stop` is asked all the time whether to give up.
+    /// Runs the set-up, and records the run. It polls `stop`, and gives up once that returns true.
     ///
     /// # Errors
     /// If this machine cannot run programs, or one of the two commands fails.
@@ -147,19 +148,24 @@ impl<'a> RecordedCommand<'a> {
         stop: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Self, String> {
         kernel::check_machine()?;
+
         let sync = Distribution::Constant(SYNC_TIME);
         let options = DiskOptions { file_system, sync, ..DiskOptions::default() };
-        let [faults, power] =
-            [Purpose::Disk, Purpose::Power].map(|it| Stream::new(commands.seed, it, 0, 0));
-        let (mut disk, mut start) = (SimulatedDisk::new(options, faults, power), Instant::ZERO);
+        let stream = |purpose| Stream::new(commands.seed, purpose, 0, 0);
+        let mut disk = SimulatedDisk::new(options, stream(Purpose::Disk), stream(Purpose::Power));
+        let mut start = Instant::ZERO;
         let host = Arc::<Host>::default();
+
         if let Some(setup) = &commands.setup {
             let run = CommandRun { stop, ..CommandRun::new(commands, setup, start) };
             let done = host.demand_success(host.execute(&run, disk, file_system), "setup")?;
-            (disk, start) = (done.disk, done.ended + PAUSE);
+            disk = done.disk;
+            start = done.ended + PAUSE;
+            // A power failure without losses makes all that the set-up wrote durable.
             disk.power_failure_with(done.ended, &[]);
         }
-        let origin = Origin {
+
+        let inputs = RecordingInputs {
             commands: Arc::new(commands.clone()),
             verdicts: Arc::default(),
             host,
@@ -167,12 +173,14 @@ impl<'a> RecordedCommand<'a> {
             start,
             input: None,
             earlier_output: Vec::new(),
-            usual_steps: Arc::default(),
+            steps_without_error: Arc::default(),
             failing: None,
         };
-        let execution = origin.host.demand_success(origin.execute(disk.clone(), stop), "run")?;
-        let origin = Origin { usual_steps: execution.steps.as_slice().into(), ..origin };
-        Ok(Self::new(origin, disk, execution, stop))
+
+        let execution = inputs.host.demand_success(inputs.execute(disk.clone(), stop), "run")?;
+        let inputs =
+            RecordingInputs { steps_without_error: execution.steps.as_slice().into(), ..inputs };
+        Ok(Self::new(inputs, disk, execution, stop))
     }
 
     /// The recording of the check, or of a second run, after a crash. It may end in any way.
@@ -190,58 +198,65 @@ impl<'a> RecordedCommand<'a> {
         } else {
             (self.crashed_disk(&point, &crash.loses), self.execution.ended + PAUSE)
         };
-        let mut origin = Origin { start, failing: None, ..self.origin.clone() };
+
+        let mut inputs = RecordingInputs { start, failing: None, ..self.inputs.clone() };
         match second {
-            SecondStart::Check => origin.input = Some(self.printed(&point)),
+            SecondStart::Check => inputs.input = Some(self.printed(&point)),
             SecondStart::Run | SecondStart::RunAfterKill => {
-                origin.earlier_output = self.printed(&point);
+                inputs.earlier_output = self.printed(&point);
             }
         }
-        self.record(origin, disk)
+        self.record(inputs, disk)
     }
 
-    /// It is never stopped, because a diagnosis must be able to repeat it.
-    fn record(&self, origin: Origin, first: SimulatedDisk) -> Self {
-        let execution = origin.execute(first.clone(), &|| false);
-        Self::new(origin, first, execution, self.stop)
+    /// Records another execution. It is never stopped, because a diagnosis must be able to repeat
+    /// it.
+    fn record(&self, inputs: RecordingInputs, first: SimulatedDisk) -> Self {
+        let execution = inputs.execute(first.clone(), &|| false);
+        Self::new(inputs, first, execution, self.stop)
     }
 
     fn new(
-        origin: Origin,
+        inputs: RecordingInputs,
         first: SimulatedDisk,
         execution: Execution,
         stop: &'a (dyn Fn() -> bool + Sync),
     ) -> Self {
         assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
-        let copies = (CHECKPOINT_BYTES_MAX
-            / (execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX) + 1))
-            .clamp(1, CHECKPOINTS_MAX);
+
+        // Space the checkpoints so that they fit into their memory.
+        let disk_bytes = execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX);
+        let copies = (CHECKPOINT_BYTES_MAX / (disk_bytes + 1)).clamp(1, CHECKPOINTS_MAX);
         let spacing = (execution.log.len() / copies as usize + 1).max(CHECKPOINT_CALLS_MIN);
+
         let mut checkpoints = BTreeMap::from([(0, first.clone())]);
-        let (mut disk, mut bytes) = (first, 0);
+        let mut disk = first;
+        let mut bytes_before = 0;
         for (count, call) in (1..).zip(&execution.log) {
             (call.repeat)(&mut disk);
-            if count % spacing == 0 || bytes + LARGE_CALL_BYTES <= call.bytes {
+            let is_large = bytes_before + LARGE_CALL_BYTES <= call.bytes;
+            if count % spacing == 0 || is_large {
                 checkpoints.insert(count, disk.clone());
             }
-            bytes = call.bytes;
+            bytes_before = call.bytes;
         }
+
         assert_eq!(disk.digest(), execution.disk.digest(), "the log repeats the run");
-        Self { stop, origin, execution, checkpoints }
+        Self { stop, inputs, execution, checkpoints }
     }
 
     /// The crash point after this number of steps.
     #[must_use]
     pub const fn point(&self, steps: usize) -> CrashPoint {
-        CrashPoint { steps, file_system: self.origin.file_system, added_sync: None }
+        CrashPoint { steps, file_system: self.inputs.file_system, added_sync: None }
     }
 
     /// The input of the check after a power failure at this point.
     #[must_use]
     pub fn printed(&self, point: &CrashPoint) -> Vec<u8> {
         let mark = self.execution.marks[..point.steps].last().copied().unwrap_or_default();
-        let own = self.origin.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed]);
-        [&self.origin.earlier_output, own].concat()
+        let own = self.inputs.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed]);
+        [&self.inputs.earlier_output, own].concat()
     }
 
     /// The reason why the command has not succeeded, as a clause.
@@ -265,7 +280,7 @@ impl<'a> RecordedCommand<'a> {
     /// # Errors
     /// If `to` cannot be written.
     pub fn export(&self, point: &CrashPoint, losses: &[Loss], to: &Path) -> io::Result<Exported> {
-        export(&mut self.crashed_disk(point, losses), Some(&self.origin.commands.folder), to)
+        export(&mut self.crashed_disk(point, losses), Some(&self.inputs.commands.folder), to)
     }
 
     /// The disk at a crash point, and the time.
@@ -274,20 +289,24 @@ impl<'a> RecordedCommand<'a> {
         let log = &self.execution.log[..end];
         let added = point.added_sync.as_ref();
         let before_sync =
-            added.map_or(end, |it| log.partition_point(|call| call.number <= it.after_call));
-        let is_as_recorded = point.file_system == self.origin.file_system;
-        let mut usable = self.checkpoints.range(..=if is_as_recorded { before_sync } else { 0 });
+            added.map_or(end, |sync| log.partition_point(|call| call.number <= sync.after_call));
+
+        // Another file system needs a replay from the first state.
+        let is_as_recorded = point.file_system == self.inputs.file_system;
+        let latest_usable = if is_as_recorded { before_sync } else { 0 };
+        let mut usable = self.checkpoints.range(..=latest_usable);
         let (&start, checkpoint) = usable.next_back().expect("the first state is one");
         let mut disk = checkpoint.clone();
         if !is_as_recorded {
             disk.set_file_system(point.file_system);
         }
+
         repeat(&log[start..before_sync], &mut disk);
         if let Some(added) = added {
             disk.sync_at_once(&added.target);
         }
         repeat(&log[before_sync..], &mut disk);
-        (disk, log.last().map_or(self.origin.start, |call| call.ended))
+        (disk, log.last().map_or(self.inputs.start, |call| call.ended))
     }
 
     fn crashed_disk(&self, point: &CrashPoint, losses: &[Loss]) -> SimulatedDisk {
@@ -297,7 +316,7 @@ impl<'a> RecordedCommand<'a> {
             return disk;
         }
         disk.power_failure_with(now, losses);
-        disk.set_file_system(self.origin.file_system);
+        disk.set_file_system(self.inputs.file_system);
         disk
     }
 }
@@ -310,7 +329,7 @@ fn repeat(calls: &[LoggedCall], disk: &mut SimulatedDisk) {
 
 impl Subject for RecordedCommand<'_> {
     fn name(&self) -> String {
-        if self.origin.input.is_some() { "The recovery" } else { "The program" }.to_owned()
+        if self.inputs.input.is_some() { "The recovery" } else { "The program" }.to_owned()
     }
 
     fn steps(&self) -> &[DiskStep] {
@@ -318,11 +337,11 @@ impl Subject for RecordedCommand<'_> {
     }
 
     fn steps_without_error(&self) -> &[DiskStep] {
-        &self.origin.usual_steps
+        &self.inputs.steps_without_error
     }
 
     fn is_only_killed(&self) -> bool {
-        self.origin.commands.faults == CrashFaults::Kill
+        self.inputs.commands.faults == CrashFaults::Kill
     }
 
     fn unsynced(&self, point: &CrashPoint) -> Unsynced {
@@ -334,23 +353,27 @@ impl Subject for RecordedCommand<'_> {
     }
 
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
-        let (disk, input) = (self.crashed_disk(point, losses), &self.printed(point));
+        let disk = self.crashed_disk(point, losses);
+        let input = &self.printed(point);
         let start = self.execution.ended + PAUSE;
         let state = Digest::of(&(disk.digest(), input, start));
+
         if !self.execution.is_possible_on(point.file_system) {
             let reason = "no call fails in that way on this file system".to_owned();
             return Tested { state, verdict: StateVerdict::Unknown(reason) };
         }
-        let known = Arc::clone(
-            self.origin.verdicts.lock().expect("no holder panics").entry(state).or_default(),
+
+        let cached = Arc::clone(
+            self.inputs.verdicts.lock().expect("no holder panics").entry(state).or_default(),
         );
-        let verdict = known.get_or_init(|| {
+        let verdict = cached.get_or_init(|| {
             let late_steps = AtomicU32::new(0);
             let stop =
                 &|| (self.stop)() && late_steps.fetch_add(1, Ordering::Relaxed) >= STEPS_AFTER_STOP;
             let run =
-                CommandRun { stop, ..CommandRun::of_check(&self.origin.commands, input, start) };
-            let check = self.origin.run(&run, disk);
+                CommandRun { stop, ..CommandRun::of_check(&self.inputs.commands, input, start) };
+            let check = self.inputs.run(&run, disk);
+
             match &check.end {
                 End::Succeeded => StateVerdict::Passed,
                 End::Aborted(reason) | End::HostError(reason) => {
@@ -373,7 +396,7 @@ impl Subject for RecordedCommand<'_> {
         let step = &self.steps()[step];
         assert!(!step.is_acknowledgement(), "only a disk call has a place");
         kernel::place_of_call(step.call, || {
-            drop(self.origin.execute(self.checkpoints[&0].clone(), &|| false));
+            drop(self.inputs.execute(self.checkpoints[&0].clone(), &|| false));
         })
     }
 }

@@ -27,10 +27,10 @@ pub struct CrashReport {
     /// The crash points of the run.
     #[doc(hidden)]
     pub points: Covered,
-    /// Those of the recoveries, if they were crashed too.
+    /// The crash points of the recoveries, if they were crashed too.
     #[doc(hidden)]
     pub recovery_points: Option<Covered>,
-    /// Those of the second lives, if there were any.
+    /// The crash points of the second lives, if there were any.
     #[doc(hidden)]
     pub second_points: Option<Covered>,
     /// The errors that could be injected, if that was asked for: a few for each call.
@@ -155,17 +155,23 @@ impl CrashReport {
         let part = |Covered { tested, of }, noun| {
             format!("{} of {}", with_thousands_separators(tested), count_of(of, noun))
         };
+
         let mut parts = vec![part(self.points, "crash point")];
-        parts.extend((self.states > self.further_states).then(|| self.states_of_run()));
-        parts.extend(
-            self.recovery_points
-                .map(|it| format!("{} in recoveries", count_of(it.tested, "crash point"))),
-        );
-        parts.extend(self.errors.map(|errors| part(errors, "error")));
-        parts.extend(self.second_points.map(|it| part(it, "crash point") + " in second lives"));
-        parts.extend(
-            (self.further_states > 0).then(|| count_of(self.further_states, "further state")),
-        );
+        if self.states > self.further_states {
+            parts.push(self.states_of_run());
+        }
+        if let Some(points) = self.recovery_points {
+            parts.push(format!("{} in recoveries", count_of(points.tested, "crash point")));
+        }
+        if let Some(errors) = self.errors {
+            parts.push(part(errors, "error"));
+        }
+        if let Some(points) = self.second_points {
+            parts.push(part(points, "crash point") + " in second lives");
+        }
+        if self.further_states > 0 {
+            parts.push(count_of(self.further_states, "further state"));
+        }
         parts.join(", ")
     }
 
@@ -199,14 +205,18 @@ impl CrashReport {
             with_thousands_separators(self.failed_states)
         )];
         lines.extend(self.known.iter().map(|group| format!("Known: {}", group.summary())));
+
         for group @ FailureGroup { finding, states, replay, .. } in &self.groups {
             lines.push(String::new());
             lines.extend(finding.lines(true));
             lines.extend(finding.complaint.output.iter().map(|line| format!("  | {line}")));
             lines.extend(group.spread());
             lines.push(format!("It fails {}.", count_of(*states, "state")));
-            lines.extend((!replay.is_empty()).then(|| format!("replay: {replay}")));
+            if !replay.is_empty() {
+                lines.push(format!("replay: {replay}"));
+            }
         }
+
         lines.extend(
             self.at_risk.iter().flatten().chain(&self.doubts).chain(&self.remarks).cloned(),
         );
@@ -221,13 +231,15 @@ impl CrashReport {
     pub fn merge(mut shards: Vec<Self>) -> Result<Self, String> {
         shards.sort_by_key(|report| report.shard);
         let first = shards.first().ok_or("there is no report")?;
-        let identity = |it: &Self| {
+
+        let identity = |report: &Self| {
             (
-                it.subject.clone(),
-                it.file_system,
-                it.points.of,
-                it.errors.map(|it| it.of),
-                [it.recovery_points, it.second_points].map(|it| it.is_some()),
+                report.subject.clone(),
+                report.file_system,
+                report.points.of,
+                report.errors.map(|errors| errors.of),
+                report.recovery_points.is_some(),
+                report.second_points.is_some(),
             )
         };
         if shards.iter().any(|report| identity(report) != identity(first)) {
@@ -236,35 +248,42 @@ impl CrashReport {
                     .to_owned(),
             );
         }
+
         let of = first.shard.unwrap_or(Shard::WHOLE).of;
-        if !shards
-            .iter()
-            .map(|report| report.shard)
-            .eq((1..=of).map(|index| Some(Shard { index, of })))
-        {
+        let expected = (1..=of).map(|index| Some(Shard { index, of }));
+        if !shards.iter().map(|report| report.shard).eq(expected) {
             return Err(format!(
                 "the reports are not those of the shards 1/{of} to {of}/{of}, each of them once"
             ));
         }
-        let (subject, file_system, at_risk) =
-            (first.subject.clone(), first.file_system, first.at_risk.clone());
-        let mut whole =
-            Self { subject, file_system, at_risk, untried_states: Some(0), ..Self::default() };
-        let (mut groups, mut states) = (Vec::new(), SortedMap::new());
+
+        let mut whole = Self {
+            subject: first.subject.clone(),
+            file_system: first.file_system,
+            at_risk: first.at_risk.clone(),
+            untried_states: Some(0),
+            ..Self::default()
+        };
+        let mut groups = Vec::new();
+        let mut states = SortedMap::new();
         for mut shard in shards {
             for (digest, SeenState { group, is_further }) in shard.shard_states.drain(..) {
+                // The groups of this shard will follow those of the earlier shards.
+                let group = group.map(|index| index.saturating_add(groups.len()));
                 let state = states.entry(digest).or_insert(SeenState { group: None, is_further });
-                state.group = state.group.or(group.map(|it| it.saturating_add(groups.len())));
+                state.group = state.group.or(group);
                 state.is_further &= is_further;
             }
             groups.extend(shard.groups.drain(..).chain(shard.known.drain(..)));
             whole.add_shard(shard);
         }
+
         whole.set_results(groups, states);
         Ok(whole)
     }
 
-    /// Counts the states, and joins the groups that are one mistake. `states` has their indices.
+    /// Counts the states, and joins the groups that are one mistake. Each failed state has the
+    /// index of its group in `groups`.
     pub(crate) fn set_results(
         &mut self,
         groups: Vec<FailureGroup>,
@@ -272,12 +291,14 @@ impl CrashReport {
     ) {
         let mut ordered: Vec<_> = groups.into_iter().enumerate().collect();
         ordered.sort_by_key(|(_, group)| (group.known.is_some(), group.case.position()));
-        let (mut joined, mut indices) = (Vec::<FailureGroup>::new(), vec![0; ordered.len()]);
+
+        let mut joined = Vec::<FailureGroup>::new();
+        let mut joined_index = vec![0; ordered.len()];
         for (index, mut group) in ordered {
-            let same = joined.iter().position(|it| {
-                it.known == group.known && it.finding.is_same_mistake(&group.finding)
+            let same = joined.iter().position(|other| {
+                other.known == group.known && other.finding.is_same_mistake(&group.finding)
             });
-            indices[index] = same.unwrap_or(joined.len());
+            joined_index[index] = same.unwrap_or(joined.len());
             if let Some(same) = same {
                 group.files.retain(|file| !joined[same].files.contains(file));
                 joined[same].files.append(&mut group.files);
@@ -285,8 +306,9 @@ impl CrashReport {
                 joined.push(FailureGroup { states: 0, ..group });
             }
         }
+
         for state in states.values_mut() {
-            state.group = state.group.and_then(|index| indices.get(index).copied());
+            state.group = state.group.and_then(|index| joined_index.get(index).copied());
             self.states += 1;
             self.further_states += u64::from(state.is_further);
             if let Some(index) = state.group {
@@ -294,6 +316,7 @@ impl CrashReport {
                 self.failed_states += 1;
             }
         }
+
         (self.groups, self.known) = joined.into_iter().partition(|group| group.known.is_none());
         if self.shard.is_some() {
             self.shard_states = states.into_iter().collect();
@@ -304,19 +327,22 @@ impl CrashReport {
     fn add_shard(&mut self, shard: Self) {
         // Each shard knows all crash points and errors of the run, but only its own second crashes.
         let shared = |whole: Option<Covered>, part: Covered| Covered {
-            tested: whole.map_or(0, |it| it.tested) + part.tested,
+            tested: whole.map_or(0, |whole| whole.tested) + part.tested,
             ..part
         };
         let own = |whole: Option<Covered>, part: Covered| Covered {
-            of: whole.map_or(0, |it| it.of) + part.of,
+            of: whole.map_or(0, |whole| whole.of) + part.of,
             ..shared(whole, part)
         };
+
         self.points = shared(Some(self.points), shard.points);
         self.errors = shard.errors.map(|part| shared(self.errors, part));
         self.recovery_points = shard.recovery_points.map(|part| own(self.recovery_points, part));
         self.second_points = shard.second_points.map(|part| own(self.second_points, part));
+
         let untried = self.untried_states.zip(shard.untried_states);
         self.untried_states = untried.map(|(whole, part)| whole.saturating_add(part));
+
         for (known, new) in [(&mut self.doubts, shard.doubts), (&mut self.remarks, shard.remarks)] {
             let new: Vec<_> =
                 new.into_iter().filter(|sentence| !known.contains(sentence)).collect();
@@ -329,18 +355,24 @@ impl FailureGroup {
     /// The sentence about its files, if there are several.
     #[must_use]
     pub fn spread(&self) -> Option<String> {
-        let mut names: Vec<String> = self.files.iter().take(NAMED_FILES_MAX).cloned().collect();
         let count = self.files.len();
-        names
-            .extend((count > NAMED_FILES_MAX).then(|| format!("{} more", count - NAMED_FILES_MAX)));
-        (count > 1).then(|| format!("It was seen in {count} files: {}.", join_list(names)))
+        if count <= 1 {
+            return None;
+        }
+
+        let mut names: Vec<String> = self.files.iter().take(NAMED_FILES_MAX).cloned().collect();
+        if count > NAMED_FILES_MAX {
+            names.push(format!("{} more", count - NAMED_FILES_MAX));
+        }
+        Some(format!("It was seen in {count} files: {}.", join_list(names)))
     }
 
     /// The kind of its mistake and the number of its states; for a known one, also its pattern.
     #[must_use]
     pub fn summary(&self) -> String {
-        let known = self.known.as_ref().map(|it| format!(", accepted as `{it}`"));
-        let (name, states) = (self.finding.mistake.name(), count_of(self.states, "state"));
+        let known = self.known.as_ref().map(|pattern| format!(", accepted as `{pattern}`"));
+        let name = self.finding.mistake.name();
+        let states = count_of(self.states, "state");
         format!("{name}, in {states}{}", known.unwrap_or_default())
     }
 }
@@ -355,6 +387,6 @@ impl CrashCase {
     /// The order in which a test meets the cases.
     pub(super) fn position(&self) -> impl Ord + use<> {
         let second = self.second_crash.as_ref().map(|(start, crash)| (*start, crash.at));
-        (self.error, second.map(|it| it.0), self.crash.at, second)
+        (self.error, second.map(|(start, _)| start), self.crash.at, second)
     }
 }

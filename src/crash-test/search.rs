@@ -98,11 +98,8 @@ impl CrashOptions<'_> {
     /// The items of the shard.
     fn share<T>(&self, items: impl IntoIterator<Item = T>) -> Vec<T> {
         let shard = self.shard.unwrap_or(Shard::WHOLE);
-        (0..)
-            .zip(items)
-            .filter(|(position, _)| shard.has(*position))
-            .map(|(_, item)| item)
-            .collect()
+        let numbered = (0..).zip(items);
+        numbered.filter(|(position, _)| shard.has(*position)).map(|(_, item)| item).collect()
     }
 }
 
@@ -133,11 +130,11 @@ pub fn visit(
     tally.visit_points(subject);
     tally.visit_further(subject);
     tally.explain(explain);
-    tally.go_on(subject, explain);
+    tally.continue_until_stopped(subject, explain);
     tally.finish(&|_| {})
 }
 
-/// A tested state, and the way to it.
+/// A tested state, and the case that produces it.
 #[derive(Clone)]
 struct Trial {
     case: CrashCase,
@@ -157,10 +154,17 @@ impl Trial {
 
 /// A state that has failed.
 struct FailedState {
+    /// Its digest.
     state: u64,
     case: CrashCase,
     step: String,
     complaint: Complaint,
+}
+
+/// The states without a verdict.
+struct UnknownStates {
+    count: u64,
+    first_reason: String,
 }
 
 /// The results so far.
@@ -171,13 +175,12 @@ struct Tally<'a> {
     /// The states that were checked, each with the index of its group once it is explained.
     seen: SortedMap<u64, SeenState>,
     /// The crash points of the run that have untried states.
-    open: Vec<points::OpenPoint>,
+    open_points: Vec<points::OpenPoint>,
     /// One case for each of the first states that has passed. Second crashes start from these.
     passed: Vec<CrashCase>,
     unexplained: Vec<FailedState>,
     groups: Vec<Explained>,
-    /// The number of states without a verdict, and the reason for the first one.
-    unknown: Option<(u64, String)>,
+    unknown: Option<UnknownStates>,
     was_stopped: bool,
 }
 
@@ -188,7 +191,7 @@ impl<'a> Tally<'a> {
             report: options.empty_report(subject),
             progress: CrashProgress::default(),
             seen: SortedMap::new(),
-            open: Vec::new(),
+            open_points: Vec::new(),
             passed: Vec::new(),
             unexplained: Vec::new(),
             groups: Vec::new(),
@@ -199,17 +202,19 @@ impl<'a> Tally<'a> {
 
     /// Tests the items in parallel. `test` returns how much an item covers, or `None` if it was
     /// stopped. Returns the sum.
-    fn work<T: Sync>(
+    fn test_in_parallel<T: Sync>(
         &mut self,
         items: &[T],
         test: impl Fn(&T) -> Option<(u64, Vec<Trial>)> + Sync,
     ) -> u64 {
         self.progress.total += items.len() as u64;
-        let (mut covered, pool) = (0, self.options.pool);
-        let work = |index| {
+        let test_item = |index| {
             test(&items[index as usize]).map_or(ControlFlow::Break(()), ControlFlow::Continue)
         };
-        let end = pool.in_order(items.len() as u64, work, |_, (count, trials)| {
+
+        let mut covered = 0;
+        let pool = self.options.pool;
+        let end = pool.in_order(items.len() as u64, test_item, |_, (count, trials)| {
             covered += count;
             for trial in trials {
                 self.add(trial);
@@ -218,37 +223,49 @@ impl<'a> Tally<'a> {
             (self.options.watch)(self.progress);
             ControlFlow::Continue(())
         });
+
         self.was_stopped |= end.is_break();
         covered
     }
 
-    fn add(&mut self, Trial { case, step, tested: Tested { state, verdict } }: Trial) {
+    fn add(&mut self, trial: Trial) {
+        let Trial { case, step, tested: Tested { state, verdict } } = trial;
         let is_further = case.error.is_some() || case.second_crash.is_some();
         if let Some(seen) = self.seen.get_mut(&state) {
             seen.is_further &= is_further;
             return;
         }
+
         self.seen.insert(state, SeenState { group: None, is_further });
         self.progress.states += 1;
+
+        // `points` is only set after the first states of all crash points.
+        let is_first_state = self.report.points.of == 0;
         match verdict {
-            StateVerdict::Passed if self.report.points.of == 0 => self.passed.push(case),
+            StateVerdict::Passed if is_first_state => self.passed.push(case),
             StateVerdict::Passed => {}
             StateVerdict::Failed(complaint) => {
                 self.progress.failed_states += 1;
                 self.unexplained.push(FailedState { state, case, step, complaint });
             }
-            StateVerdict::Unknown(reason) => self.unknown.get_or_insert((0, reason)).0 += 1,
+            StateVerdict::Unknown(reason) => self.add_unknown(1, reason),
         }
+    }
+
+    fn add_unknown(&mut self, count: u64, reason: String) {
+        self.unknown.get_or_insert(UnknownStates { count: 0, first_reason: reason }).count += count;
     }
 
     fn finish(mut self, add_places: &(dyn Fn(&mut Explained) + Sync)) -> CrashReport {
         assert!(self.unexplained.is_empty(), "each phase explains its failures");
+
         let groups = self.finish_groups(add_places);
         let mut report = self.report;
         report.set_results(groups, self.seen);
         // After a stop, some failed states have no group.
         report.failed_states = self.progress.failed_states;
-        if let Some((count, reason)) = self.unknown {
+
+        if let Some(UnknownStates { count, first_reason: reason }) = self.unknown {
             report.doubts.push(format!(
                 "{} could not be checked; for the first one, {reason}.",
                 count_of(count, "state")
@@ -257,6 +274,7 @@ impl<'a> Tally<'a> {
         if self.was_stopped {
             report.doubts.push("The test was stopped before its end.".to_owned());
         }
+
         report
     }
 }

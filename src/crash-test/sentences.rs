@@ -5,7 +5,7 @@ use elara_base::words::losses::{loss_clause, loss_clauses, shown_path};
 use elara_base::words::{count_of, join_list};
 
 use crate::finding::{Likeness, Mistake, ShownStep};
-use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
+use crate::step::{DiskStep, DiskStepKind, directory_name, is_separator, masked};
 use crate::subject::Complaint;
 
 /// The number of losses that an explanation names.
@@ -35,7 +35,7 @@ const SHORT_WRITE: &str =
 const FAILED_WRITE: &str =
     "Broken rule: a write that fails may have written any part of its bytes, or none.";
 
-/// A sync that makes a failure go.
+/// A sync that fixes a failure.
 pub(crate) struct ProvedSync {
     pub target: SyncTarget,
     /// The path of its file or directory at that time.
@@ -50,7 +50,7 @@ pub(crate) struct Evidence<'a> {
     pub mistake: Mistake,
     /// The steps before the power failure. Before the last one, the same losses are harmless.
     pub steps: &'a [DiskStep],
-    pub view: &'a Unsynced,
+    pub unsynced: &'a Unsynced,
     pub losses: &'a [Loss],
     pub missing: Option<ProvedSync>,
     /// The next step after which the recovery passes without losses.
@@ -61,21 +61,27 @@ pub(crate) struct Evidence<'a> {
 
 /// The index of the last write between the final acknowledgements and the one before them.
 pub(crate) fn acknowledged_write(steps: &[DiskStep]) -> Option<usize> {
-    let work = steps.iter().enumerate().rev().skip_while(|(_, it)| it.is_acknowledgement());
-    let mut work = work.take_while(|(_, it)| !it.is_acknowledgement());
-    work.find(|(_, it)| it.kind == DiskStepKind::Write).map(|(index, _)| index)
+    let backwards = steps.iter().enumerate().rev();
+    let mut operations = backwards
+        .skip_while(|(_, step)| step.is_acknowledgement())
+        .take_while(|(_, step)| !step.is_acknowledgement());
+    operations.find(|(_, step)| step.kind == DiskStepKind::Write).map(|(index, _)| index)
 }
 
 impl Evidence<'_> {
     /// The indices of the steps in the explanation, in order.
     pub fn named_steps(&self) -> Vec<usize> {
-        let origins =
-            self.losses.iter().take(LOSSES_MAX).filter_map(|it| self.origins(it).last().copied());
-        let last = self.steps.len().checked_sub(1);
-        let mut steps: Vec<usize> = origins.chain(self.failed_step()).chain(last).collect();
+        let mut steps = Vec::new();
+        for loss in self.losses.iter().take(LOSSES_MAX) {
+            steps.extend(self.origins(loss).last().copied());
+        }
+        steps.extend(self.failed_step());
+        steps.extend(self.steps.len().checked_sub(1));
         steps.extend(self.missing.as_ref().map(|sync| sync.before));
         steps.extend(self.steps.iter().position(|step| step.short_at.is_some()));
-        // A sync of the same file that missed the data would make the reader doubt the rest.
+
+        // Also name a sync of the same file that missed the data, or the reader would doubt the
+        // rest.
         let first = steps.iter().min().copied().unwrap_or(0);
         let is_futile = |&index: &usize| {
             let step = &self.steps[index];
@@ -84,10 +90,14 @@ impl Evidence<'_> {
                 && step.inode == self.steps[first].inode
         };
         steps.extend((first..self.steps.len()).rfind(is_futile));
-        if self.mistake == Mistake::NotRecovered {
-            let write = acknowledged_write(self.steps);
-            steps.extend(write.into_iter().chain(write.and_then(|it| self.sync_of(it))));
+
+        if self.mistake == Mistake::NotRecovered
+            && let Some(write) = acknowledged_write(self.steps)
+        {
+            steps.push(write);
+            steps.extend(self.sync_of(write));
         }
+
         steps.sort_unstable();
         steps.dedup();
         steps
@@ -106,16 +116,18 @@ impl Evidence<'_> {
     /// The steps of the explanation, and the latest of those that are lost or directly before the
     /// power failure.
     pub fn shown_steps(&self) -> Vec<ShownStep> {
-        let (named, count) = (self.named_steps(), self.steps.len());
-        let losses = self.view.effective(self.losses);
+        let count = self.steps.len();
+        let losses = self.unsynced.effective(self.losses);
         let lost: Vec<usize> =
-            losses.iter().flat_map(|it| self.origins_before(it, count)).collect();
+            losses.iter().flat_map(|loss| self.origins_before(loss, count)).collect();
+
         let is_near = |index: &usize| index + LAST_STEPS >= count || lost.contains(index);
         let mut shown: Vec<usize> =
             (0..count).rev().filter(is_near).take(SHOWN_STEPS_MAX).collect();
-        shown.extend(named);
+        shown.extend(self.named_steps());
         shown.sort_unstable();
         shown.dedup();
+
         let step = |index: usize| ShownStep {
             number: index + 1,
             clause: self.steps[index].clause(),
@@ -146,20 +158,28 @@ impl Evidence<'_> {
         self.steps.iter().rposition(|step| step.error.is_some() && step.repeats(first))
     }
 
-    /// The steps that matter of those whose effect a loss undoes. If a sync helps, these are the
-    /// ones before it.
+    /// The steps whose effect a loss undoes. If a sync is missing, only writes before it count.
     fn origins(&self, loss: &Loss) -> Vec<usize> {
-        self.origins_before(loss, self.missing.as_ref().map_or(self.steps.len(), |it| it.before))
+        let end = self.missing.as_ref().map_or(self.steps.len(), |sync| sync.before);
+        self.origins_before(loss, end)
     }
 
     /// The steps whose effect a loss undoes, in order; of writes, only those before the index
     /// `end`.
     fn origins_before(&self, loss: &Loss, end: usize) -> Vec<usize> {
-        if let Some(change) = self.view.change_of(loss) {
-            return self.steps.iter().position(|it| it.call == change.call).into_iter().collect();
+        if let Some(change) = self.unsynced.change_of(loss) {
+            return self
+                .steps
+                .iter()
+                .position(|step| step.call == change.call)
+                .into_iter()
+                .collect();
         }
-        let Some(file) = self.view.file_of(loss) else { return Vec::new() };
+        let Some(file) = self.unsynced.file_of(loss) else { return Vec::new() };
         let Some(lost) = loss.part.bytes() else { return Vec::new() };
+
+        // Walk back through the steps on this file. Once a lost write is found, a sync of the whole
+        // file or a change of it ends the search.
         let mut writes = Vec::new();
         let steps = self.steps[..end].iter().enumerate().rev();
         for (index, step) in steps.filter(|(_, step)| step.inode == Some(file.inode)) {
@@ -172,6 +192,7 @@ impl Evidence<'_> {
                 _ => break,
             }
         }
+
         writes.reverse();
         writes
     }
@@ -182,32 +203,40 @@ impl Evidence<'_> {
         let mut origins = self.losses.iter().take(LOSSES_MAX).map(|loss| self.origins(loss));
         match origins.find(|writes| writes.len() > 1 && writes.last() == Some(&index)) {
             Some(writes) if self.mistake != Mistake::TornWrite && step.error.is_none() => {
-                let bytes =
-                    writes.iter().map(|&it| self.steps[it].bytes.end - self.steps[it].bytes.start);
-                let (size, count) =
-                    (count_of(bytes.sum(), "byte"), count_of(writes.len() as u64, "write"));
+                let ranges = writes.iter().map(|&write| &self.steps[write].bytes);
+                let size = count_of(ranges.map(|bytes| bytes.end - bytes.start).sum(), "byte");
+                let count = count_of(writes.len() as u64, "write");
                 format!("wrote {size} to {} in {count}", shown_path(&step.path))
             }
             _ => step.clause(),
         }
     }
 
+    /// Two entries: the steps that matter, and the crash with its outcome.
     pub fn explanation(&self) -> Vec<String> {
         let Some(last) = self.steps.last() else {
             return vec!["Power failed before the first step.".to_owned()];
         };
+
         let named = self.named_steps();
         let mut clauses: Vec<String> = named.iter().map(|&index| self.clause(index)).collect();
         let final_clause = clauses.pop().expect("the last step is named");
-        let deeds = match clauses.len() {
+        let actions = match clauses.len() {
             0 => final_clause,
             _ => format!("{}, and {final_clause}", clauses.join(", ")),
         };
+
+        // For a missing sync, name the later disk call that survived the loss.
         let is_call = |step: &&DiskStep| !step.is_acknowledgement();
-        let survivor = Some(last).filter(is_call).or_else(|| self.relying_step().filter(is_call));
-        let is_whole =
-            |step: &DiskStep| !self.losses.iter().any(|it| step.is_hit_by(it, self.view));
-        let survivor = survivor.filter(|step| self.missing.is_some() && is_whole(step));
+        let is_intact =
+            |step: &DiskStep| !self.losses.iter().any(|loss| step.is_hit_by(loss, self.unsynced));
+        let last_call = if last.is_acknowledgement() {
+            self.relying_step().filter(is_call)
+        } else {
+            Some(last)
+        };
+        let survivor = last_call.filter(|step| self.missing.is_some() && is_intact(step));
+
         let follows_error = matches!(self.mistake, Mistake::IgnoredError | Mistake::AfterError);
         let outcome = match (self.lost(), survivor) {
             (None, _) if follows_error => {
@@ -220,6 +249,7 @@ impl Evidence<'_> {
             (Some(lost), Some(step)) => format!(". The {} survived, but {lost}", step.noun()),
             (Some(lost), None) => format!(", and {lost}"),
         };
+
         // The data that a failed sync or close drops may stay in the cache until power fails.
         let is_seen_at_once = |step: &DiskStep| {
             step.error.is_none()
@@ -233,17 +263,18 @@ impl Evidence<'_> {
             } else {
                 format!("Power failed{outcome}.")
             };
-        vec![format!("{} {deeds}.", self.name), end]
+        vec![format!("{} {actions}.", self.name), end]
     }
 
     /// The losses as a clause; `None` if there are none.
     fn lost(&self) -> Option<String> {
         // The one loss that matters comes first, then those that the file system takes with it.
         let mut clauses = match self.losses {
-            [loss] => vec![loss_clause(self.view, loss)],
-            losses => loss_clauses(self.view, losses).into_iter().take(LOSSES_MAX).collect(),
+            [loss] => vec![loss_clause(self.unsynced, loss)],
+            losses => loss_clauses(self.unsynced, losses).into_iter().take(LOSSES_MAX).collect(),
         };
-        let others = self.view.effective(self.losses).len().saturating_sub(clauses.len());
+
+        let others = self.unsynced.effective(self.losses).len().saturating_sub(clauses.len());
         if others > 0 {
             let verb = if others == 1 { "is" } else { "are" };
             clauses.push(format!("{} {verb} lost too", count_of(others as u64, "other change")));
@@ -259,12 +290,14 @@ impl Evidence<'_> {
                     SyncTarget::File(_) => shown_path(path),
                     SyncTarget::Directory(_) => directory_name(path),
                 };
-                let (is_last, last_noun) = (before + 1 == self.steps.len(), noun);
+                let is_last = before + 1 == self.steps.len();
+                let last_noun = noun;
                 let noun = self.steps[*before].noun();
                 if noun == "write" && self.steps[*before].path != *path {
                     let write = self.steps[*before].description();
                     return format!("Missing fsync of {target} before the {write}.");
                 }
+
                 let which = match noun {
                     "write" => "the last",
                     _ if !is_last && noun == last_noun => "its",
@@ -298,7 +331,8 @@ impl Evidence<'_> {
                 self.steps[write].description()
             )
         });
-        let (done, until) = (done.unwrap_or_default(), self.until());
+        let done = done.unwrap_or_default();
+        let until = self.until();
         format!(
             "{done}The recovery does not find what was acknowledged{until}, and no fsync helps."
         )
@@ -306,17 +340,17 @@ impl Evidence<'_> {
 
     /// The step that ends the failure, such as " until the write to log"; empty if none is known.
     fn until(&self) -> String {
-        let until = self.passes_again.map(DiskStep::description).map(|step| {
-            let is_alike = self.steps.last().is_some_and(|last| last.description() == step);
-            format!(" until {} {step}", if is_alike { "a later" } else { "the" })
-        });
-        until.unwrap_or_default()
+        let Some(step) = self.passes_again.map(DiskStep::description) else { return String::new() };
+        let is_alike = self.steps.last().is_some_and(|last| last.description() == step);
+        format!(" until {} {step}", if is_alike { "a later" } else { "the" })
     }
 
+    /// The rule that the subject has broken by ignoring an error.
     fn ignored_error(&self) -> String {
         let failed = &self.steps[self.failed_step().expect("the mistake follows an error")];
         let is_unrelated =
             |other: &&DiskStep| other.path != failed.path && other.kind != failed.kind;
+
         let rule = match failed.kind {
             // No experiment tells which of these errors matters.
             _ if self.failed_steps().iter().any(is_unrelated) => AFTER_ERROR,
@@ -331,16 +365,20 @@ impl Evidence<'_> {
     }
 
     pub fn likeness(&self, complaint: &Complaint) -> Likeness {
-        let named: Vec<&DiskStep> = self.named_steps().iter().map(|&it| &self.steps[it]).collect();
-        let paths = named.iter().flat_map(|it| [&it.path].into_iter().chain(&it.new_path));
+        let named: Vec<&DiskStep> =
+            self.named_steps().iter().map(|&index| &self.steps[index]).collect();
+        let paths = named.iter().flat_map(|step| [&step.path].into_iter().chain(&step.new_path));
         let paths: Vec<String> = paths.map(|path| shown_path(path)).collect();
-        let is_separator = |it: char| !it.is_alphanumeric();
+
+        // The symptom leaves out the words that occur in those paths.
         let is_name =
-            |word: &str| paths.iter().any(|it| it.split(is_separator).any(|it| it == word));
+            |word: &str| paths.iter().any(|path| path.split(is_separator).any(|part| part == word));
         let kind = complaint.kind();
         let words = kind.split(is_separator).filter(|word| !word.is_empty() && !is_name(word));
+
+        // The shape names each file by the position of the first step on it.
         let role = |step: &&DiskStep| {
-            let file = named.iter().take_while(|it| it.path != step.path).count();
+            let file = named.iter().take_while(|other| other.path != step.path).count();
             format!("{} {file}", step.noun())
         };
         Likeness {
@@ -355,6 +393,7 @@ impl Evidence<'_> {
         let last = self.relying_step().map_or_else(String::new, DiskStep::signature);
         let lost =
             || join_list(self.losses.iter().take(1).map(|loss| masked(&loss.path)).collect());
+
         match (self.mistake, &self.missing) {
             (Mistake::MissingSync, Some(ProvedSync { target: SyncTarget::File(_), path, .. })) => {
                 format!("sync of {} before {last}", masked(path))

@@ -26,7 +26,8 @@ use crate::step::DiskStep;
 /// The number of the latest changes, files, writes and runs of sectors that are lost one by one.
 const RECENT: usize = 8;
 
-/// The number of the latest files that always get shapes. The others are empty, or all zeros.
+/// The number of the latest files that always get all their first shapes. Older files only lose
+/// all their writes, or read as zeros.
 const SHAPED_FILES: usize = 2;
 
 /// The number of the likeliest losses of a file, and of the changes, in larger combinations.
@@ -39,7 +40,7 @@ const IN_PAIRS: usize = 64;
 /// wanted.
 const LISTS_PER_STATE: usize = 16;
 
-/// Beyond this number of choices, nobody would wait for all of them.
+/// The greatest number of choices that are enumerated. More would take too long.
 const ENUMERATED_MAX: u64 = 1 << 20;
 
 type Lists<'a> = Box<dyn Iterator<Item = Vec<Loss>> + 'a>;
@@ -66,21 +67,27 @@ impl<'a> StateSequence<'a> {
     /// The states that every crash point gets, the simplest first. The first one has no loss.
     pub fn first(&self) -> Vec<Vec<Loss>> {
         let StateSpace { unsynced, files, tears_sectors, .. } = &self.space;
+
+        // Single losses, the latest first.
         let changes: Vec<_> = unsynced.changes.iter().map(PendingChange::loss).collect();
         let mut singles: Vec<_> = changes.iter().rev().take(RECENT).cloned().collect();
         for (age, space) in files.iter().rev().take(RECENT).enumerate() {
             if age < SHAPED_FILES {
                 singles.extend(space.first_shapes(self.steps, *tears_sectors));
             } else {
-                singles
-                    .extend([LostPart::Tail(0), space.zeros_from(0)].map(|it| space.file.loss(it)));
+                singles.push(space.file.loss(LostPart::Tail(0)));
+                singles.push(space.file.loss(space.zeros_from(0)));
             }
         }
+
         let mut states = vec![Vec::new()];
         states.extend(singles.into_iter().map(|loss| vec![loss]));
+
+        // Large losses: all changes or all data, with and without the last one, and everything.
         let data: Vec<_> = unsynced.files.iter().map(|file| file.loss(LostPart::Tail(0))).collect();
         let but_the_last = |losses: &[Loss]| losses[..losses.len().saturating_sub(1)].to_vec();
         states.extend([but_the_last(&changes), but_the_last(&data), changes, data, unsynced.all()]);
+
         let mut seen = SortedSet::new();
         states.retain(|losses| seen.insert(self.space.key(losses)));
         states
@@ -88,20 +95,29 @@ impl<'a> StateSequence<'a> {
 
     /// Up to `wanted` further states. A call that asks for more begins with the same states.
     pub fn further(&self, wanted: usize) -> FurtherStates {
-        let (space, first) = (&self.space, self.first());
-        let (count, lists_max) = (space.count(), (wanted + 1).saturating_mul(LISTS_PER_STATE));
-        let mut seen: SortedSet<u64> = first.iter().map(|it| space.key(it)).collect();
+        let space = &self.space;
+        let first = self.first();
+        let count = space.count();
+        let lists_max = (wanted + 1).saturating_mul(LISTS_PER_STATE);
+
+        // After the combinations, random states alternate with enumerated ones.
         let mut stream = Stream::new(0, Purpose::Power, self.steps.len() as u64, 0);
         let combinations = self.combinations(&mut stream);
         let is_enumerated = count <= ENUMERATED_MAX;
         let rest = (0..count).take(lists_max).flat_map(|number| {
             iter::once(space.draw(&mut stream)).chain(is_enumerated.then(|| space.nth(number)))
         });
+
+        // Take one state too many, to learn whether any are left.
+        let mut seen: SortedSet<u64> = first.iter().map(|losses| space.key(losses)).collect();
         let new = combinations.chain(rest).filter(|losses| seen.insert(space.key(losses)));
         let mut lists: Vec<_> = new.take(wanted + 1).collect();
-        if is_enumerated && count <= lists_max as u64 && lists.len() <= wanted {
+
+        let is_exhausted = is_enumerated && count <= lists_max as u64 && lists.len() <= wanted;
+        if is_exhausted {
             return FurtherStates { lists, untried: 0 };
         }
+
         lists.truncate(wanted);
         let tried = if count == u64::MAX { 0 } else { first.len() + lists.len() };
         FurtherStates { lists, untried: count.saturating_sub(tried as u64).max(1) }
@@ -111,24 +127,33 @@ impl<'a> StateSequence<'a> {
     /// losses than a test can afford.
     fn combinations(&self, stream: &mut Stream) -> impl Iterator<Item = Vec<Loss>> + use<'_, 'a> {
         let axes = self.likely_losses();
-        let mut likely: Vec<Loss> = take_turns(axes.iter().map(|it| it.iter().cloned())).collect();
-        let files = self.space.files.iter();
-        let mut parts: Vec<_> =
-            files.flat_map(|it| it.smallest_parts().map(|part| (it.file, part))).collect();
+        let mut likely: Vec<Loss> =
+            take_turns(axes.iter().map(|axis| axis.iter().cloned())).collect();
+
+        // The unlikely losses are all changes, then the smallest parts of files in random order.
+        let mut parts = Vec::new();
+        for space in &self.space.files {
+            parts.extend(space.smallest_parts().map(|part| (space.file, part)));
+        }
         stream.shuffle(&mut parts);
         let changes = self.space.unsynced.changes.iter().map(PendingChange::loss);
         let mut unlikely = changes.chain(parts.into_iter().map(|(file, part)| file.loss(part)));
         likely.extend(unlikely.by_ref().take(IN_PAIRS));
+
         let singles = likely.clone().into_iter().chain(unlikely).map(|loss| vec![loss]);
-        let lists = [Box::new(singles), pairs(likely), across(axes)];
+        let lists = [Box::new(singles), pairs(likely), cross_product(axes)];
+
         // A device writes one sector at a time.
         let unsynced = self.space.unsynced;
-        let is_tear =
-            |loss: &&Loss| matches!(&loss.part, LostPart::Bytes(it) if it.start % SECTOR != 0);
+        let is_tear = |loss: &&Loss| match &loss.part {
+            LostPart::Bytes(bytes) => bytes.start % SECTOR != 0,
+            LostPart::Tail(_) | LostPart::Change(_) => false,
+        };
         let is_effective =
-            |loss: &Loss| unsynced.file_of(loss).is_none_or(|it| it.loses(&loss.part));
-        take_turns(lists.into_iter())
-            .filter(move |it| it.iter().filter(is_tear).count() <= 1 && it.iter().all(is_effective))
+            |loss: &Loss| unsynced.file_of(loss).is_none_or(|file| file.loses(&loss.part));
+        take_turns(lists.into_iter()).filter(move |losses| {
+            losses.iter().filter(is_tear).count() <= 1 && losses.iter().all(is_effective)
+        })
     }
 
     /// The different losses of each recent file, and the recent changes; the likeliest first.
@@ -141,25 +166,26 @@ impl<'a> StateSequence<'a> {
             losses.retain(|loss| seen.insert(self.space.key(std::slice::from_ref(loss))));
             losses
         });
+
         let changes = unsynced.changes.iter().rev().take(RECENT).map(PendingChange::loss);
         match unsynced.file_system {
             // The first change that its journal loses takes all later ones along.
             FileSystem::Ext4 => shapes.chain([changes.collect()]).collect(),
-            FileSystem::Posix => shapes.chain(changes.map(|it| vec![it])).collect(),
+            FileSystem::Posix => shapes.chain(changes.map(|change| vec![change])).collect(),
         }
     }
 }
 
 /// The combinations with at most one loss of each list. All those of the first n losses of each
 /// list come before any other.
-fn across(axes: Vec<Vec<Loss>>) -> Lists<'static> {
+fn cross_product(axes: Vec<Vec<Loss>>) -> Lists<'static> {
     Box::new((1..=IN_COMBINATIONS).flat_map(move |count| {
         let empty: Lists<'static> = Box::new(iter::once(Vec::new()));
         axes.iter().rev().fold(empty, |lists, axis| {
             let losses = axis.iter().take(count).map(|loss| vec![loss.clone()]);
             let choices: Vec<_> = iter::once(Vec::new()).chain(losses).collect();
             Box::new(lists.flat_map(move |list| {
-                choices.iter().map(|it| [&list[..], it].concat()).collect::<Vec<_>>()
+                choices.iter().map(|choice| [&list[..], choice].concat()).collect::<Vec<_>>()
             }))
         })
     }))
@@ -168,7 +194,7 @@ fn across(axes: Vec<Vec<Loss>>) -> Lists<'static> {
 /// The pairs of these losses. All those of the first n come before any other.
 fn pairs(losses: Vec<Loss>) -> Lists<'static> {
     let indices = (0..losses.len()).flat_map(|last| (0..last).map(move |first| [first, last]));
-    Box::new(indices.map(move |pair| pair.map(|it| losses[it].clone()).into()))
+    Box::new(indices.map(move |pair| pair.map(|index| losses[index].clone()).into()))
 }
 
 /// The first item of each iterator, then the second of each, and so on.

@@ -114,10 +114,11 @@ impl DiskStep {
     /// The step as a clause in the past tense, such as "renamed a to b".
     #[must_use]
     pub fn clause(&self) -> String {
-        let (path, new_path) = (self.shown_path(), self.new_path.as_deref().map(shown_path));
-        let new_path = new_path.unwrap_or_default();
+        let path = self.shown_path();
+        let new_path = self.new_path.as_deref().map(shown_path).unwrap_or_default();
         let size = count_of(self.bytes.end - self.bytes.start, "byte");
         let offset = with_thousands_separators(self.bytes.start);
+
         if let Some(end) = self.short_at.map(with_thousands_separators) {
             return format!("got a short count from a write to {path} that ended at offset {end}");
         }
@@ -131,6 +132,7 @@ impl DiskStep {
                 _ => format!("got {code} from a {}", self.description()),
             };
         }
+
         match &self.kind {
             DiskStepKind::Change(ChangeKind::Create) => format!("created {path}"),
             DiskStepKind::Change(ChangeKind::MakeDirectory) => {
@@ -234,25 +236,33 @@ pub(crate) fn directory_name(path: &str) -> String {
 /// ends of temporary names.
 #[must_use]
 pub fn masked(text: &str) -> String {
-    let mask_name = |name: &str| {
-        let lower = name.to_ascii_lowercase();
-        let temporary = ["tmp", "temp"].iter().find_map(|it| Some(lower.find(it)? + it.len()));
-        let words = name[..temporary.unwrap_or(name.len())]
-            .split_inclusive(|it: char| !it.is_alphanumeric());
-        words.map(mask_word).collect::<String>()
-    };
     text.split_inclusive(['/', ' ']).map(mask_name).collect()
+}
+
+/// Masks one component of a path. All that follows "tmp" or "temp" is dropped.
+fn mask_name(name: &str) -> String {
+    let lower = name.to_ascii_lowercase();
+    let end_of = |marker: &str| Some(lower.find(marker)? + marker.len());
+    let end = end_of("tmp").or_else(|| end_of("temp")).unwrap_or(name.len());
+    name[..end].split_inclusive(is_separator).map(mask_word).collect()
+}
+
+pub(crate) fn is_separator(character: char) -> bool {
+    !character.is_alphanumeric()
 }
 
 /// Masks a word, which may end with a separator.
 fn mask_word(word: &str) -> String {
-    let letters = word.trim_end_matches(|it: char| !it.is_alphanumeric());
+    let letters = word.trim_end_matches(is_separator);
     let separator = &word[letters.len()..];
-    let is_digest =
-        letters.chars().all(|it| it.is_ascii_hexdigit()) && (separator == "/" || letters.len() > 6);
+
+    let is_hex = letters.chars().all(|letter| letter.is_ascii_hexdigit());
+    let is_digest = is_hex && (separator == "/" || letters.len() > 6);
     let is_random =
         letters.chars().skip(1).any(char::is_uppercase) && letters.chars().any(char::is_lowercase);
-    let varies = is_digest || is_random || letters.chars().any(|it| it.is_ascii_digit());
+    let has_digit = letters.chars().any(|letter| letter.is_ascii_digit());
+
+    let varies = is_digest || is_random || has_digit;
     if varies && !letters.is_empty() { format!("#{separator}") } else { word.to_owned() }
 }
 
@@ -304,7 +314,7 @@ impl FromStr for InjectedError {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let error = text.split_once(':').and_then(|(step, name)| {
-            let kind = InjectedErrorKind::ALL.into_iter().find(|it| it.name() == name)?;
+            let kind = InjectedErrorKind::ALL.into_iter().find(|kind| kind.name() == name)?;
             Some(Self { step: step.parse::<NonZeroUsize>().ok()?.get(), kind })
         });
         error.ok_or(
@@ -319,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_the_same_code_makes_are_masked_alike() {
+    fn names_that_differ_only_in_generated_parts_are_masked_alike() {
         for (one, other) in [
             ("log/000012.sst", "log/000013.sst"),
             ("objects/ab/tmp_obj_qwerty", "objects/0f/tmp_obj_X1yz"),
@@ -327,6 +337,7 @@ mod tests {
         ] {
             assert_eq!(masked(one), masked(other));
         }
+
         assert_ne!(masked("store/1.sst"), masked("store/1.log"));
         assert_ne!(masked("MANIFEST"), masked("CURRENT"));
     }

@@ -109,6 +109,7 @@ impl CrashTest<'_> {
         assert!(!sizes.contains(&0), "each size of a workload must be at least 1: {workload:?}");
         assert!(value_bytes_max >= 8, "values need 8 bytes to be distinct");
         assert!(batch_size <= keys, "`batch_size` must be at most `keys`: {workload:?}");
+
         let mut test =
             Self::new(move || run::<S>(workload), move |printed| check::<S>(workload, printed));
         test.can_run_twice = false;
@@ -137,6 +138,7 @@ fn setup<S: KeyValueStore>(workload: StoreWorkload) -> Result<(), String> {
 fn run<S: KeyValueStore>(workload: StoreWorkload) -> Result<(), String> {
     let model = Model::new(workload);
     let mut store = open::<S>()?;
+
     for batch in 1..=workload.batches {
         let committed = store.commit(model.puts(batch), model.deletes(batch));
         committed.map_err(|error| format!("batch {batch} cannot be committed: {error}"))?;
@@ -155,20 +157,23 @@ fn check<S: KeyValueStore>(workload: StoreWorkload, printed: &[&str]) -> Result<
         printed.iter().any(|printed| printed.ends_with(&line))
     };
     let acknowledged = (1..=workload.batches).rfind(is_printed).unwrap_or(0);
+
     let model = Model::new(workload);
     let mut store = open::<S>()?;
     let mut content = scan(&mut store)?;
     let interrupted = content.remove(FURTHER_KEY);
     model.check(&content, acknowledged)?;
+
     for key in model.keys() {
         check_get(&mut store, &key, content.get(&key))?;
     }
+
     // The value differs from that of an interrupted check.
     let value = [interrupted.unwrap_or_default(), b"+".to_vec()].concat();
     let committed = store.commit(vec![(FURTHER_KEY.to_vec(), value.clone())], Vec::new());
     committed.map_err(|error| format!("the recovered store refuses a commit: {error}"))?;
     content.insert(FURTHER_KEY.to_vec(), value);
-    check_kept(store, &content).map_err(|error| {
+    check_after_restart(store, &content).map_err(|error| {
         format!("after the recovery, a further commit and a clean restart, {error}")
     })
 }
@@ -198,15 +203,16 @@ fn check_get(
     }
 }
 
-/// A log that is continued behind a torn record loses the new records only when it is read the next
-/// time.
-fn check_kept<S: KeyValueStore>(
+/// Restarts the store, and checks that it has the expected content. A log that is continued after a
+/// torn record loses the new records only when it is read the next time.
+fn check_after_restart<S: KeyValueStore>(
     store: S,
     expected: &BTreeMap<Vec<u8>, Vec<u8>>,
 ) -> Result<(), String> {
     close(store)?;
     let mut store = open::<S>()?;
     let content = scan(&mut store)?;
+
     let mut keys = expected.keys().chain(content.keys());
     match keys.find(|key| content.get(*key) != expected.get(*key)) {
         None => close(store),

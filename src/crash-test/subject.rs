@@ -16,7 +16,7 @@ pub struct CrashPoint {
     pub added_sync: Option<AddedSync>,
 }
 
-/// The objection to the state that a power failure has left.
+/// The reason why a check rejects the state that a power failure has left.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Complaint {
@@ -48,7 +48,7 @@ pub struct Tested {
 pub enum StateVerdict {
     /// The subject has recovered.
     Passed,
-    /// It has not.
+    /// The subject has not recovered.
     Failed(Complaint),
     /// The test proves nothing, for this reason: a clause.
     Unknown(String),

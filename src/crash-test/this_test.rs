@@ -11,12 +11,13 @@ pub fn test_name() -> Option<String> {
     thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }
 
-/// The command line with which this program comes here again: to the current test alone, or into
-/// `main` with the same arguments.
+/// The command line that runs this code again: the current test alone, or `main` with the same
+/// arguments.
 #[must_use]
 pub fn command_of_this_test() -> String {
     let program = env::current_exe().expect("a running program has a path");
     let mut words = vec![program.to_string_lossy().into_owned()];
+
     match test_name() {
         Some(test) => {
             let only = [&test, "--exact", "--nocapture", "--include-ignored", "--test-threads=1"];
@@ -24,5 +25,6 @@ pub fn command_of_this_test() -> String {
         }
         None => words.extend(env::args().skip(1)),
     }
+
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }

@@ -27,6 +27,9 @@ const PHASE: &str = "ELARA_PHASE";
 /// test exits with 0, and would pass every check.
 const SETUP_DONE: i32 = 77;
 
+/// The exit code of a Rust program that panics.
+const PANICKED: i32 = 101;
+
 /// An outcome is split over several variables, because Linux limits each to 128 KiB.
 const VARIABLE_CHARACTERS_MAX: usize = 30_000;
 
@@ -49,11 +52,14 @@ pub(super) fn commands(
     seed: u64,
     faults: CrashFaults,
 ) -> Result<Commands, String> {
-    let (program, number, line) = (command_of_this_test(), earlier.len() + 1, place.line());
+    let program = command_of_this_test();
+    let number = earlier.len() + 1;
+    let line = place.line();
     let phase = |name: &str| format!("{PHASE}='{name} {number} {line}'");
     let quiet = if test_name().is_some() { " --quiet" } else { "" };
     let not_reached = "echo 'the test has not come to its crash test again; call it on the thread \
         of the test, and let nothing before it depend on environment variables' >&2";
+
     Ok(Commands {
         setup: Some(format!(
             "{} {program} >/dev/null; case $? in {SETUP_DONE}) ;; 0) {not_reached}; exit 1;; *) \
@@ -65,7 +71,10 @@ pub(super) fn commands(
         // It runs for each state, and without a redirection it needs no shell.
         check: Some(format!("{} {program}{quiet}", phase("check"))),
         folder: env::current_dir().map_err(|error| format!("no working directory: {error}"))?,
-        environment: (1..).zip(earlier).flat_map(|(number, it)| variables(number, it)).collect(),
+        environment: (1..)
+            .zip(earlier)
+            .flat_map(|(number, outcome)| variables(number, outcome))
+            .collect(),
         seed,
         faults,
     })
@@ -75,6 +84,7 @@ fn variable_name(number: usize, part: usize) -> String {
     format!("ELARA_OUTCOME_{number}_{part}")
 }
 
+/// The environment variables that pass an outcome to a process, as `NAME=value`.
 fn variables(number: usize, outcome: &Outcome) -> Vec<String> {
     let text = serde_json::to_string(outcome).expect("a report is plain data");
     let characters: Vec<char> = text.chars().collect();
@@ -117,6 +127,7 @@ impl Request {
     /// for a failure.
     pub fn serve(self, closures: Closures, place: &Location) -> ! {
         panic::set_hook(Box::new(|panic| print_error(&short_paths(&panic.to_string()))));
+
         let executed = panic::catch_unwind(AssertUnwindSafe(|| {
             assert!(
                 place.line() == self.line,
@@ -124,7 +135,8 @@ impl Request {
             );
             self.execute(closures)
         }));
-        // The end of a line that was begun would be lost.
+
+        // Without a flush, an unfinished line would be lost.
         let _ = io::stdout().flush();
         process::exit(match executed {
             Ok(None) if self.phase == "setup" => SETUP_DONE,
@@ -133,7 +145,7 @@ impl Request {
                 print_error(&error);
                 1
             }
-            Err(_) => 101,
+            Err(_) => PANICKED,
         })
     }
 
@@ -160,11 +172,12 @@ fn print_error(text: &str) {
     eprint!("{line}");
 }
 
-/// The place of a panic in a published crate starts with its name and version, so that it is the
-/// same on every machine.
+/// Shortens the path in a panic of a published crate to start with the crate's name and version, so
+/// that it is the same on every machine.
 fn short_paths(panic: &str) -> String {
-    let published = panic.lines().next().and_then(|place| place.find("/registry/src/"));
-    let rest = published.and_then(|start| panic[start..].splitn(5, '/').last());
+    let registry = panic.lines().next().and_then(|place| place.find("/registry/src/"));
+    // Skip four slashes: "/registry/src/INDEX/".
+    let rest = registry.and_then(|start| panic[start..].splitn(5, '/').last());
     rest.map_or_else(|| panic.to_owned(), |rest| format!("panicked at {rest}"))
 }
 

@@ -3,7 +3,7 @@
 use elara_base::node::unsynced::{Loss, LostPart, SECTOR};
 use elara_base::primitives::ids::NodeId;
 
-use crate::diagnosis::{Failing, SINGLE_STEPS, complaint, is_aligned, translate};
+use crate::diagnosis::{FailingState, SINGLE_STEPS, complaint, is_aligned, translate};
 use crate::reduction::{ListedLoss, reduce};
 use crate::subject::{CrashPoint, Subject};
 
@@ -13,30 +13,35 @@ pub(super) fn earliest_failure<'a>(
     point: &CrashPoint,
     losses: &[Loss],
     keeps_apart: bool,
-) -> Option<Failing<'a>> {
+) -> Option<FailingState<'a>> {
     let complaint = complaint(subject, point, losses)?;
     let losses = subject.unsynced(point).effective(losses);
-    let mut failure = Failing { subject, point: point.clone(), losses, complaint, keeps_apart };
+    let mut failure =
+        FailingState { subject, point: point.clone(), losses, complaint, keeps_apart };
+
     failure.reduce_losses();
-    while failure.move_back() || failure.fails_before_without_losses() {
+    while failure.move_back() || failure.move_to_failure_without_losses() {
         failure.reduce_losses();
     }
-    failure.spare_last_write();
+    failure.exclude_last_write();
     Some(failure)
 }
 
-impl Failing<'_> {
+impl FailingState<'_> {
     /// Moves to another state if the subject has this failure there.
     ///
     /// One mistake has many symptoms, so the complaint may change. But where the subject fails even
     /// without losses, a second mistake is at work, and then only the same complaint counts.
     fn try_state(&mut self, point: CrashPoint, losses: Vec<Loss>) -> bool {
         let Some(other) = complaint(self.subject, &point, &losses) else { return false };
-        let is_same = self.losses.is_empty() && !self.keeps_apart
+        let is_same = (self.losses.is_empty() && !self.keeps_apart)
             || self.subject.is_same_failure(&self.complaint, &other)
             || complaint(self.subject, &point, &[]).is_none();
+
         if is_same {
-            (self.point, self.losses, self.complaint) = (point, losses, other);
+            self.point = point;
+            self.losses = losses;
+            self.complaint = other;
         }
         is_same
     }
@@ -45,15 +50,21 @@ impl Failing<'_> {
         self.try_state(self.point.clone(), losses)
     }
 
+    /// Drops the losses that the failure does not need.
     fn reduce_losses(&mut self) {
         let all = self.subject.unsynced(&self.point).effective(&self.losses);
         let listed = all.iter().cloned().map(|loss| ListedLoss { fault: 0, node: NodeId(0), loss });
-        reduce(listed.collect(), false, &mut |lists| {
+
+        let has_slow_start = false;
+        reduce(listed.collect(), has_slow_start, &mut |lists| {
             lists.iter().position(|list| {
-                let losses: Vec<Loss> = list.iter().map(|it| it.loss.clone()).collect();
-                let is_wider = losses.iter().any(|it| !all.contains(it));
-                !(self.keeps_apart && is_wider && self.fails_before(&losses))
-                    && self.try_losses(losses)
+                let losses: Vec<Loss> = list.iter().map(|listed| listed.loss.clone()).collect();
+                // A wider loss may also include the cause of an earlier failure.
+                let is_wider = losses.iter().any(|loss| !all.contains(loss));
+                if self.keeps_apart && is_wider && self.fails_before(&losses) {
+                    return false;
+                }
+                self.try_losses(losses)
             })
         });
     }
@@ -61,7 +72,8 @@ impl Failing<'_> {
     /// Whether the subject fails with these losses before the last step.
     fn fails_before(&self, losses: &[Loss]) -> bool {
         let point = CrashPoint { steps: self.point.steps.saturating_sub(1), ..self.point.clone() };
-        let [from, to] = [&self.point, &point].map(|it| self.subject.unsynced(it));
+        let from = self.subject.unsynced(&self.point);
+        let to = self.subject.unsynced(&point);
         complaint(self.subject, &point, &translate(losses, &from, &to)).is_some()
     }
 
@@ -70,23 +82,23 @@ impl Failing<'_> {
     fn is_apart_from(&self, index: usize) -> bool {
         let path = &self.subject.steps()[index].path;
         self.keeps_apart
-            && self.losses.iter().any(|it| it.part.bytes().is_some() && it.path != *path)
+            && self.losses.iter().any(|loss| loss.part.bytes().is_some() && loss.path != *path)
     }
 
     /// Narrows each lost range to its unsynced bytes. The state stays the same.
-    pub(super) fn spare_synced_bytes(&mut self) {
-        let view = self.subject.unsynced(&self.point);
+    pub(super) fn narrow_to_unsynced_bytes(&mut self) {
+        let unsynced = self.subject.unsynced(&self.point);
         let narrow = |loss: &Loss| {
-            let (LostPart::Bytes(lost), file) = (&loss.part, view.file_of(loss)?) else {
-                return None;
-            };
+            let file = unsynced.file_of(loss)?;
+            let LostPart::Bytes(lost) = &loss.part else { return None };
             let first = file.dirty.iter().find(|run| lost.start < run.end)?;
             let last = file.dirty.iter().rfind(|run| run.start < lost.end)?;
             let bytes = lost.start.max(first.start).max(file.first_written)..lost.end.min(last.end);
             (!bytes.is_empty()).then(|| file.loss(LostPart::Bytes(bytes)))
         };
         let losses: Vec<_> =
-            self.losses.iter().map(|it| narrow(it).unwrap_or_else(|| it.clone())).collect();
+            self.losses.iter().map(|loss| narrow(loss).unwrap_or_else(|| loss.clone())).collect();
+
         let state = |losses| self.subject.test(&self.point, losses).state;
         if state(&losses) == state(&self.losses) {
             self.losses = losses;
@@ -96,18 +108,23 @@ impl Failing<'_> {
     /// Moves the power failure back to a point with the same failure, directly after one without
     /// it. Returns whether it moved.
     fn move_back(&mut self) -> bool {
-        let (start, losses) = (self.point.steps, self.losses.clone());
-        let view = self.subject.unsynced(&self.point);
+        let start = self.point.steps;
+        let losses = self.losses.clone();
+        let unsynced = self.subject.unsynced(&self.point);
+
         let mut fails_at = |steps: usize| {
             let point = CrashPoint { steps, ..self.point.clone() };
-            let earlier = translate(&losses, &view, &self.subject.unsynced(&point));
+            let earlier = translate(&losses, &unsynced, &self.subject.unsynced(&point));
             // Before the rename of a lost file, a failure without any loss is another mistake.
-            let is_renamed = |it: &Loss| it.part.bytes().is_some() && !losses.contains(it);
+            let is_renamed = |loss: &Loss| loss.part.bytes().is_some() && !losses.contains(loss);
             let is_other = (earlier.iter().any(is_renamed) || self.is_apart_from(steps))
                 && complaint(self.subject, &point, &[]).is_some();
             !is_other && self.try_state(point, earlier)
         };
-        let (mut failing, mut passing) = (start, None);
+
+        // Go back in single steps, then in doubling ones. Once a point passes, bisect.
+        let mut failing = start;
+        let mut passing = None;
         while failing > passing.map_or(0, |passing| passing + 1) {
             let next = match passing {
                 Some(passing) => usize::midpoint(passing, failing),
@@ -116,44 +133,60 @@ impl Failing<'_> {
             };
             if fails_at(next) { failing = next } else { passing = Some(next) }
         }
+
         assert_eq!(self.point.steps, failing, "the last failure is the earliest");
         failing < start
     }
 
     /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if
     /// those suffice.
-    fn spare_last_write(&mut self) {
-        let last = self.subject.steps()[..self.point.steps].last();
-        let (Some(write), [loss]) = (last, &self.losses.clone()[..]) else { return };
-        let view = self.subject.unsynced(&self.point);
-        let Some(lost) = loss.part.bytes().filter(|_| write.is_hit_by(loss, &view)) else { return };
-        let file = view.file_of(loss).expect("a write is hit by a loss of data");
+    fn exclude_last_write(&mut self) {
+        let Some(write) = self.subject.steps()[..self.point.steps].last() else { return };
+        let [loss] = &self.losses.clone()[..] else { return };
+        let unsynced = self.subject.unsynced(&self.point);
+        let Some(lost) = loss.part.bytes() else { return };
+        if !write.is_hit_by(loss, &unsynced) {
+            return;
+        }
+
+        let file = unsynced.file_of(loss).expect("a write is hit by a loss of data");
         let before = lost.start..write.bytes.start / SECTOR * SECTOR;
         let behind = write.bytes.end.next_multiple_of(SECTOR)..lost.end.min(file.len);
-        let parts = [before, behind].map(LostPart::Bytes).into_iter();
-        let mut losses = parts.filter(|part| file.loses(part)).map(|part| file.loss(part));
-        _ = losses.any(|loss| is_aligned(&loss, &view) && self.try_losses(vec![loss]));
+        for part in [before, behind].map(LostPart::Bytes) {
+            if !file.loses(&part) {
+                continue;
+            }
+            let narrower = file.loss(part);
+            if is_aligned(&narrower, &unsynced) && self.try_losses(vec![narrower]) {
+                return;
+            }
+        }
     }
 
     /// Moves to the step before, if the subject fails there without losses, and only the last step
     /// cures that. A sync would only swap one failure for another: two writes that must happen
     /// together are not cured by an order.
-    fn fails_before_without_losses(&mut self) -> bool {
-        let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty());
-        let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {
+    fn move_to_failure_without_losses(&mut self) -> bool {
+        if self.losses.is_empty() {
             return false;
-        };
+        }
+        let Some(steps) = self.point.steps.checked_sub(1) else { return false };
+        let point = CrashPoint { steps, ..self.point.clone() };
+
         // A rename of unsynced data is wrong, whatever came before it.
         let new_path = self.subject.steps()[point.steps].new_path.as_ref();
-        let is_renamed = |it: &Loss| it.part.bytes().is_some() && Some(&it.path) == new_path;
+        let is_renamed = |loss: &Loss| loss.part.bytes().is_some() && Some(&loss.path) == new_path;
         if self.losses.iter().any(is_renamed)
             || self.is_apart_from(point.steps)
             || complaint(self.subject, &self.point, &[]).is_some()
         {
             return false;
         }
+
         let Some(complaint) = complaint(self.subject, &point, &[]) else { return false };
-        (self.point, self.losses, self.complaint) = (point, Vec::new(), complaint);
+        self.point = point;
+        self.losses = Vec::new();
+        self.complaint = complaint;
         true
     }
 }

@@ -30,10 +30,12 @@ pub(super) fn copy(
     exported: &mut Exported,
 ) -> io::Result<()> {
     untouched.retain(|(from, _)| from != export);
-    let mut sized: Vec<_> = untouched.into_iter().map(|it| (size(&it.0, export), it)).collect();
+    let with_size = |(from, to): (PathBuf, PathBuf)| (size(&from, export), from, to);
+    let mut sized: Vec<_> = untouched.into_iter().map(with_size).collect();
     sized.sort();
+
     let mut total = 0_u64;
-    for (size, (from, to)) in sized {
+    for (size, from, to) in sized {
         total = total.saturating_add(size);
         if total <= BYTES_MAX {
             copy_tree(&from, &to, export, exported)?;
@@ -47,8 +49,12 @@ pub(super) fn copy(
 
 /// The size of a tree. The count ends once it is too large.
 fn size(top: &Path, export: &Path) -> u64 {
-    let (mut pending, mut total) = (vec![top.to_owned()], 0_u64);
-    while let Some(path) = pending.pop().filter(|_| total <= BYTES_MAX) {
+    let mut pending = vec![top.to_owned()];
+    let mut total = 0_u64;
+
+    while total <= BYTES_MAX
+        && let Some(path) = pending.pop()
+    {
         let Ok(metadata) = path.symlink_metadata() else { continue };
         total = total.saturating_add(metadata.len().max(NAME_BYTES));
         if metadata.is_dir() && path != export {
@@ -61,6 +67,7 @@ fn size(top: &Path, export: &Path) -> u64 {
 fn copy_tree(from: &Path, to: &Path, export: &Path, exported: &mut Exported) -> io::Result<()> {
     // For a program, real devices, sockets and FIFOs do not exist.
     let Ok(metadata) = from.symlink_metadata() else { return Ok(()) };
+
     if metadata.is_symlink() {
         unix::link(&from.read_link()?, to)?;
     } else if metadata.is_dir() && from != export {

@@ -51,7 +51,8 @@ pub(super) fn set_attributes(_: &File, _: &Attributes) -> io::Result<()> {
 pub(super) fn copy_attributes(file: &File, original: &Metadata) -> io::Result<()> {
     use std::os::unix::fs::MetadataExt;
 
-    let mode = if original.mode() & 0o111 == 0 { 0o644 } else { 0o755 };
+    let is_executable = original.mode() & 0o111 != 0;
+    let mode = if is_executable { 0o755 } else { 0o644 };
     let modified = std::time::Duration::from_secs(original.mtime().max(0) as u64);
     // The copy is no easier for others to read than the original.
     set_attributes(file, &Attributes::new(mode & (original.mode() | 0o700), modified))

@@ -3,7 +3,7 @@
 use elara_base::words::join_list;
 
 use crate::execution::FailingCall;
-use crate::recording::{Origin, RecordedCommand};
+use crate::recording::{RecordedCommand, RecordingInputs};
 use crate::step::{DiskStep, InjectedError, InjectedErrorKind};
 use crate::subject::Subject;
 
@@ -14,45 +14,55 @@ impl RecordedCommand<'_> {
         (1..=self.steps().len()).flat_map(|step| self.errors_of(step)).collect()
     }
 
+    /// The errors that the step with this number, from 1, can have.
     fn errors_of(&self, step: usize) -> Vec<InjectedError> {
-        let found = step.checked_sub(1).and_then(|index| self.steps().get(index));
-        let Some(found) = found.filter(|it| !it.is_acknowledgement()) else { return Vec::new() };
+        let call = match step.checked_sub(1).and_then(|index| self.steps().get(index)) {
+            Some(found) if !found.is_acknowledgement() => found.call,
+            _ => return Vec::new(),
+        };
+
         let possible = &self.execution.possible_errors;
-        let later = &possible[possible.partition_point(|it| it.number < found.call)..];
-        let own = later.iter().take_while(|it| it.number == found.call);
-        own.map(|it| InjectedError { step, kind: it.kind }).collect()
+        let first = possible.partition_point(|error| error.number < call);
+        let of_call = possible[first..].iter().take_while(|error| error.number == call);
+        of_call.map(|error| InjectedError { step, kind: error.kind }).collect()
     }
 
     /// The same run, in which a call fails. It may end in any way.
     ///
     /// # Errors
-    /// If that is none of its [errors](Self::errors).
+    /// If `error` is not one of its [errors](Self::errors).
     pub fn with_error(&self, error: InjectedError) -> Result<Self, String> {
-        let (InjectedError { step, kind }, possible) = (error, self.errors_of(error.step));
+        let InjectedError { step, kind } = error;
+        let possible = self.errors_of(step);
         if possible.is_empty() {
             return Err(format!("step {step} is no call that can fail; --steps lists the steps"));
         }
         if !possible.contains(&error) {
-            let possible = join_list(possible.iter().map(|it| format!("`{it}`")).collect());
+            let possible = join_list(possible.iter().map(|error| format!("`{error}`")).collect());
             return Err(format!("step {step} cannot fail in that way; it allows {possible}"));
         }
+
         let failing = Some(FailingCall { number: self.steps()[step - 1].call, kind });
-        Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[&0].clone()))
+        Ok(self.record(
+            RecordingInputs { failing, ..self.inputs.clone() },
+            self.checkpoints[&0].clone(),
+        ))
     }
 
-    /// If `error` has filled the disk in the run `failed`: the error that fills it only at the
-    /// next other call that it has refused there. If that does the same harm, `error` is innocent.
+    /// If `error` has filled the disk in the run `failed`, returns the error that fills it later:
+    /// at the next different call that the full disk refused. If that error does the same harm,
+    /// `error` is not the cause.
     #[must_use]
     pub fn next_error(&self, error: InjectedError, failed: &Self) -> Option<InjectedError> {
-        let mut hit = failed.steps().iter().filter(|it| it.error.is_some());
-        let first = hit.next()?;
-        let same_step = |other: &DiskStep| {
+        let full_disk_at = |refused: &DiskStep| {
             let later = (1..).zip(self.steps()).skip(error.step);
-            let alike = later.filter(|(_, it)| it.repeats(other));
-            alike
-                .flat_map(|(step, _)| self.errors_of(step))
-                .find(|it| it.kind == InjectedErrorKind::Full)
+            let alike = later.filter(|(_, step)| step.repeats(refused));
+            let mut errors = alike.flat_map(|(number, _)| self.errors_of(number));
+            errors.find(|error| error.kind == InjectedErrorKind::Full)
         };
-        hit.filter(|it| !it.repeats(first)).find_map(same_step)
+
+        let mut refused = failed.steps().iter().filter(|step| step.error.is_some());
+        let first = refused.next()?;
+        refused.filter(|step| !step.repeats(first)).find_map(full_disk_at)
     }
 }

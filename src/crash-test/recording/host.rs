@@ -26,7 +26,8 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// After a change of a real file, the end of a command says nothing about it.
+    /// Executes a command. Once a real file has changed, every command ends with a host error,
+    /// because its own result proves nothing.
     pub fn execute(
         &self,
         run: &CommandRun<'_>,
@@ -43,6 +44,7 @@ impl Host {
                  or listed it. Test again while it stays as it is."
             ));
         }
+
         if let Some(change) = self.change.get() {
             execution.end = End::HostError(change.clone());
         }
@@ -61,8 +63,11 @@ impl RecordedCommand<'_> {
     /// # Errors
     /// Its first error or the first change of a real file, with the remedy.
     pub fn check_host(&self) -> Result<(), String> {
-        let Host { error, change, .. } = &*self.origin.host;
-        error.get().or_else(|| change.get()).cloned().map_or(Ok(()), Err)
+        let Host { error, change, .. } = &*self.inputs.host;
+        match error.get().or_else(|| change.get()) {
+            Some(message) => Err(message.clone()),
+            None => Ok(()),
+        }
     }
 
     /// The result of a test, unless the real machine has disturbed it. If a real file has changed,
@@ -72,19 +77,22 @@ impl RecordedCommand<'_> {
         result: Result<CrashReport, String>,
         options: &CrashOptions<'_>,
     ) -> Result<CrashReport, String> {
-        let Host { error, change, .. } = &*self.origin.host;
-        let (None, Some(change)) = (error.get(), change.get()) else {
-            return self.check_host().and(result);
-        };
+        let Host { error, change, .. } = &*self.inputs.host;
+        if let Some(error) = error.get() {
+            return Err(error.clone());
+        }
+        let Some(change) = change.get() else { return result };
+
         // The totals stay, so that shards can be merged.
-        let (made, untested) = (result.unwrap_or_default(), |it| Covered { tested: 0, ..it });
+        let report = result.unwrap_or_default();
+        let untested = |covered| Covered { tested: 0, ..covered };
         Ok(CrashReport {
             points: Covered { tested: 0, of: self.steps().len() as u64 },
-            recovery_points: made.recovery_points.map(untested),
-            second_points: made.second_points.map(untested),
-            errors: made.errors.map(untested),
+            recovery_points: report.recovery_points.map(untested),
+            second_points: report.second_points.map(untested),
+            errors: report.errors.map(untested),
             doubts: vec![change.clone()],
-            ..options.empty_report(self.origin.commands.run.clone())
+            ..options.empty_report(self.inputs.commands.run.clone())
         })
     }
 }

@@ -54,8 +54,8 @@ impl FromStr for KnownMistake {
 
     fn from_str(pattern: &str) -> Result<Self, String> {
         match Regex::new(pattern) {
-            Ok(it) if it.is_match("") => Err("it would accept every mistake".to_owned()),
-            Ok(it) => Ok(Self(it)),
+            Ok(regex) if regex.is_match("") => Err("it would accept every mistake".to_owned()),
+            Ok(regex) => Ok(Self(regex)),
             Err(error) => Err(format!("expected a regular expression: {error}")),
         }
     }
@@ -77,8 +77,9 @@ impl KnownMistake {
 }
 
 /// The first pattern that matches a finding.
-fn accepting(known: &[KnownMistake], finding: &CrashFinding) -> Option<String> {
-    known.iter().find(|it| it.matches(finding)).map(|it| it.pattern().to_owned())
+fn matching_pattern(known: &[KnownMistake], finding: &CrashFinding) -> Option<String> {
+    let mistake = known.iter().find(|mistake| mistake.matches(finding))?;
+    Some(mistake.pattern().to_owned())
 }
 
 /// Diagnoses a case whose last power failure, `crash`, is one of this subject.
@@ -90,9 +91,13 @@ pub(super) fn explain(
 ) -> Option<Explained> {
     let keeps_apart = !options.known.is_empty();
     let diagnosis = diagnose_command(subject, &options.point(crash.at), &crash.loses, keeps_apart)?;
+
     let mut case = case.clone();
     let reduced = ChosenCrash { at: diagnosis.point.steps, loses: diagnosis.losses.clone() };
-    *case.second_crash.as_mut().map_or(&mut case.crash, |(_, crash)| crash) = reduced;
+    match &mut case.second_crash {
+        Some((_, second)) => *second = reduced,
+        None => case.crash = reduced,
+    }
     Some(Explained { diagnosis, case, known: None })
 }
 
@@ -106,6 +111,7 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
         LostPart::Change(kind) => format!("{kind:?} {}", masked(&loss.path)),
         LostPart::Tail(_) | LostPart::Bytes(_) => masked(&loss.path),
     };
+
     let mut kinds: Vec<String> = case.last_crash().loses.iter().map(kind).collect();
     kinds.sort_unstable();
     kinds.dedup();
@@ -115,32 +121,46 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
 /// The number of steps by which the last power failure of a case follows that of another; `None` if
 /// they differ before it.
 fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
-    let first = |case: &CrashCase| case.second_crash.as_ref().map(|it| (it.0, case.crash.clone()));
-    let is_same_run = earlier.error == later.error && first(earlier) == first(later);
-    later.last_crash().at.checked_sub(earlier.last_crash().at).filter(|_| is_same_run)
+    let first_crash = |case: &CrashCase| {
+        case.second_crash.as_ref().map(|(start, _)| (*start, case.crash.clone()))
+    };
+    if earlier.error != later.error || first_crash(earlier) != first_crash(later) {
+        return None;
+    }
+    later.last_crash().at.checked_sub(earlier.last_crash().at)
 }
 
-/// The classes of failures that are sorted by their positions, and there by the numbers of their
-/// losses.
+/// Puts failures into classes, by the three rules of this module. `failed` must be sorted by
+/// position, and then by the number of losses.
 fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
-    let (mut classes, mut class_of): (Vec<Vec<&FailedState>>, Vec<usize>) = Default::default();
-    let (mut by_start, mut latest) = (SortedMap::new(), SortedMap::<_, usize>::new());
     let all_symptoms: Vec<_> = failed.iter().map(symptoms).collect();
+    let mut classes: Vec<Vec<&FailedState>> = Vec::new();
+    let mut class_of: Vec<usize> = Vec::new();
+    let mut class_by_start = SortedMap::new();
+    let mut latest_with_symptoms = SortedMap::<_, usize>::new();
+
     for (index, state) in failed.iter().enumerate() {
         let steps_since = |other: &usize| distance(&failed[*other].case, &state.case);
         let symptoms @ (kinds, complaint) = &all_symptoms[index];
-        let here = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
+
+        // Rule 1: a simpler failure at the same crash point.
+        let at_same_point = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
         let is_simpler = |&other: &usize| {
-            let (its_kinds, its_complaint) = &all_symptoms[other];
-            its_complaint == complaint && its_kinds.iter().all(|it| kinds.contains(it))
+            let (other_kinds, other_complaint) = &all_symptoms[other];
+            other_complaint == complaint && other_kinds.iter().all(|kind| kinds.contains(kind))
         };
-        let simpler = here.filter(is_simpler).last();
-        let continued =
-            latest.insert(symptoms, index).filter(|it| matches!(steps_since(it), Some(0 | 1)));
+        let simpler = at_same_point.filter(is_simpler).last();
+
+        // Rule 2: the same symptoms, at most one step earlier.
+        let latest = latest_with_symptoms.insert(symptoms, index);
+        let continued = latest.filter(|other| matches!(steps_since(other), Some(0 | 1)));
+
+        // Rule 3: the same symptoms after the same kind of step.
         let class = match simpler.or(continued) {
             Some(other) => class_of[other],
-            None => *by_start.entry((symptoms, &state.step)).or_insert_with(|| classes.len()),
+            None => *class_by_start.entry((symptoms, &state.step)).or_insert_with(|| classes.len()),
         };
+
         classes.resize_with(classes.len().max(class + 1), Vec::new);
         classes[class].push(state);
         class_of.push(class);
@@ -152,11 +172,14 @@ impl Tally<'_> {
     /// Assigns the states that have failed since the last call to groups.
     pub(super) fn explain(&mut self, explain: Explain<'_>) {
         let mut failed = std::mem::take(&mut self.unexplained);
-        failed.sort_by_key(|it| (it.case.position(), it.case.last_crash().loses.len()));
+        failed.sort_by_key(|state| (state.case.position(), state.case.last_crash().loses.len()));
+
         let classes = match self.options.known {
             [] => classes(&failed),
             _ => failed.iter().map(|state| vec![state]).collect(),
         };
+
+        // Split each class into up to three parts. The first state of a part is diagnosed for all.
         let mut parts: Vec<&[&FailedState]> = Vec::new();
         for members in &classes {
             let (rest, last) = members.split_at(members.len() - 1);
@@ -165,6 +188,7 @@ impl Tally<'_> {
         }
         parts.sort_by_key(|part| part[0].case.position());
         self.progress.total += parts.len() as u64;
+
         let CrashOptions { pool, stop, watch, .. } = *self.options;
         let work = |index: u64| {
             if index as usize >= CLASSES_AFTER_STOP && stop() {
@@ -172,6 +196,7 @@ impl Tally<'_> {
             }
             ControlFlow::Continue(explain(&parts[index as usize][0].case))
         };
+
         let end = pool.in_order(parts.len() as u64, work, |index, explained| {
             self.add_to_group(explained, parts[index as usize]);
             self.progress.done += 1;
@@ -184,20 +209,26 @@ impl Tally<'_> {
     fn add_to_group(&mut self, explained: Option<Explained>, members: &[&FailedState]) {
         let Some(mut explained) = explained else {
             let reason = "it failed once, but not when it was repeated".to_owned();
-            self.unknown.get_or_insert((0, reason)).0 += members.len() as u64;
+            self.add_unknown(members.len() as u64, reason);
             return;
         };
-        let (finding, known) = (&explained.diagnosis.finding, self.options.known);
-        explained.known = explained.known.or_else(|| accepting(known, finding));
-        // Otherwise a pattern may still match its places, which are looked up for each group.
+
+        let finding = &explained.diagnosis.finding;
+        let known = self.options.known;
+        explained.known = explained.known.or_else(|| matching_pattern(known, finding));
+
+        // A pattern may still match the places in the source, which are looked up once per group.
+        // So an unsettled failure only joins a group that names the very same steps.
         let is_settled = known.is_empty() || explained.known.is_some();
-        let same = self.groups.iter().position(|it| {
-            it.diagnosis.finding.signature == finding.signature
-                && it.known == explained.known
-                && (is_settled
-                    || it.case.position() == explained.case.position()
-                        && it.diagnosis.steps == explained.diagnosis.steps)
+        let same = self.groups.iter().position(|group| {
+            let is_same_mistake = group.diagnosis.finding.signature == finding.signature
+                && group.known == explained.known;
+            let has_same_steps = group.case.position() == explained.case.position()
+                && group.diagnosis.steps == explained.diagnosis.steps;
+            is_same_mistake && (is_settled || has_same_steps)
         });
+
+        // The earliest failure represents its group.
         let index = same.unwrap_or(self.groups.len());
         match self.groups.get_mut(index) {
             None => self.groups.push(explained),
@@ -206,6 +237,7 @@ impl Tally<'_> {
             }
             Some(_) => {}
         }
+
         for member in members {
             self.seen.get_mut(&member.state).expect("it was checked").group = Some(index);
         }
@@ -216,9 +248,9 @@ impl Tally<'_> {
         &mut self,
         add_places: &(dyn Fn(&mut Explained) + Sync),
     ) -> Vec<FailureGroup> {
-        let (groups, CrashOptions { pool, stop, known, runs_until_stopped, .. }) =
-            (&self.groups, *self.options);
-        let has_time = runs_until_stopped && !self.was_stopped || !stop();
+        let groups = &self.groups;
+        let CrashOptions { pool, stop, known, runs_until_stopped, .. } = *self.options;
+        let has_time = (runs_until_stopped && !self.was_stopped) || !stop();
         let work = |index: u64| {
             let mut group = groups[index as usize].clone();
             // A pattern may name a place.
@@ -227,11 +259,12 @@ impl Tally<'_> {
             }
             ControlFlow::<(), _>::Continue(group)
         };
+
         let mut finished = Vec::new();
         _ = pool.in_order(groups.len() as u64, work, |_, group| {
             let finding = group.diagnosis.finding;
             finished.push(FailureGroup {
-                known: group.known.or_else(|| accepting(known, &finding)),
+                known: group.known.or_else(|| matching_pattern(known, &finding)),
                 files: Vec::from_iter(finding.likeness.file.clone()),
                 finding,
                 case: group.case,
@@ -240,12 +273,15 @@ impl Tally<'_> {
             });
             ControlFlow::Continue(())
         });
-        let is_whole = self.report.points.tested == self.report.points.of && !self.was_stopped;
-        for known in known.iter().filter(|_| is_whole) {
-            if !finished.iter().any(|group| known.matches(&group.finding)) {
-                self.report
-                    .remarks
-                    .push(format!("No mistake matches the known `{}`.", known.pattern()));
+
+        // Only a complete test shows that a pattern is unused.
+        let is_complete = self.report.points.tested == self.report.points.of && !self.was_stopped;
+        if is_complete {
+            for known in known {
+                if !finished.iter().any(|group| known.matches(&group.finding)) {
+                    let remark = format!("No mistake matches the known `{}`.", known.pattern());
+                    self.report.remarks.push(remark);
+                }
             }
         }
         finished

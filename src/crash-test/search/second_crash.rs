@@ -1,8 +1,8 @@
 //! A second crash: in the recovery, or in a second life of the program.
 //!
-//! A state that passes the check may still be a trap. A recovery destroys what it repairs. A
-//! program appends behind a torn record, or skips a sync because it finds its data in the page
-//! cache.
+//! A state that passes the check may still cause a later failure. A recovery may destroy what it
+//! repairs. A program may append after a torn record, or skip a sync because it finds its data in
+//! the page cache.
 
 use std::sync::Mutex;
 
@@ -24,53 +24,85 @@ const CANNOT_RUN_TWICE: &str = "The check also fails in a second life if the fir
 
 /// Visits the crash points of the check, on each of the first states that has passed.
 pub(super) fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>) {
-    let (options, passed) = (tally.options, tally.passed.clone());
-    let tested = tally.work(&passed, |first| {
-        let recovery = (!(options.stop)()).then(|| run.after(&first.crash, SecondStart::Check))?;
+    let options = tally.options;
+    let passed = tally.passed.clone();
+
+    let tested = tally.test_in_parallel(&passed, |first| {
+        if (options.stop)() {
+            return None;
+        }
+        let recovery = run.after(&first.crash, SecondStart::Check);
         // The last step is the end, which adds nothing to the one before it.
         let points = 1..recovery.steps().len();
-        test_points(&recovery, (&first.crash, SecondStart::Check), points, options)
+        test_points(&recovery, &first.crash, SecondStart::Check, points, options)
     });
     tally.report.recovery_points = Some(Covered { tested, of: tested });
 }
 
+/// The outcome of one second life that ran to its end.
+struct SecondLife {
+    first_crash_at: usize,
+    steps: u64,
+    failure: Option<String>,
+}
+
 /// Runs the program again after a crash, and crashes it again. The cost is the product of both
-/// lives, so the first has only a few crash points of each kind, and the second one.
-pub(super) fn live_again(run: &RecordedCommand<'_>, faults: CrashFaults, tally: &mut Tally<'_>) {
+/// lives, so the first life has only a few crash points of each kind, and the second only one.
+pub(super) fn crash_second_lives(
+    run: &RecordedCommand<'_>,
+    faults: CrashFaults,
+    tally: &mut Tally<'_>,
+) {
     let options = tally.options;
     let mut points = options.share(ranked_points(run.steps()));
-    points.retain(|&(rank, _)| rank < FIRST_OF_KIND);
+    points.retain(|point| point.rank < FIRST_OF_KIND);
+
     let mut starts = Vec::new();
     if faults != CrashFaults::PowerFailure {
-        let kills = points.iter().map(|&(_, at)| ChosenCrash { at, loses: Vec::new() });
-        let kills = kills.filter(|it| !(options.stop)() && !fails_without_loss(run, it.at));
-        starts.extend(kills.map(|crash| (crash, SecondStart::RunAfterKill)));
+        for point in &points {
+            if !(options.stop)() && !fails_without_loss(run, point.at) {
+                let crash = ChosenCrash { at: point.at, loses: Vec::new() };
+                starts.push((crash, SecondStart::RunAfterKill));
+            }
+        }
     }
     if faults != CrashFaults::Kill {
-        let passed =
-            tally.passed.iter().filter(|it| points.iter().any(|(_, at)| *at == it.crash.at));
-        starts.extend(passed.map(|it| (it.crash.clone(), SecondStart::Run)));
+        for case in &tally.passed {
+            if points.iter().any(|point| point.at == case.crash.at) {
+                starts.push((case.crash.clone(), SecondStart::Run));
+            }
+        }
     }
-    let ends = Mutex::new(Vec::new());
-    let tested = tally.work(&starts, |(first, start)| {
-        let life = (!(options.stop)()).then(|| run.after(first, *start))?;
-        let (count, failure) = (life.steps().len(), life.failure().map(str::to_owned));
-        ends.lock()
-            .expect("no holder panics")
-            .push((count as u64, failure.map(|it| (first.at, it))));
-        test_points(&life, (first, *start), one_of_each_kind(&life), options)
+
+    let lives = Mutex::new(Vec::new());
+    let tested = tally.test_in_parallel(&starts, |(first, start)| {
+        if (options.stop)() {
+            return None;
+        }
+        let life = run.after(first, *start);
+        lives.lock().expect("no holder panics").push(SecondLife {
+            first_crash_at: first.at,
+            steps: life.steps().len() as u64,
+            failure: life.failure().map(str::to_owned),
+        });
+        test_points(&life, first, *start, one_of_each_kind(&life), options)
     });
-    let ends = ends.into_inner().expect("no holder panics");
+    let lives = lives.into_inner().expect("no holder panics");
+
     let report = &mut tally.report;
-    report.second_points = Some(Covered { tested, of: ends.iter().map(|it| it.0).sum() });
-    let failures = ends.iter().filter_map(|it| it.1.as_ref());
+    report.second_points = Some(Covered { tested, of: lives.iter().map(|life| life.steps).sum() });
+    let failures =
+        lives.iter().filter_map(|life| Some((life.first_crash_at, life.failure.as_ref()?)));
     if let Some((at, reason)) = failures.clone().min() {
-        let (count, all) = (failures.count(), ends.len());
+        let count = failures.count();
+        let all = lives.len();
         report.doubts.push(format!(
             "The program failed in {count} of {all} second lives; after a crash at step {at}, \
              {reason}. If that is right, let the command exit with 0 then."
         ));
     }
+
+    // If only second lives fail, perhaps the program cannot run twice at all.
     tally.was_stopped |= (options.stop)();
     if !tally.unexplained.is_empty() && tally.groups.is_empty() && !tally.was_stopped {
         let end = ChosenCrash { at: run.steps().len(), loses: Vec::new() };
@@ -87,14 +119,17 @@ pub(super) fn fails_without_loss(run: &RecordedCommand<'_>, at: usize) -> bool {
 
 /// The first crash point of each kind, and the end.
 fn one_of_each_kind(life: &RecordedCommand<'_>) -> impl Iterator<Item = usize> {
+    let end = life.steps().len();
     let points = ranked_points(life.steps()).into_iter();
-    points.filter(|&(rank, at)| rank == 0 || at == life.steps().len()).map(|(_, at)| at)
+    points.filter(move |point| point.rank == 0 || point.at == end).map(|point| point.at)
 }
 
-/// Returns the number of points and their trials, or `None` if it is stopped.
+/// Tests crash points of the command that starts after the `first` crash. Returns the number of
+/// points and their trials, or `None` if it is stopped.
 fn test_points(
     second: &RecordedCommand<'_>,
-    (first, start): (&ChosenCrash, SecondStart),
+    first: &ChosenCrash,
+    start: SecondStart,
     points: impl Iterator<Item = usize>,
     options: &CrashOptions<'_>,
 ) -> Option<(u64, Vec<Trial>)> {
@@ -108,7 +143,8 @@ fn test_points(
 /// Begins the explanation of a second crash with the first one.
 pub(super) fn add_first_crash(
     run: &RecordedCommand<'_>,
-    (ChosenCrash { at, loses }, start): (&ChosenCrash, SecondStart),
+    ChosenCrash { at, loses }: &ChosenCrash,
+    start: SecondStart,
     finding: &mut CrashFinding,
 ) {
     let after = run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
@@ -123,8 +159,10 @@ pub(super) fn add_first_crash(
         };
         format!("Power failed for the first time, and {lost}")
     };
+
     let again = if start == SecondStart::Check { "" } else { " Then it ran again." };
     finding.explanation.insert(0, format!("The program {after}. {crash}.{again}"));
+
     // A second life that repeats a mistake of the first belongs to its group.
     if start == SecondStart::Check {
         finding.signature.insert_str(0, "recovery: ");

@@ -23,24 +23,47 @@ impl FileSpace<'_> {
         let file = self.file;
         let write = steps.last().and_then(|step| self.written_by(step));
         let written = write.clone().unwrap_or_else(|| file.first_written..span(file).end);
-        let cuts = self.cuts_of(&written);
-        let (start, end, inner) = (cuts[0], cuts[cuts.len() - 1], &cuts[1..cuts.len() - 1]);
+        let &[start, ref inner @ .., end] = self.cuts_of(&written) else {
+            unreachable!("a piece has two bounds")
+        };
+
+        // No write survives.
         let mut parts = vec![LostPart::Tail(0)];
+
+        // The write is torn in its middle, or before its last piece.
         for &cut in [inner.get(inner.len() / 2), inner.last()].into_iter().flatten() {
-            parts.extend([LostPart::Bytes(cut..end), LostPart::Tail(cut)]);
+            parts.push(LostPart::Bytes(cut..end));
+            parts.push(LostPart::Tail(cut));
         }
-        parts.extend(tears_sectors.then(|| self.tears(&written)[0].clone()));
+        if tears_sectors {
+            let [within_last_sector, ..] = self.tears(&written);
+            parts.push(within_last_sector);
+        }
+
         // The length survives without the data, or the overwritten bytes without the length.
-        parts.extend((written.end > file.durable_len).then(|| self.zeros_from(written.start)));
-        parts.push(LostPart::Tail(file.durable_len));
-        // The start of the write is lost, or all that was written before it.
-        parts.extend(inner.first().map(|&cut| LostPart::Bytes(start..cut)));
-        parts.push(LostPart::Bytes(0..start));
-        if file.dirty.len() > 1 {
-            let runs = file.dirty.iter().rev().take(RECENT).chain(file.dirty.first());
-            parts.extend(runs.map(|run| self.pieces_of(run)));
+        if written.end > file.durable_len {
+            parts.push(self.zeros_from(written.start));
         }
-        parts.extend(file.lengths.last().filter(|_| write.is_none()).copied().map(LostPart::Tail));
+        parts.push(LostPart::Tail(file.durable_len));
+
+        // The start of the write is lost, or all that was written before it.
+        if let Some(&cut) = inner.first() {
+            parts.push(LostPart::Bytes(start..cut));
+        }
+        parts.push(LostPart::Bytes(0..start));
+
+        // One of several dirty ranges is lost, and the others survive.
+        if file.dirty.len() > 1 {
+            for range in file.dirty.iter().rev().take(RECENT).chain(file.dirty.first()) {
+                parts.push(self.pieces_of(range));
+            }
+        }
+
+        if write.is_none()
+            && let Some(&length) = file.lengths.last()
+        {
+            parts.push(LostPart::Tail(length));
+        }
         self.losses(parts)
     }
 
@@ -48,16 +71,25 @@ impl FileSpace<'_> {
     pub fn further_shapes(&self, steps: &[DiskStep], tears_sectors: bool) -> Vec<Loss> {
         let writes = steps.iter().rev().filter_map(|step| self.written_by(step));
         let writes: Vec<_> = writes.take(RECENT).collect();
-        let mut parts: Vec<_> = writes.iter().map(|it| self.pieces_of(it)).collect();
+
+        let mut parts: Vec<_> = writes.iter().map(|written| self.pieces_of(written)).collect();
         parts.extend(self.file.lengths.iter().rev().take(RECENT).copied().map(LostPart::Tail));
+
         for written in &writes {
             let cuts = self.cuts_of(written);
-            let (middle, last) = ((cuts.len() - 1) / 2, cuts.len() - 1);
-            let pieces = [middle..middle + 1, 1..last, 0..1, last - 1..last, 0..last - 1];
-            parts.extend(pieces.map(|it| LostPart::Bytes(cuts[it.start]..cuts[it.end])));
+            let last = cuts.len() - 1;
+            let middle = last / 2;
+
+            // The middle piece, all but the first, the first, the last, and all but the last.
+            for pieces in [middle..middle + 1, 1..last, 0..1, last - 1..last, 0..last - 1] {
+                parts.push(LostPart::Bytes(cuts[pieces.start]..cuts[pieces.end]));
+            }
             parts.push(LostPart::Tail(cuts[1]));
-            parts.extend(self.tears(written).into_iter().filter(|_| tears_sectors));
+            if tears_sectors {
+                parts.extend(self.tears(written));
+            }
         }
+
         self.losses(parts)
     }
 
@@ -69,7 +101,8 @@ impl FileSpace<'_> {
 
     /// The file has its new length, but no new data from the piece with this offset on.
     pub fn zeros_from(&self, offset: u64) -> LostPart {
-        let (start, end) = (offset.max(self.file.durable_len), self.file.len);
+        let start = offset.max(self.file.durable_len);
+        let end = self.file.len;
         if start < end { self.pieces_of(&(start..end)) } else { LostPart::Tail(0) }
     }
 
@@ -88,6 +121,7 @@ impl FileSpace<'_> {
         &self.cuts[first..=last]
     }
 
+    /// The loss of the whole pieces that have some of these bytes.
     fn pieces_of(&self, bytes: &Range<u64>) -> LostPart {
         let cuts = self.cuts_of(bytes);
         LostPart::Bytes(cuts[0]..cuts[cuts.len() - 1])
@@ -100,7 +134,9 @@ impl FileSpace<'_> {
             .map(|offset| torn_at(self.file, offset))
     }
 
+    /// The losses of those parts that have unsynced data.
     fn losses(&self, parts: Vec<LostPart>) -> Vec<Loss> {
-        parts.into_iter().filter(|it| self.file.loses(it)).map(|it| self.file.loss(it)).collect()
+        let effective = parts.into_iter().filter(|part| self.file.loses(part));
+        effective.map(|part| self.file.loss(part)).collect()
     }
 }

@@ -36,14 +36,14 @@ pub(super) struct FileSpace<'a> {
     /// The offsets at which its surviving writes can end, in ascending order.
     pub ends: Vec<u64>,
     /// A loss of data alone cannot make it shorter than this.
-    floor: u64,
+    len_min: u64,
 }
 
 /// Takes the lowest digit off a number with mixed radices.
-const fn digit(number: &mut u64, radix: u64) -> u64 {
-    let digit = *number % radix;
+const fn pop_digit(number: &mut u64, radix: u64) -> u64 {
+    let lowest = *number % radix;
     *number /= radix;
-    digit
+    lowest
 }
 
 fn subsets(items: usize) -> u64 {
@@ -52,18 +52,19 @@ fn subsets(items: usize) -> u64 {
 
 impl<'a> StateSpace<'a> {
     pub fn new(unsynced: &'a Unsynced, tears_sectors: bool) -> Self {
-        let files = unsynced.files.iter().map(|it| FileSpace::new(unsynced, it, tears_sectors));
-        let names = unsynced.files.iter().map(|it| (it.path.as_str(), it.back));
+        let files = unsynced.files.iter().map(|file| FileSpace::new(unsynced, file, tears_sectors));
+        let names = unsynced.files.iter().map(|file| (file.path.as_str(), file.back));
         Self { unsynced, files: files.collect(), tears_sectors, indices: names.zip(0..).collect() }
     }
 
     /// The number of choices; it saturates.
     pub fn count(&self) -> u64 {
-        let axes = self.files.iter().map(FileSpace::count).chain([self.tears()]);
-        axes.fold(self.fates_of_changes(), u64::saturating_mul)
+        let axes = self.files.iter().map(FileSpace::count).chain([self.tear_choices()]);
+        axes.fold(self.change_choices(), u64::saturating_mul)
     }
 
-    fn fates_of_changes(&self) -> u64 {
+    /// The number of ways in which the unsynced changes can be lost, including not at all.
+    fn change_choices(&self) -> u64 {
         match self.unsynced.file_system {
             FileSystem::Ext4 => self.unsynced.changes.len() as u64 + 1,
             FileSystem::Posix => subsets(self.unsynced.changes.len()),
@@ -72,16 +73,20 @@ impl<'a> StateSpace<'a> {
 
     /// The losses of the choice with this number. The count must not have saturated.
     pub fn nth(&self, mut number: u64) -> Vec<Loss> {
-        let fate = digit(&mut number, self.fates_of_changes());
-        let lost = (0..).zip(&self.unsynced.changes).filter(|&(index, _)| {
-            match self.unsynced.file_system {
-                FileSystem::Ext4 => fate == index + 1,
-                FileSystem::Posix => fate >> index & 1 == 1,
+        let choice = pop_digit(&mut number, self.change_choices());
+        let mut losses = Vec::new();
+        for (index, change) in (0..).zip(&self.unsynced.changes) {
+            let is_lost = match self.unsynced.file_system {
+                FileSystem::Ext4 => choice == index + 1,
+                FileSystem::Posix => (choice >> index) & 1 == 1,
+            };
+            if is_lost {
+                losses.push(change.loss());
             }
-        });
-        let mut losses: Vec<Loss> = lost.map(|(_, change)| change.loss()).collect();
+        }
+
         for file in &self.files {
-            losses.extend(file.nth(digit(&mut number, file.count())));
+            losses.extend(file.nth(pop_digit(&mut number, file.count())));
         }
         losses.extend(self.tear(number));
         losses
@@ -92,19 +97,21 @@ impl<'a> StateSpace<'a> {
         // Most checks stop at the first damage, so few losses show more than many.
         let survival = Probability::per_million(300_000 + stream.below(700_000));
         let mut losses = draw_losses(self.unsynced, None, survival, stream);
-        losses.extend(self.tear(stream.below(2 * self.tears())));
+        // About half of the numbers name no tear.
+        losses.extend(self.tear(stream.below(2 * self.tear_choices())));
         losses
     }
 
     /// The runs of bytes before each of which a sector can be torn.
     fn tearable(&self) -> impl Iterator<Item = (&PendingFile, Range<u64>)> {
-        let files = self.unsynced.files.iter().filter(|_| self.tears_sectors);
-        files.flat_map(|file| {
+        let files = if self.tears_sectors { &self.unsynced.files[..] } else { &[] };
+        files.iter().flat_map(|file| {
             file.dirty.iter().map(move |run| (file, run.start.max(file.first_written) + 1..run.end))
         })
     }
 
-    fn tears(&self) -> u64 {
+    /// The number of bytes at which a sector can be torn, plus one for no tear.
+    fn tear_choices(&self) -> u64 {
         1 + self.tearable().map(|(_, run)| run.end - run.start).sum::<u64>()
     }
 
@@ -123,15 +130,19 @@ impl<'a> StateSpace<'a> {
     /// If two lists of losses have the same key, they leave the same disk.
     pub fn key(&self, losses: &[Loss]) -> u64 {
         let effective = self.unsynced.effective(losses);
-        let (changes, data) =
-            effective.split_at(effective.partition_point(|it| it.part.bytes().is_none()));
+        let first_data = effective.partition_point(|loss| loss.part.bytes().is_none());
+        let (changes, data) = effective.split_at(first_data);
+
         let mut parts: SortedMap<usize, Vec<&LostPart>> = SortedMap::new();
         for loss in data {
             let index = self.indices.get(&(&loss.path, loss.back)).expect("the loss is effective");
             parts.entry(*index).or_default().push(&loss.part);
         }
+
         let files = parts.iter().map(|(&index, parts)| (index, self.files[index].key(parts)));
-        Digest::of(&(changes, files.filter(|(_, key)| !key.1.is_empty()).collect::<Vec<_>>()))
+        let damaged: Vec<_> =
+            files.filter(|(_, (_, lost_ranges))| !lost_ranges.is_empty()).collect();
+        Digest::of(&(changes, damaged))
     }
 }
 
@@ -147,14 +158,18 @@ impl<'a> FileSpace<'a> {
         let inner = boundaries(&Unsynced { file_system, ..Unsynced::default() }, file);
         let Range { start, end } = span(file);
         let cuts = [&[start], &inner[..], &[end]].concat();
+
         let mut changes = unsynced.changes.iter();
-        let is_resized = changes.any(|it| it.inode == file.inode && it.lengths.is_some());
-        let floor = if is_resized { 0 } else { file.durable_len.min(end) };
+        let is_resized =
+            changes.any(|change| change.inode == file.inode && change.lengths.is_some());
+        let len_min = if is_resized { 0 } else { file.durable_len.min(end) };
+
         let ends = cuts.iter().chain(&file.lengths).chain([&file.durable_len]);
-        let mut ends: Vec<u64> = ends.map(|it| (*it).max(start).clamp(floor, end)).collect();
+        let mut ends: Vec<u64> =
+            ends.map(|&offset| offset.max(start).clamp(len_min, end)).collect();
         ends.sort_unstable();
         ends.dedup();
-        Self { file, cuts, ends, floor }
+        Self { file, cuts, ends, len_min }
     }
 
     /// The number of pieces that have an unsynced byte before this offset.
@@ -166,41 +181,51 @@ impl<'a> FileSpace<'a> {
         self.ends.iter().map(|&end| subsets(self.pieces_before(end))).fold(0, u64::saturating_add)
     }
 
+    /// The losses of the choice with this number: an end, and a subset of the pieces before it.
     fn nth(&self, mut number: u64) -> Vec<Loss> {
         for &end in self.ends.iter().rev() {
             let pieces = self.pieces_before(end);
-            if number < subsets(pieces) {
-                let lost = (0..pieces).filter(|piece| number >> piece & 1 == 1);
-                let lost = joined(lost.map(|it| self.cuts[it]..self.cuts[it + 1].min(end)));
-                let parts = lost.into_iter().map(LostPart::Bytes).chain([LostPart::Tail(end)]);
-                return parts
-                    .filter(|it| self.file.loses(it))
-                    .map(|it| self.file.loss(it))
-                    .collect();
+            if number >= subsets(pieces) {
+                number -= subsets(pieces);
+                continue;
             }
-            number -= subsets(pieces);
+
+            // Each bit of the number says whether one piece is lost.
+            let lost = (0..pieces).filter(|piece| (number >> piece) & 1 == 1);
+            let lost = joined(lost.map(|piece| self.cuts[piece]..self.cuts[piece + 1].min(end)));
+            let parts = lost.into_iter().map(LostPart::Bytes).chain([LostPart::Tail(end)]);
+            let effective = parts.filter(|part| self.file.loses(part));
+            return effective.map(|part| self.file.loss(part)).collect();
         }
         unreachable!("the number is below the count")
     }
 
     /// The end of its surviving writes, and its lost bytes.
     fn key(&self, parts: &[&LostPart]) -> (u64, Vec<Range<u64>>) {
-        let (dirty, last) = (&self.file.dirty, span(self.file).end);
-        // The first unsynced byte from an offset on.
-        let next = |offset: u64| {
+        let dirty = &self.file.dirty;
+        let last = span(self.file).end;
+        let next_unsynced = |offset: u64| {
             let run = dirty.get(dirty.partition_point(|run| run.end <= offset));
             run.map_or(last, |run| offset.max(run.start).max(self.file.first_written))
         };
+
         let lost = parts.iter().filter_map(|part| part.bytes());
-        let tail = lost.clone().filter(|it| it.end == u64::MAX).map(|it| it.start).min();
-        let mut runs: Vec<_> = lost.map(|it| next(it.start)..next(it.end)).collect();
+        let tails = lost.clone().filter(|bytes| bytes.end == u64::MAX);
+        let tail_start = tails.map(|bytes| bytes.start).min().unwrap_or(last);
+
+        // Normalize the ranges: move their bounds to unsynced bytes, and merge those that touch.
+        let mut runs: Vec<_> =
+            lost.map(|bytes| next_unsynced(bytes.start)..next_unsynced(bytes.end)).collect();
         runs.retain(|run| !run.is_empty());
         runs.sort_unstable_by_key(|run| run.start);
         runs.dedup_by(|later, run| {
             let touches = later.start <= run.end;
-            run.end = if touches { run.end.max(later.end) } else { run.end };
+            if touches {
+                run.end = run.end.max(later.end);
+            }
             touches
         });
-        (next(tail.unwrap_or(last).max(self.floor)), runs)
+
+        (next_unsynced(tail_start.max(self.len_min)), runs)
     }
 }

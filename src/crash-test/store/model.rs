@@ -18,6 +18,9 @@ use super::{StoreEntries, StoreWorkload};
 /// of all batches apart.
 const VALUE_BYTES_MIN: usize = 16;
 
+/// The number of bytes of a key that a message shows.
+const SHOWN_BYTES_MAX: usize = 40;
+
 /// The batch whose value a key has; `None` if the key is absent.
 type Version = Option<usize>;
 
@@ -36,14 +39,14 @@ fn name(key: usize) -> String {
 
 /// A key that a store has returned, which may be any bytes.
 pub(super) fn shown(key: &[u8]) -> String {
-    let cut = if key.len() > 40 { "..." } else { "" };
-    format!("{}{cut}", key[..key.len().min(40)].escape_ascii())
+    let cut = if key.len() > SHOWN_BYTES_MAX { "..." } else { "" };
+    format!("{}{cut}", key[..key.len().min(SHOWN_BYTES_MAX)].escape_ascii())
 }
 
 /// Random words. A `Stream` is too slow where its cipher is not optimised, as in most tests.
-fn words(name: (u64, usize, usize)) -> impl FnMut() -> u64 {
+fn random_words(seed: u64, batch: usize, key: usize) -> impl FnMut() -> u64 {
     let mut digest = Digest::default();
-    name.hash(&mut digest);
+    (seed, batch, key).hash(&mut digest);
     move || {
         digest.word(1);
         digest.value()
@@ -56,9 +59,11 @@ fn below(word: u64, bound: usize) -> usize {
 
 impl Model {
     pub fn new(workload: StoreWorkload) -> Self {
-        let mut word = words((workload.seed, 0, 0));
+        let mut word = random_words(workload.seed, 0, 0);
         let mut state = vec![None; workload.keys];
-        let (mut changed, mut states) = (vec![Vec::new()], vec![state.clone()]);
+        let mut changed = vec![Vec::new()];
+        let mut states = vec![state.clone()];
+
         for batch in 1..=workload.batches {
             let mut others: Vec<usize> = (0..workload.keys).collect();
             let mut keys = Vec::new();
@@ -103,7 +108,7 @@ impl Model {
 
     /// The length of a value, and its words.
     fn value_source(&self, batch: usize, key: usize) -> (usize, impl FnMut() -> u64) {
-        let mut word = words((self.workload.seed, batch, key));
+        let mut word = random_words(self.workload.seed, batch, key);
         let most = self.workload.value_bytes_max;
         let least = VALUE_BYTES_MIN.min(most);
         (least + below(word(), most - least + 1), word)
@@ -117,15 +122,21 @@ impl Model {
         acknowledged: usize,
     ) -> Result<(), String> {
         let begun = self.workload.batches.min(acknowledged + 1);
-        let allowed = if self.workload.is_durable { acknowledged } else { 0 }..=begun;
+        let oldest_allowed = if self.workload.is_durable { acknowledged } else { 0 };
+        let allowed = oldest_allowed..=begun;
         let found = self.versions(content, begun)?;
+
         if self.states[allowed.clone()].contains(&found) {
             return Ok(());
         }
-        let problem = self.lost(&found, &allowed).or_else(|| self.half(&found, &allowed));
-        Err(problem.unwrap_or_else(|| self.out_of_order(&found, begun)))
+
+        let problem = self
+            .describe_loss(&found, &allowed)
+            .or_else(|| self.describe_partial_batch(&found, &allowed));
+        Err(problem.unwrap_or_else(|| self.describe_reordering(&found, begun)))
     }
 
+    /// Finds the batch that wrote each value, among the first `begun` batches.
     fn versions(
         &self,
         content: &BTreeMap<Vec<u8>, Vec<u8>>,
@@ -133,6 +144,7 @@ impl Model {
     ) -> Result<Vec<Version>, String> {
         let keys: BTreeMap<Vec<u8>, usize> = self.keys().zip(0..).collect();
         let mut found = vec![None; keys.len()];
+
         for (bytes, value) in content {
             let Some(&key) = keys.get(bytes) else {
                 return Err(format!(
@@ -140,21 +152,28 @@ impl Model {
                     shown(bytes)
                 ));
             };
-            let has_written = |batch: &usize| {
-                self.states[*batch][key] == Some(*batch)
-                    && self.value_source(*batch, key).0 == value.len()
-                    && self.value(*batch, key) == *value
+
+            // Comparing the lengths first saves generating most values.
+            let has_written = |&batch: &usize| {
+                let (length, _) = self.value_source(batch, key);
+                self.states[batch][key] == Some(batch)
+                    && length == value.len()
+                    && self.value(batch, key) == *value
             };
-            found[key] = Some((1..=begun).rfind(has_written).ok_or_else(|| {
+            let Some(batch) = (1..=begun).rfind(has_written) else {
                 let size = count_of(value.len() as u64, "byte");
-                format!("{} has a value of {size} that no batch wrote to it", name(key))
-            })?);
+                return Err(format!(
+                    "{} has a value of {size} that no batch wrote to it",
+                    name(key)
+                ));
+            };
+            found[key] = Some(batch);
         }
         Ok(found)
     }
 
-    /// A key is older than an acknowledged batch.
-    fn lost(&self, found: &[Version], allowed: &RangeInclusive<usize>) -> Option<String> {
+    /// Describes the content if the store or one key is older than an acknowledged batch.
+    fn describe_loss(&self, found: &[Version], allowed: &RangeInclusive<usize>) -> Option<String> {
         let acknowledged = *allowed.start();
         if let Some(batch) = self.states[..acknowledged].iter().rposition(|state| state == found) {
             let state = match batch {
@@ -165,24 +184,32 @@ impl Model {
                 "batch {acknowledged} was acknowledged, but the store is {state}"
             ));
         }
+
         let is_old =
             |key: &usize| allowed.clone().all(|batch| self.states[batch][*key] != found[*key]);
         let key = (0..found.len()).find(is_old)?;
         let batch = self.last_change(key, acknowledged)?;
-        let (change, state) = (self.change(batch, key), has(found[key]));
+        let change = self.change_verb(batch, key);
+        let state = version_clause(found[key]);
         Some(format!(
             "batch {batch} {change} {} and was acknowledged, but that key {state}",
             name(key)
         ))
     }
 
-    /// One batch is there in part, and all else is right.
-    fn half(&self, found: &[Version], allowed: &RangeInclusive<usize>) -> Option<String> {
-        let is_between = |batch: &usize| {
-            (0..found.len())
-                .all(|key| (batch - 1..=*batch).any(|it| self.states[it][key] == found[key]))
+    /// Describes the content if one batch is there in part, and all else is right.
+    fn describe_partial_batch(
+        &self,
+        found: &[Version],
+        allowed: &RangeInclusive<usize>,
+    ) -> Option<String> {
+        let is_between = |&batch: &usize| {
+            let before = &self.states[batch - 1];
+            let after = &self.states[batch];
+            (0..found.len()).all(|key| found[key] == before[key] || found[key] == after[key])
         };
         let batch = (allowed.start() + 1..=*allowed.end()).rfind(is_between)?;
+
         let is_done = |key: &&usize| self.states[batch][**key] == found[**key];
         let done = *self.changed[batch].iter().find(is_done)?;
         let undone = *self.changed[batch].iter().find(|key| !is_done(key))?;
@@ -191,25 +218,27 @@ impl Model {
             name(done),
             if found[done].is_some() { "has its new value" } else { "is deleted" },
             name(undone),
-            self.change(batch, undone),
-            has(found[undone]),
+            self.change_verb(batch, undone),
+            version_clause(found[undone]),
         ))
     }
 
-    /// A later batch is there, at least in part, and an earlier one is not.
-    fn out_of_order(&self, found: &[Version], begun: usize) -> String {
+    /// Describes content that has a later batch, at least in part, but lacks an earlier one.
+    fn describe_reordering(&self, found: &[Version], begun: usize) -> String {
         let newest = (0..found.len()).max_by_key(|key| found[*key]).expect("there are keys");
         let batch = found[newest].unwrap_or(0);
-        let is_old = |key: &usize| (batch..=begun).all(|it| self.states[it][*key] != found[*key]);
+        let is_old =
+            |key: &usize| (batch..=begun).all(|later| self.states[later][*key] != found[*key]);
         let old = (0..found.len()).find(is_old);
+
         match old.and_then(|key| Some((key, self.last_change(key, batch)?))) {
             Some((key, earlier)) => format!(
                 "batches have survived out of order: {} has the value of batch {batch}, but {}, \
                  which batch {earlier} {}, {}",
                 name(newest),
                 name(key),
-                self.change(earlier, key),
-                has(found[key]),
+                self.change_verb(earlier, key),
+                version_clause(found[key]),
             ),
             None => format!(
                 "batches have survived out of order: the newest value is of batch {batch}, but \
@@ -223,12 +252,12 @@ impl Model {
         self.changed[..=batch].iter().rposition(|keys| keys.contains(&key))
     }
 
-    fn change(&self, batch: usize, key: usize) -> &'static str {
+    fn change_verb(&self, batch: usize, key: usize) -> &'static str {
         if self.states[batch][key].is_some() { "wrote" } else { "deleted" }
     }
 }
 
-fn has(version: Version) -> String {
+fn version_clause(version: Version) -> String {
     version
         .map_or_else(|| "is missing".to_owned(), |batch| format!("has the value of batch {batch}"))
 }
@@ -237,8 +266,8 @@ fn has(version: Version) -> String {
 mod tests {
     use super::*;
 
-    /// The verdict on a store that has got the first changes of some batches: each is a number and
-    /// a count.
+    /// The verdict on a store that has applied some changes. Each entry of `applied` is the number
+    /// of a batch, and the count of its changes that were applied.
     fn verdict(workload: StoreWorkload, applied: &[(usize, usize)], acknowledged: usize) -> String {
         let model = Model::new(workload);
         let mut content = BTreeMap::new();
@@ -246,9 +275,12 @@ mod tests {
             for &key in &model.changed[batch][..count] {
                 let name = name(key).into_bytes();
                 content.remove(&name);
-                content.extend(model.states[batch][key].map(|_| (name, model.value(batch, key))));
+                if model.states[batch][key].is_some() {
+                    content.insert(name, model.value(batch, key));
+                }
             }
         }
+
         model.check(&content, acknowledged).err().unwrap_or_else(|| "ok".to_owned())
     }
 
@@ -256,6 +288,7 @@ mod tests {
     fn a_durable_store_has_the_acknowledged_batches_and_perhaps_the_next() {
         let of =
             |applied: &[_], acknowledged| verdict(StoreWorkload::default(), applied, acknowledged);
+
         assert_eq!(of(&[], 0), "ok");
         assert_eq!(of(&[(1, 4), (2, 4)], 1), "ok");
         assert_eq!(of(&[(1, 4), (2, 4)], 2), "ok");
@@ -293,8 +326,10 @@ mod tests {
         let model = Model::new(StoreWorkload::default());
         let (key, mut value) = model.puts(1).swap_remove(0);
         value[9] ^= 1;
+
         let damaged = model.check(&[(key, value)].into(), 0).unwrap_err();
         assert!(damaged.ends_with("bytes that no batch wrote to it"), "{damaged}");
+
         let foreign = model.check(&[(vec![0], Vec::new())].into(), 0).unwrap_err();
         assert_eq!(foreign, r#"the store has the key "\x00", which no batch wrote"#);
     }
