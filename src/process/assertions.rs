@@ -56,12 +56,14 @@ fn decode(line: String) -> SdkLine {
     if json["antithesis_setup"]["status"] == "complete" {
         return SdkLine::SetupComplete;
     }
+
     let assertion = &json["antithesis_assert"];
     let Some(message) = assertion["message"].as_str().map(excerpt) else {
         return SdkLine::Other(line);
     };
     let [is_hit, holds, must_hit] =
-        ["hit", "condition", "must_hit"].map(|it| assertion[it] == true);
+        ["hit", "condition", "must_hit"].map(|field| assertion[field] == true);
+
     // The `display_type` has more names, such as those of comparisons.
     match assertion["assert_type"].as_str() {
         Some("always") if is_hit && holds => SdkLine::Held(message),
@@ -87,6 +89,7 @@ fn failure(assertion: &Json, message: String) -> Incident {
         Json::Object(fields) if fields.is_empty() => String::new(),
         details => format!(", with {}", excerpt(&details.to_string())),
     };
+
     Incident::new(IncidentKind::Assertion, format!("\"{message}\"{place}{details}"), message)
 }
 
@@ -168,6 +171,7 @@ mod tests {
     fn only_a_false_always_and_a_reached_unreachable_fail() {
         let text = r#""m" at a.go:7, with {"n":1}"#.to_owned();
         let failed = SdkLine::Failed(Incident::new(IncidentKind::Assertion, text, "m".into()));
+
         assert_eq!(meaning("always", [true, false, true]), failed);
         assert_eq!(meaning("always", [true, false, false]), failed);
         assert_eq!(meaning("reachability", [true, false, false]), failed);

@@ -24,7 +24,7 @@ pub(crate) enum Report {
 pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
     let kind = body["type"].as_str().unwrap_or_default();
     let needs = |field: &str| format!("its message `{kind}` to elara needs {field}");
-    // The checkers count on from these numbers.
+    // The checkers add to these numbers, so they must be far from an overflow.
     let number = |name: &str| {
         let number = body[name].as_i64().and_then(|number| u64::try_from(number).ok());
         number.ok_or_else(|| needs(&format!("`{name}`, a whole number below 2^63")))
@@ -33,6 +33,7 @@ pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
         let value = body.get(name).ok_or_else(|| needs(&format!("`{name}`, of any type")));
         value.map(|value| Digest::of(&value.to_string()))
     };
+
     Ok(Some(match kind {
         "cover" => {
             let name = body["name"].as_str().ok_or_else(|| needs("`name`, a text"))?;
@@ -53,7 +54,8 @@ pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
             Report::Claim(Claim::Apply { index, digest: digest("entry")?, request: None })
         }
         "snapshot" => {
-            let (index, generation) = (LogIndex(number("index")?), Generation(number("term")?));
+            let index = LogIndex(number("index")?);
+            let generation = Generation(number("term")?);
             Report::Claim(Claim::Snapshot { index, generation, state: digest("state")? })
         }
         _ => return Ok(None),
@@ -69,12 +71,18 @@ mod tests {
     #[test]
     fn messages_become_claims_and_coverage_points() {
         let leads = report(&json!({ "type": "role", "role": "leader", "term": 4 }));
-        let (generation, role) = (Generation(4), Role::Leader);
-        let expected = Report::Claim(Claim::Role { generation, role, reason: None });
+        let expected = Report::Claim(Claim::Role {
+            generation: Generation(4),
+            role: Role::Leader,
+            reason: None,
+        });
         assert_eq!(leads, Ok(Some(expected)));
+
         let point = report(&json!({ "type": "cover", "name": "log.truncated" }));
         assert_eq!(point, Ok(Some(Report::CoveragePoint("log.truncated"))));
+
         assert_eq!(report(&json!({ "type": "init_ok" })), Ok(None));
+
         let apply = |entry: Json| report(&json!({ "type": "apply", "index": 1, "entry": entry }));
         assert_eq!(apply(json!(["set", 1])), apply(json!(["set", 1])));
         assert_ne!(apply(json!(["set", 1])), apply(json!(["set", 2])));

@@ -26,7 +26,7 @@ const FIRST_LINE_MAX: u64 = 255;
 /// The commands of a shell that are also programs, with another behaviour.
 const BUILT_IN: [&str; 6] = ["echo", "kill", "printf", "pwd", "test", "time"];
 
-/// Words that begin commands of a shell, and are no programs.
+/// Words that begin commands of a shell, and are not programs.
 const KEYWORDS: [&str; 21] = [
     "!", ".", ":", "case", "cd", "command", "eval", "exec", "exit", "export", "for", "if", "read",
     "set", "trap", "ulimit", "umask", "unset", "until", "wait", "while",
@@ -95,7 +95,7 @@ fn search_path() -> Option<String> {
 }
 
 /// The real file that programs see at a path.
-pub(crate) fn real(path: &Path) -> Option<PathBuf> {
+pub(crate) fn real_file(path: &Path) -> Option<PathBuf> {
     inputs::resolve(path).map(|path| inputs::real_path(&path))
 }
 
@@ -103,18 +103,21 @@ fn in_shell(command: &str) -> Vec<String> {
     ["/bin/sh", "-c", command].map(str::to_owned).into()
 }
 
-/// The words of a command if a shell would only execute them; otherwise none. A shell's start takes
-/// longer than many a program.
+/// The words of a command if a shell would only execute them; otherwise none. Starting a shell
+/// takes longer than many programs run.
 fn without_shell(command: &str) -> Vec<String> {
     let (words, is_complete) = plain_words(command);
-    let is_variable = |word: &&String| {
-        let name = word.split_once('=').map_or("", |(name, _)| name);
-        name.starts_with(|it: char| !it.is_ascii_digit())
-            && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
-    };
-    let program = words.iter().find(|word| !is_variable(word));
-    let is_program = program.is_some_and(|it| !it.contains('=') && !BUILT_IN.contains(&&**it));
+    let program = words.iter().find(|word| !is_assignment(word));
+    let is_program =
+        program.is_some_and(|word| !word.contains('=') && !BUILT_IN.contains(&word.as_str()));
     if is_complete && is_program { words } else { Vec::new() }
+}
+
+/// Whether a word sets a variable, as in `NAME=value`.
+fn is_assignment(word: &str) -> bool {
+    let Some((name, _)) = word.split_once('=') else { return false };
+    name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
 }
 
 /// Converts file names in a command to absolute paths, because the program runs in another folder.
@@ -122,28 +125,36 @@ fn without_shell(command: &str) -> Vec<String> {
 /// is quoted for both shells.
 fn with_absolute_paths(command: &str, folder: &Path) -> String {
     let mut open_quote = None;
-    let full = |word: &str| {
+    let mut words = Vec::new();
+
+    for word in command.split(' ') {
         let path = folder.join(word);
         let is_relative = word.contains(['/', '.']) && !word.starts_with('/');
-        let is_file = is_relative && quoted(word) == word && real(&path).is_some();
+        let is_file = is_relative && quoted(word) == word && real_file(&path).is_some();
         let path = quoted(&path.to_string_lossy());
-        let full = match open_quote {
+
+        words.push(match open_quote {
             _ if !is_file => word.to_owned(),
             None => path,
             Some(quote) => format!("{quote}{}{quote}", quoted(&path)),
-        };
-        let mut characters = word.chars();
-        while let Some(character) = characters.next() {
-            match (open_quote, character) {
-                (None | Some('"'), '\\') => _ = characters.next(),
-                (None, '"' | '\'') => open_quote = Some(character),
-                (Some(quote), _) if quote == character => open_quote = None,
-                _ => {}
-            }
+        });
+        open_quote = open_quote_after(word, open_quote);
+    }
+    words.join(" ")
+}
+
+/// The quote that is open after a word, given the one that is open before it.
+fn open_quote_after(word: &str, mut open_quote: Option<char>) -> Option<char> {
+    let mut characters = word.chars();
+    while let Some(character) = characters.next() {
+        match (open_quote, character) {
+            (None | Some('"'), '\\') => _ = characters.next(),
+            (None, '"' | '\'') => open_quote = Some(character),
+            (Some(quote), _) if quote == character => open_quote = None,
+            _ => {}
         }
-        full
-    };
-    command.split(' ').map(full).collect::<Vec<_>>().join(" ")
+    }
+    open_quote
 }
 
 /// Checks that the first word of a command, after its variables, is a file that can be executed.
@@ -161,7 +172,9 @@ pub fn check(command: &str) -> Result<(), String> {
 pub(crate) fn check_program(command: &str) -> Result<(), String> {
     let mut search_path =
         OsString::from(inputs::search_path().as_deref().unwrap_or("/bin:/usr/bin"));
-    for word in plain_words(command).0 {
+
+    let (words, _) = plain_words(command);
+    for word in words {
         match word.split_once('=') {
             Some(("PATH", value)) => search_path = value.into(),
             Some(_) => {}
@@ -180,12 +193,17 @@ pub(crate) fn check_program(command: &str) -> Result<(), String> {
 /// The words of a command without their quotes, up to the first one that a shell would expand or
 /// interpret. Also whether that is the whole command.
 fn plain_words(command: &str) -> (Vec<String>, bool) {
-    let (mut words, mut word, mut open_quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word: Option<String> = None;
+    let mut open_quote = None;
+
     for character in command.chars().chain([' ']) {
         match (open_quote, character) {
             (Some(quote), _) if quote == character => open_quote = None,
             (None, '\'' | '"') => {
-                (open_quote, word) = (Some(character), word.or(Some(String::new())));
+                open_quote = Some(character);
+                // Empty quotes are a word too.
+                word.get_or_insert_default();
             }
             (None, ' ' | '\t') => words.extend(word.take()),
             (None | Some('"'), '$' | '`' | '\\') => return (words, false),
@@ -197,8 +215,9 @@ fn plain_words(command: &str) -> (Vec<String>, bool) {
 }
 
 fn is_executable(file: &Path) -> bool {
-    let metadata = real(file).and_then(|it| it.metadata().ok());
-    metadata.is_some_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    let Some(path) = real_file(file) else { return false };
+    path.metadata()
+        .is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
 }
 
 fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
@@ -207,10 +226,11 @@ fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
 
 /// The file that a word names. One with a dot, such as `node.py`, may be in the working directory.
 fn find(word: &str, search_path: &OsString) -> Result<PathBuf, String> {
-    let exists = real(word.as_ref()).is_some();
+    let exists = real_file(word.as_ref()).is_some();
     if word.contains('/') || (word.contains('.') && exists) {
         return Ok(word.into());
     }
+
     in_path(word, search_path).ok_or_else(|| {
         let name = excerpt(word);
         let remedy = if exists {
@@ -224,17 +244,19 @@ fn find(word: &str, search_path: &OsString) -> Result<PathBuf, String> {
 
 fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
     let name = excerpt(&quoted(&file.to_string_lossy()));
-    if !real(file).is_some_and(|it| it.is_file()) {
+    if !real_file(file).is_some_and(|path| path.is_file()) {
         return Err(format!(
             "there is no file {name}; build it, or correct its path, which starts at {}",
             inputs::real_path(&inputs::directory()).display()
         ));
     }
+
     if !is_executable(file) {
         return Err(format!(
             "{name} is not executable; run `chmod +x {name}`, or put its interpreter before it"
         ));
     }
+
     match missing_interpreter(file, search_path) {
         Some(missing) if missing.ends_with('\r') => {
             Err(format!("{name} has the line ends of Windows; convert them to those of Unix"))
@@ -250,15 +272,20 @@ fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
 /// The interpreter that the first line of a script names, if it does not exist.
 fn missing_interpreter(script: &Path, search_path: &OsString) -> Option<String> {
     let mut start = Vec::new();
-    File::open(real(script)?).ok()?.take(FIRST_LINE_MAX).read_to_end(&mut start).ok()?;
+    File::open(real_file(script)?).ok()?.take(FIRST_LINE_MAX).read_to_end(&mut start).ok()?;
+
     let start = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
     let mut words = start.split('\n').next()?.split([' ', '\t']).filter(|word| !word.is_empty());
     let interpreter = words.next()?;
     if !is_executable(interpreter.as_ref()) {
         return Some(interpreter.to_owned());
     }
-    let name =
-        words.next().filter(|name| interpreter.ends_with("/env") && !name.starts_with('-'))?;
+
+    // `env` looks for its first argument on the PATH.
+    let name = words.next()?;
+    if !interpreter.ends_with("/env") || name.starts_with('-') {
+        return None;
+    }
     in_path(name, search_path).is_none().then(|| name.to_owned())
 }
 
@@ -267,7 +294,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_read_until_only_a_shell_could_go_on() {
+    fn plain_words_end_at_the_first_shell_expansion_or_operator() {
         assert_eq!(plain_words(r#" A='b $c'  "my node"x last"#).0, ["A=b $c", "my nodex", "last"]);
         assert_eq!(plain_words("A=b $HOME/node").0, ["A=b"]);
         assert_eq!(plain_words("node|cat").0, [""; 0]);
@@ -287,6 +314,7 @@ mod tests {
         for command in ["sh -c 'exit 3'", "A=b /bin/sh", "~/node", "$(which node)"] {
             assert_eq!(check(command), Ok(()));
         }
+
         for (command, remedy) in [
             (" ", "set `system.options.command`"),
             ("A=b no-such-command x", "no command no-such-command on the PATH; install it"),

@@ -55,8 +55,8 @@ pub(crate) struct Guest {
     tests: TestOutput,
     interventions: Interventions,
     has_ended: bool,
-    /// Where it has crashed.
-    last_places: Vec<ThreadBacktrace>,
+    /// The backtraces of its threads at its crash.
+    crash_backtraces: Vec<ThreadBacktrace>,
 }
 
 /// The result of a step.
@@ -76,6 +76,7 @@ impl Activity {
     /// The lines of both streams, in the order in which the program has completed them.
     pub fn in_order(&self) -> impl Iterator<Item = (OutputStream, &str)> {
         let mut streams = [self.lines.iter(), self.log.iter()];
+        // First the lines whose order the kernel knows, then the rest of each stream.
         let known = self.line_order.iter().copied();
         let output = repeat_n(OutputStream::Output, self.lines.len());
         let order = known.chain(output).chain(repeat_n(OutputStream::Errors, self.log.len()));
@@ -136,7 +137,7 @@ impl Guest {
         ctx: &mut GuestContext<'_>,
     ) {
         if let Some(kernel) = &mut self.kernel
-            && let Some(result) = self.interventions.carry_out((fault, order), kernel, launch, ctx)
+            && let Some(result) = self.interventions.carry_out(fault, order, kernel, launch, ctx)
         {
             ctx.machine().report_intervention(fault, result);
         }
@@ -168,6 +169,7 @@ impl Guest {
             end,
             refused,
         } = self.kernel.as_mut()?.step(ctx.machine());
+
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
         }
@@ -178,26 +180,32 @@ impl Guest {
             self.interventions.report_stalls(kernel, ctx);
         }
         self.interventions.after_step(ctx);
+
         let mut log = self.error_lines.add(&errors, end.is_some());
         let assertions = self.sdk.read(&assertions, end.is_some());
         let is_set_up = assertions.contains(&SdkLine::SetupComplete);
         for line in assertions {
-            if !matches!(line, SdkLine::Failed(_)) || !self.has_disk_error() {
+            // An assertion may fail only because the disk has failed.
+            let is_excused = matches!(line, SdkLine::Failed(_)) && self.has_disk_error();
+            if !is_excused {
                 log.extend(line.report(ctx.machine()));
             }
         }
+
         for line in &log {
             self.tests.add(line);
         }
+
         let errors = String::from_utf8_lossy(&errors);
         if let Some(what) = &refused {
             ctx.note(|| Note::from(Text::from("is refused ").quote(what)).kind(NoteKind::Routine));
         }
         self.output.add_errors(&errors);
         self.last_words.add(ctx.now(), &errors, refused);
-        match next_after.filter(|_| end.is_none()) {
-            Some(after) => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
-            None => ctx.cancel_timer(Timer::Wake),
+
+        match next_after {
+            Some(after) if end.is_none() => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
+            _ => ctx.cancel_timer(Timer::Wake),
         }
         Some(Activity {
             lines: self.output_lines.add(&output, false),
@@ -214,7 +222,8 @@ impl Guest {
         self.step_client(ctx, |_| false)
     }
 
-    /// The same, but the lines of standard output that `take` accepts are not logged.
+    /// Like [`step_command`](Self::step_command), but the lines of standard output that `take`
+    /// accepts are not logged.
     pub fn step_client(
         &mut self,
         ctx: &mut GuestContext<'_>,
@@ -224,6 +233,7 @@ impl Guest {
         if activity.end.is_some() {
             activity.lines.extend(self.output_lines.add(&[], true));
         }
+
         for (stream, line) in activity.in_order() {
             match stream {
                 OutputStream::Errors => ctx.log(line),
@@ -265,7 +275,9 @@ impl Guest {
     /// disk error may have caused it.
     pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
-        (self.has_ended, self.last_places) = (true, kernel.places());
+        self.has_ended = true;
+        self.crash_backtraces = kernel.places();
+
         let text = self.last_words.explain(&end.to_string());
         let signature = self.last_words.signature(&end.to_string(), host_names);
         (Incident::new(IncidentKind::Crash, text, signature), kernel.has_disk_error())
@@ -300,9 +312,11 @@ impl Guest {
 
     /// The symptoms of the program. If it `is_silent`, they show where its threads wait.
     pub fn symptoms(&self, state: String, hint: String, is_silent: bool) -> Symptoms {
-        let kernel = self.kernel.as_ref().filter(|_| is_silent);
-        let threads = kernel.map_or_else(|| self.last_places.clone(), Kernel::places);
-        let (standard_error, has_ended) = (self.output.last_errors(), self.has_ended);
-        Symptoms { state, standard_error, hint, threads, has_ended }
+        let threads = match &self.kernel {
+            Some(kernel) if is_silent => kernel.places(),
+            _ => self.crash_backtraces.clone(),
+        };
+        let standard_error = self.output.last_errors();
+        Symptoms { state, standard_error, hint, threads, has_ended: self.has_ended }
     }
 }

@@ -38,6 +38,7 @@ impl ProgramHost {
         if !self.0.host.is_defined_by_workload {
             return ProgramSettings::of_service(&config.text(PROGRAM), config).host();
         }
+
         let settings = ProgramSettings {
             command: config.text(PROGRAM),
             protocol: Protocol::Maelstrom,
@@ -54,17 +55,20 @@ impl ProgramHost {
     pub fn own_checkers(self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
         let host = self.0.host;
         let deployment = config.deployment().map(|(deployment, _)| deployment);
+
         let mut checkers: Vec<Box<dyn Checker>> = Vec::new();
         if host.has_client_programs && ["", COMMANDS.name].contains(&config.workload()) {
-            checkers
-                .push(Box::new(CommandsSucceed::of(deployment.map_or("", |it| &it.client.run))));
+            let command = deployment.map_or("", |deployment| &deployment.client.run);
+            checkers.push(Box::new(CommandsSucceed::of(command)));
         }
+
         checkers.push(Box::new(AssertionsHold::default()));
         checkers.push(Box::new(if host.is_supervised {
             ExitChecker::of_servers()
         } else {
             ExitChecker::default()
         }));
+
         if host.is_black_box() {
             checkers.extend(of_servers(deployment));
         }

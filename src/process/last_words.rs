@@ -21,7 +21,9 @@ const ERRORS_MAX: usize = 64 << 10;
 /// The recent errors of a program, and its last refusal.
 #[derive(Debug, Default)]
 pub struct LastWords {
+    /// Standard error, with the time of its last write.
     errors: Option<(LocalTime, String)>,
+    /// The last thing that the kernel refused, with its time.
     refused: Option<(LocalTime, String)>,
 }
 
@@ -31,11 +33,17 @@ impl LastWords {
         for words in [&mut self.errors, &mut self.refused] {
             words.take_if(|(at, _)| *at + AGE_MAX < now);
         }
+
         if !errors.is_empty() {
-            let earlier = self.errors.take().filter(|(_, text)| text.len() < ERRORS_MAX);
-            self.errors = Some((now, earlier.map_or_else(String::new, |(_, text)| text) + errors));
+            let mut text = self.errors.take().map(|(_, text)| text).unwrap_or_default();
+            if text.len() >= ERRORS_MAX {
+                text.clear();
+            }
+            self.errors = Some((now, text + errors));
         }
-        self.refused = refused.map(|what| (now, what)).or(self.refused.take());
+        if let Some(what) = refused {
+            self.refused = Some((now, what));
+        }
     }
 
     /// Replaces the recent errors by one line.
@@ -43,21 +51,27 @@ impl LastWords {
         self.errors = Some((now, line.to_owned()));
     }
 
-    /// Adds them to the clause that the kernel has about the end.
+    /// The line of standard error that states the error.
+    fn error(&self) -> Option<&str> {
+        let (_, text) = self.errors.as_ref()?;
+        error_message(text)
+    }
+
+    /// Adds the error and the refusal to `end`, the kernel's clause about the end.
     #[must_use]
     pub fn explain(&self, end: &str) -> String {
-        let error = self.errors.as_ref().and_then(|(_, text)| error_message(text));
-        let error = error.map(|line| format!(" ({})", excerpt(line)));
+        let error = self.error().map(|line| format!(" ({})", excerpt(line)));
         let refused = self.refused.as_ref().map(|(_, what)| format!("; elara had refused {what}"));
-        [Some(end.to_owned()), error, refused].into_iter().flatten().collect()
+        end.to_owned() + &error.unwrap_or_default() + &refused.unwrap_or_default()
     }
 
     /// The kernel's clause about the end, and as much of the error as is equal in all runs with the
     /// same bug. Of a panic in Rust, that is its place.
     #[must_use]
     pub fn signature(&self, end: &str, nodes: &[String]) -> String {
-        let error = self.errors.as_ref().and_then(|(_, text)| error_message(text));
-        let Some(line) = error.and_then(|error| error.lines().next()) else { return end.into() };
+        let Some(line) = self.error().and_then(|error| error.lines().next()) else {
+            return end.into();
+        };
         let stable = if line.starts_with(PANICKED) { line.into() } else { masked(line, nodes) };
         format!("{end} ({})", excerpt(stable.trim_end_matches(':')))
     }
@@ -74,6 +88,7 @@ mod tests {
             words.add(LocalTime::default(), errors, None);
             words.signature("code 1", &["east".to_owned()])
         };
+
         for (errors, expected) in [
             ("", "code 1"),
             ("KeyError: -17\n", "code 1 (KeyError: #)"),
@@ -86,17 +101,19 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_earlier_steps_count_until_they_are_old() {
+    fn errors_and_refusals_of_earlier_steps_count_until_they_expire() {
         let at = |millis| LocalTime::default() + Duration::from_millis(millis);
         let mut words = LastWords::default();
         words.add(at(1), "", Some("a thread".into()));
         words.add(at(3), "Error: no", None);
         words.add(at(5), " thread\n", None);
         words.add(at(7), "", None);
+
         assert_eq!(
             words.explain("it exited"),
             "it exited (Error: no thread); elara had refused a thread"
         );
+
         words.add(at(500), "", None);
         assert_eq!(words.explain("it exited"), "it exited");
     }

@@ -11,10 +11,13 @@ impl LineBuffer {
     /// Adds bytes, and returns the lines that they complete. A line is also complete if it is too
     /// long, or `is_last`.
     pub fn add(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
-        let rest = bytes.iter().rev().position(|&byte| byte == b'\n');
+        let after_last_break = bytes.iter().rev().position(|&byte| byte == b'\n');
         self.0.extend(bytes);
-        let rest = rest.unwrap_or(self.0.len());
-        let end = if is_last || rest > LINE_BYTES_MAX { self.0.len() } else { self.0.len() - rest };
+
+        let unfinished = after_last_break.unwrap_or(self.0.len());
+        let takes_all = is_last || unfinished > LINE_BYTES_MAX;
+        let end = if takes_all { self.0.len() } else { self.0.len() - unfinished };
+
         let lines = String::from_utf8_lossy(&self.0[..end]).lines().map(str::to_owned).collect();
         self.0.drain(..end);
         lines

@@ -43,6 +43,7 @@ pub fn encode_reply(token: ReplyToken, reply: Reply) -> String {
         // The clients of a service open no sessions.
         Reply::SessionExpired => ("refused", "no session".into(), 0),
     };
+
     let fields = serde_json::to_string(&(token.client, token.attempt, kind, value, version));
     ["\n", REPLY, &fields.expect("it is plain data"), "\n"].concat()
 }
@@ -52,6 +53,7 @@ pub fn encode_reply(token: ReplyToken, reply: Reply) -> String {
 pub fn decode_reply(line: &str) -> Option<(ReplyToken, Reply)> {
     let (client, attempt, kind, value, version) =
         serde_json::from_str(line.strip_prefix(REPLY)?).ok()?;
+
     let reply = match (kind, value) {
         ("ok", value) => Reply::Ok { value, version },
         ("fail", Value::Text(why)) => Reply::Fail(interned(&excerpt(&why))),
@@ -84,6 +86,7 @@ mod tests {
             let text = encode_reply(token, reply.clone());
             assert_eq!(text.lines().filter_map(decode_reply).collect::<Vec<_>>(), [(token, reply)]);
         }
+
         assert_eq!(decode_reply(r#"[7,3,"ok",1,0]"#), None);
     }
 }

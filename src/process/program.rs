@@ -76,7 +76,8 @@ impl ProgramSettings {
     /// The nodes of a run, each of which runs the program.
     #[must_use]
     pub fn host(self) -> Box<dyn Host> {
-        let (settings, shared) = (Rc::new(self), Rc::default());
+        let settings = Rc::new(self);
+        let shared = Rc::default();
         Box::new(NodeHost::with_kernel_hooks(move |id| {
             Program::new(id, Rc::clone(&settings), Rc::clone(&shared))
         }))
@@ -133,6 +134,7 @@ struct Program {
     stray_reply: Option<Message>,
     /// The messages in flight to or from a service such as `lin-kv`, by number.
     in_flight: SortedMap<u64, Message>,
+    /// The number of the last of those messages.
     sent: u64,
     /// How the program has failed, as a clause.
     failure: Option<&'static str>,
@@ -210,7 +212,7 @@ pub(crate) enum Timer {
     Wake,
     /// The arrival of a message at a service, or of its response.
     Arrival(u64),
-    /// The next look at the setup of the other nodes, after this time.
+    /// The next poll of the setup of the other nodes. It has the delay with which it was set.
     Setup(Duration),
 }
 
@@ -237,6 +239,7 @@ impl Program {
             self.guest.write_line(line);
         }
         let Some(step) = self.guest.step(ctx) else { return };
+
         let mut result = Ok(());
         for (stream, line) in step.in_order() {
             match stream {
@@ -246,8 +249,9 @@ impl Program {
                 OutputStream::Output => result = result.and_then(|()| self.handle_line(line, ctx)),
             }
         }
-        if let Err(offence) = result {
-            return self.reject(&offence, ctx);
+
+        if let Err(breach) = result {
+            return self.reject(&breach, ctx);
         }
         if let Some(end) = step.end {
             self.on_end(&end, ctx);
@@ -259,6 +263,7 @@ impl Program {
         if self.guest.is_shutdown(end) {
             return self.guest.shut_down(end, ctx);
         }
+
         let nodes: Vec<String> = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
         let (crash, has_disk_error) = self.guest.finish(end, &nodes);
         // To exit is a correct reaction to a failed write or sync.
@@ -268,6 +273,7 @@ impl Program {
         self.crash(crash, ctx);
     }
 
+    /// Reports a crash for a reason that elara has found, and stops the node.
     fn fail(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
         self.crash(Incident::new(IncidentKind::Crash, reason.to_owned(), masked(reason, &[])), ctx);
     }
@@ -280,23 +286,25 @@ impl Program {
         ctx.stop(reason);
     }
 
-    /// Stops a program that has broken the protocol. `offence` is a clause about it.
-    fn reject(&mut self, offence: &str, ctx: &mut Context<'_, Self>) {
+    /// Stops a program that has broken the protocol. `breach` is a clause about it.
+    fn reject(&mut self, breach: &str, ctx: &mut Context<'_, Self>) {
         if self.settings.protocol == Protocol::Service {
-            // It has no checker of the protocol.
-            return self.fail(&format!("it {offence}"), ctx);
+            // No checker of the protocol watches a service.
+            return self.fail(&format!("it {breach}"), ctx);
         }
+
         self.guest.kill();
         self.failure = Some("was stopped");
         let signature = "unreadable output".to_owned();
-        ctx.machine().report(Incident::new(IncidentKind::Unreadable, offence.into(), signature));
-        ctx.stop(interned(&format!("elara stopped the program: {offence}")));
+        ctx.machine().report(Incident::new(IncidentKind::Unreadable, breach.into(), signature));
+        ctx.stop(interned(&format!("elara stopped the program: {breach}")));
     }
 
     /// The likely reason why a running program gives no answers, if its output suggests one.
     fn hint(&self) -> String {
         let has_answered =
             self.stage.get().unanswered().is_none() && self.shared.borrow().has_answered;
+
         match (&self.stray_reply, &*self.guest.output_lines.partial_line()) {
             (Some(message), "") if !has_answered => format!(
                 "It sent {} {}, but `in_reply_to` must be the `msg_id` of the request.",
@@ -325,6 +333,7 @@ impl Node for Program {
         shared.first_stages.add(self.id, &self.stage);
         let page_cache = shared.page_caches.entry(self.id).or_default().clone();
         drop(shared);
+
         let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
         let launch = command::launch_node(&self.settings.command, self.id, host_names, page_cache);
         match Guest::start(launch, ctx) {
@@ -417,22 +426,18 @@ impl KernelHooks<Self> for Program {
 
     fn symptoms(&self, _: LocalTime) -> Option<Symptoms> {
         let unanswered = self.shared.borrow().unanswered.get(&self.id).copied();
-        let (state, hint) = match (self.failure, self.stage.get().unanswered()) {
-            (Some(failure), _) => (failure.to_owned(), String::new()),
+        let (state, hint) = match (self.failure, self.stage.get().unanswered(), unanswered) {
+            (Some(failure), ..) => (failure.to_owned(), String::new()),
             // It has stopped because of its disk.
             _ if !self.guest.is_running() => return None,
-            (None, Some(kind)) => (format!("has not answered `{kind}`"), self.hint()),
-            (None, None) if unanswered.is_none() => {
-                (self.guest.output.error_replies()?, String::new())
+            (None, Some(kind), _) => (format!("has not answered `{kind}`"), self.hint()),
+            (None, None, None) => (self.guest.output.error_replies()?, String::new()),
+            (None, None, Some(1)) => ("has not answered its last request".into(), self.hint()),
+            (None, None, Some(count)) => {
+                (format!("has not answered its last {}", count_of(count, "request")), self.hint())
             }
-            (None, None) if unanswered? == 1 => {
-                ("has not answered its last request".into(), self.hint())
-            }
-            (None, None) => (
-                format!("has not answered its last {}", count_of(unanswered?, "request")),
-                self.hint(),
-            ),
         };
+
         let is_silent = unanswered.is_some() || self.stage.get().unanswered().is_some();
         Some(self.guest.symptoms(state, hint, is_silent))
     }

@@ -20,8 +20,8 @@ use serde_json::{Value as Json, json};
 /// The destination of a program's claims.
 pub const ELARA: &str = "elara";
 
-/// The length of a line on standard output, in bytes. Without a limit, a program that never ends
-/// its line would fill the memory.
+/// The maximum length of a line on standard output, in bytes. Without a limit, a program that never
+/// ends its line would fill the memory.
 pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// The way in which a program gets its requests.
@@ -67,17 +67,20 @@ impl Message {
             serde_json::from_str(line).map_err(|_| "it is not a JSON object")?;
         let text = |fields: &RawFields<'_>, name: &str| {
             let text =
-                fields.get(name).and_then(|it| serde_json::from_str::<String>(it.get()).ok());
+                fields.get(name).and_then(|field| serde_json::from_str::<String>(field.get()).ok());
             text.ok_or_else(|| format!("it has no text as `{name}`"))
         };
+
         let body = fields.get("body").and_then(|body| serde_json::from_str(body.get()).ok());
         let body: RawFields<'_> = body.ok_or("it has no object as `body`")?;
-        let (source, destination) = (text(&fields, "src")?, text(&fields, "dest")?);
-        if let Some(name) =
-            fields.keys().find(|it| !["src", "dest", "body", "id"].contains(&it.as_str()))
-        {
+        let source = text(&fields, "src")?;
+        let destination = text(&fields, "dest")?;
+
+        let is_allowed = |name: &str| ["src", "dest", "body", "id"].contains(&name);
+        if let Some(name) = fields.keys().find(|name| !is_allowed(name)) {
             return Err(format!("`{}` is outside of `body`", excerpt(name)));
         }
+
         let kind = text(&body, "type").map_or("message", |kind| interned(&excerpt(&kind)));
         let body = serde_json::to_string(&body).expect("it was JSON before");
         Ok(Self { source, destination, kind, body })
@@ -87,7 +90,8 @@ impl Message {
     /// require that `id`.
     #[must_use]
     pub fn line(&self, id: u64) -> String {
-        let (source, destination) = (json!(self.source), json!(self.destination));
+        let source = json!(self.source);
+        let destination = json!(self.destination);
         format!(r#"{{"src":{source},"dest":{destination},"body":{},"id":{id}}}"#, self.body)
     }
 

@@ -52,14 +52,14 @@ use crate::servers::setup::Setup;
 
 /// The machines of a run with real servers and this many clients.
 pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
-    let site = Rc::new(Site::new(deployment, clients));
+    let cluster = Rc::new(ServerCluster::new(deployment, clients));
     let nodes = NodeHost::with_kernel_hooks(move |id| {
-        let site = Rc::clone(&site);
-        if id.index() < site.deployment.size() {
-            return Member::Server(Server::new(id, site));
+        let cluster = Rc::clone(&cluster);
+        if id.index() < cluster.deployment.size() {
+            return ProgramNode::Server(Server::new(id, cluster));
         }
-        let setup = (id == site.administrator).then(|| Setup::new(&site));
-        Member::Client(ClientProgram::new(id, site, setup))
+        let setup = (id == cluster.administrator).then(|| Setup::new(&cluster));
+        ProgramNode::Client(ClientProgram::new(id, cluster, setup))
     });
     Box::new(nodes)
 }
@@ -69,44 +69,52 @@ pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
 /// # Errors
 /// The command that cannot be started, and the remedy.
 pub fn check(deployment: &Deployment) -> Result<(), String> {
-    if !command::real(Path::new(".")).is_some_and(|folder| folder.is_dir()) {
+    if !command::real_file(Path::new(".")).is_some_and(|folder| folder.is_dir()) {
         return Err(format!(
             "there is no directory {}; correct the key `folder`",
             deployment.folder
         ));
     }
-    // A command with a `PATH` of its own, or one that `init` may create, can only be found when it
-    // starts.
-    let has_path = |line: &CommandLine| line.environment.iter().any(|(name, _)| name == "PATH");
-    let mut commands = Vec::new();
-    if !has_path(&deployment.client) {
-        commands.extend([&deployment.client.run].into_iter().chain(&deployment.setup));
-        commands.extend(deployment.servers.iter().flat_map(|kind| &kind.setup));
-        // The set-up may create the program of the check.
-        let is_given = |run: &&String| deployment.setup.is_none() || !run.starts_with("./");
-        commands.extend(deployment.check.iter().filter(is_given));
-    }
-    for kind in &deployment.servers {
-        if !has_path(&kind.command) {
-            let runs = [&kind.command.run]
-                .into_iter()
-                .chain(&kind.bootstrap)
-                .chain(kind.versions.iter().map(|(_, run)| run));
-            commands.extend(
-                runs.filter(|run| kind.init.is_none() || !run.starts_with("./")).chain(&kind.init),
-            );
-        }
-        if let (Some(Readiness::Command(command)), false) =
-            (&kind.ready, has_path(&deployment.client))
-        {
-            commands.push(command);
-        }
-    }
-    let checked = commands.into_iter().try_for_each(|command| command::check_program(command));
+
+    let checked = checkable_commands(deployment)
+        .into_iter()
+        .try_for_each(|command| command::check_program(command));
     checked.map_err(|why| match install_hint(deployment) {
         Some(hint) => format!("{why}. {hint}"),
         None => why,
     })
+}
+
+/// The commands whose programs must exist before the run. A command with a `PATH` of its own, or
+/// one that `init` or the set-up may create, can only be found when it starts.
+fn checkable_commands(deployment: &Deployment) -> Vec<&String> {
+    let has_path = |line: &CommandLine| line.environment.iter().any(|(name, _)| name == "PATH");
+    let is_local = |command: &str| command.starts_with("./");
+    let client_has_path = has_path(&deployment.client);
+    let mut commands = Vec::new();
+
+    // These run with the environment of the clients.
+    if !client_has_path {
+        commands.push(&deployment.client.run);
+        commands.extend(&deployment.setup);
+        commands.extend(deployment.servers.iter().flat_map(|kind| &kind.setup));
+        commands.extend(
+            deployment.check.iter().filter(|run| deployment.setup.is_none() || !is_local(run)),
+        );
+    }
+
+    for kind in &deployment.servers {
+        if !has_path(&kind.command) {
+            let versions = kind.versions.iter().map(|(_, run)| run);
+            let runs = [&kind.command.run].into_iter().chain(&kind.bootstrap).chain(versions);
+            commands.extend(runs.filter(|run| kind.init.is_none() || !is_local(run)));
+            commands.extend(&kind.init);
+        }
+        if !client_has_path && let Some(Readiness::Command(command)) = &kind.ready {
+            commands.push(command);
+        }
+    }
+    commands
 }
 
 fn install_hint(deployment: &Deployment) -> Option<String> {
@@ -116,7 +124,7 @@ fn install_hint(deployment: &Deployment) -> Option<String> {
 
 /// Whether a shell, a loader or an interpreter says with this line that it lacks a program or a
 /// library.
-fn tells_of_missing_program(line: &str) -> bool {
+fn reports_missing_program(line: &str) -> bool {
     let signs = [
         "error while loading shared libraries",
         "No module named",
@@ -128,15 +136,15 @@ fn tells_of_missing_program(line: &str) -> bool {
 }
 
 /// All that the machines of a run share.
-struct Site {
+struct ServerCluster {
     deployment: Deployment,
     /// The machine of the first administrator. Those of the others follow.
     administrator: NodeId,
-    state: RefCell<SiteState>,
+    state: RefCell<ServerClusterState>,
 }
 
 #[derive(Default)]
-struct SiteState {
+struct ServerClusterState {
     /// The memory that each machine keeps when its program is killed.
     page_caches: SortedMap<NodeId, PageCache>,
     /// The servers that have passed their readiness check since their last start.
@@ -155,7 +163,7 @@ struct SiteState {
     /// Whether the program of a client has printed a result.
     has_result: bool,
     /// How often the programs of clients have ended before that.
-    early_ends: u32,
+    early_exits: u32,
 }
 
 /// The restarts of other servers, by the clock of one server. A connection that has been silent
@@ -168,7 +176,7 @@ struct PeerRestarts {
     by_peer: SortedMap<NodeId, LocalTime>,
 }
 
-impl Site {
+impl ServerCluster {
     fn new(deployment: &Deployment, clients: usize) -> Self {
         let administrator = NodeId((deployment.size() + clients) as u32);
         Self { deployment: deployment.clone(), administrator, state: RefCell::default() }
@@ -184,16 +192,21 @@ impl Site {
     }
 
     /// A kind for which this one still waits.
-    fn awaited<'k>(&self, kind: &'k ServerKind) -> Option<&'k String> {
-        kind.depends_on.iter().find(|it| !self.state.borrow().kinds_set_up.contains(*it))
+    fn awaited_kind<'k>(&self, kind: &'k ServerKind) -> Option<&'k String> {
+        kind.depends_on.iter().find(|name| !self.state.borrow().kinds_set_up.contains(*name))
     }
 
-    /// The names of the servers of such kinds that have started, and are not ready.
-    fn unready(&self, is_such: impl Fn(&ServerKind) -> bool) -> Vec<String> {
-        let started =
-            self.deployment.nodes().filter(|(_, it, _)| is_such(it) && self.awaited(it).is_none());
-        let unready = started.filter(|(id, ..)| !self.state.borrow().ready.contains(id));
-        unready.map(|(id, ..)| self.deployment.host_name(id)).collect()
+    /// The names of the servers that have started and are not ready, among the kinds that
+    /// `includes` accepts.
+    fn unready_servers(&self, includes: impl Fn(&ServerKind) -> bool) -> Vec<String> {
+        let mut names = Vec::new();
+        for (id, kind, _) in self.deployment.nodes() {
+            let has_started = self.awaited_kind(kind).is_none();
+            if includes(kind) && has_started && !self.state.borrow().ready.contains(&id) {
+                names.push(self.deployment.host_name(id));
+            }
+        }
+        names
     }
 
     /// The text with the placeholders of `machine`, whose server is `server`.
@@ -215,9 +228,11 @@ impl Site {
         let fill = |text: &str| self.fill(text, ctx.id(), server);
         let variables =
             line.environment.iter().map(|(name, value)| format!("{name}={}", fill(value)));
+
         let page_cache = self.state.borrow_mut().page_caches.entry(ctx.id()).or_default().clone();
         let folder = Path::new(".");
         let launch = command::launch(&fill(&line.run), folder, &variables.collect::<Vec<_>>());
+
         let aliases =
             self.deployment.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect();
         let launch = Launch { aliases, date: self.deployment.date, ..launch };
@@ -226,13 +241,13 @@ impl Site {
 }
 
 /// The program on one machine.
-enum Member {
+enum ProgramNode {
     Server(Server),
     Client(ClientProgram),
     Check(Box<CheckCommand>),
 }
 
-impl Member {
+impl ProgramNode {
     fn guest(&mut self) -> &mut Guest {
         match self {
             Self::Server(server) => &mut server.guest,
@@ -250,7 +265,7 @@ impl Member {
     }
 }
 
-impl Node for Member {
+impl Node for ProgramNode {
     type Message = ProgramMessage;
     type Timer = Timer;
 
@@ -305,18 +320,21 @@ impl Node for Member {
     }
 }
 
-impl KernelHooks<Self> for Member {
+impl KernelHooks<Self> for ProgramNode {
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
         if let Self::Check(check) = self {
-            return check.repeat(&request, ctx);
+            return check.start_attempts(&request, ctx);
         }
+
         let Self::Client(client) = self else { unreachable!("only clients invoke operations") };
-        if ctx.id() < client.site.administrator || request.operation.function != CHECK {
+        if ctx.id() < client.cluster.administrator || request.operation.function != CHECK {
             return client.invoke(server, request, ctx);
         }
+
+        // The check takes over the machine of this administrator.
         client.give_up();
-        let site = Rc::clone(&client.site);
-        *self = Self::Check(Box::new(CheckCommand::begin(site, &request, ctx)));
+        let cluster = Rc::clone(&client.cluster);
+        *self = Self::Check(Box::new(CheckCommand::begin(cluster, &request, ctx)));
     }
 
     fn on_intervention(
@@ -334,22 +352,23 @@ impl KernelHooks<Self> for Member {
     }
 
     fn take_orphans(&mut self, machine: NodeId) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
-        let site = match self {
-            Self::Server(server) => &server.site,
-            Self::Client(client) => &client.site,
-            Self::Check(check) => &check.site,
+        let cluster = match self {
+            Self::Server(server) => &server.cluster,
+            Self::Client(client) => &client.cluster,
+            Self::Check(check) => &check.cluster,
         };
-        take_orphans(site.state.borrow().page_caches.get(&machine))
+        take_orphans(cluster.state.borrow().page_caches.get(&machine))
     }
 
     fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
-        let (mut symptoms, site) = match self {
-            Self::Server(server) => (server.symptoms(now)?, &server.site),
-            Self::Client(client) => (client.symptoms()?, &client.site),
-            Self::Check(check) => (check.symptoms.clone()?, &check.site),
+        let (mut symptoms, cluster) = match self {
+            Self::Server(server) => (server.symptoms(now)?, &server.cluster),
+            Self::Client(client) => (client.symptoms()?, &client.cluster),
+            Self::Check(check) => (check.symptoms.clone()?, &check.cluster),
         };
-        if symptoms.standard_error.iter().any(|line| tells_of_missing_program(line)) {
-            symptoms.hint = install_hint(&site.deployment).unwrap_or(symptoms.hint);
+
+        if symptoms.standard_error.iter().any(|line| reports_missing_program(line)) {
+            symptoms.hint = install_hint(&cluster.deployment).unwrap_or(symptoms.hint);
         }
         Some(symptoms)
     }

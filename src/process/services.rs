@@ -10,6 +10,8 @@ use elara_base::primitives::random::Stream;
 use elara_base::primitives::sorted::SortedMap;
 use serde_json::{Value as Json, json};
 
+use crate::protocol::replies::{KEY_DOES_NOT_EXIST, NOT_SUPPORTED, PRECONDITION_FAILED};
+
 /// The names of the services.
 pub const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
@@ -27,8 +29,14 @@ pub struct Services {
 #[derive(Debug, Default)]
 struct LwwStore {
     /// The timestamp and value of each key, on each replica.
-    replicas: [SortedMap<String, (u64, Json)>; 3],
+    replicas: [SortedMap<String, TimestampedValue>; 3],
     writes: u64,
+}
+
+#[derive(Clone, Debug)]
+struct TimestampedValue {
+    timestamp: u64,
+    value: Json,
 }
 
 /// The maximum clock skew of the replicas, in writes.
@@ -63,9 +71,11 @@ impl Services {
             "lin-kv" => self.linearizable.handle(client, request, self.linearizable.latest),
             "seq-kv" => {
                 let Store { latest, seen, .. } = &self.sequential;
-                let oldest =
-                    seen.get(client).copied().unwrap_or(0).max(latest.saturating_sub(LAG_MAX));
-                self.sequential.handle(client, request, oldest + random.below(latest - oldest + 1))
+                // A client reads any recent version, but none older than it has seen.
+                let last_seen = seen.get(client).copied().unwrap_or(0);
+                let oldest = last_seen.max(latest.saturating_sub(LAG_MAX));
+                let version = oldest + random.below(latest - oldest + 1);
+                self.sequential.handle(client, request, version)
             }
             "lww-kv" => self.last_writer_wins.handle(request, random),
             "lin-tso" => {
@@ -74,6 +84,7 @@ impl Services {
             }
             other => panic!("there is no service {other}"),
         };
+
         response["in_reply_to"] = request["msg_id"].clone();
         response
     }
@@ -89,20 +100,21 @@ fn key_of(request: &Json) -> String {
 /// Executes a request on a key with this value. Returns the response, and the value that it writes.
 fn execute<'a>(request: &'a Json, value: Option<&Json>) -> (Json, Option<&'a Json>) {
     let error =
-        |code: u32, text: &str| (json!({ "type": "error", "code": code, "text": text }), None);
+        |code: u64, text: &str| (json!({ "type": "error", "code": code, "text": text }), None);
     let creates = !matches!(request["create_if_not_exists"], Json::Null | Json::Bool(false));
+
     match (request["type"].as_str(), value) {
         (Some("write"), _) => (json!({ "type": "write_ok" }), Some(&request["value"])),
         (Some("read"), Some(value)) => (json!({ "type": "read_ok", "value": value }), None),
         (Some("cas"), Some(value)) if *value != request["from"] => {
             // Some programs parse this text.
-            error(22, &format!("current value {value} is not {}", request["from"]))
+            error(PRECONDITION_FAILED, &format!("current value {value} is not {}", request["from"]))
         }
         (Some("cas"), value) if value.is_some() || creates => {
             (json!({ "type": "cas_ok" }), Some(&request["to"]))
         }
-        (Some("read" | "cas"), _) => error(20, "key does not exist"),
-        _ => error(10, "this service does not support this request"),
+        (Some("read" | "cas"), _) => error(KEY_DOES_NOT_EXIST, "key does not exist"),
+        _ => error(NOT_SUPPORTED, "this service does not support this request"),
     }
 }
 
@@ -113,19 +125,22 @@ impl LwwStore {
         let to = random.below(self.replicas.len() as u64) as usize;
         if let Ok([from, to]) = self.replicas.get_disjoint_mut([from, to]) {
             for (key, value) in &*from {
-                if to.get(key).is_none_or(|current| current.0 < value.0) {
+                if to.get(key).is_none_or(|current| current.timestamp < value.timestamp) {
                     to.insert(key.clone(), value.clone());
                 }
             }
         }
-        let (key, replica) = (key_of(request), &mut self.replicas[to]);
-        let (response, written) = execute(request, replica.get(&key).map(|(_, value)| value));
+
+        let key = key_of(request);
+        let replica = &mut self.replicas[to];
+        let (response, written) = execute(request, replica.get(&key).map(|current| &current.value));
+
         if let Some(written) = written {
             self.writes += 1;
-            // Timestamps are unique.
+            // The high half is a skewed clock. The low half makes timestamps unique.
             let timestamp = (self.writes + random.below(SKEW_MAX)) << 32 | self.writes;
-            if replica.get(&key).is_none_or(|current| current.0 < timestamp) {
-                replica.insert(key, (timestamp, written.clone()));
+            if replica.get(&key).is_none_or(|current| current.timestamp < timestamp) {
+                replica.insert(key, TimestampedValue { timestamp, value: written.clone() });
             }
         }
         response
@@ -138,18 +153,23 @@ impl Store {
     /// that a value is current.
     fn handle(&mut self, client: &str, request: &Json, mut version: u64) -> Json {
         assert!(version <= self.latest && self.latest - version <= LAG_MAX, "the version is kept");
+
         let values = self.values.entry(key_of(request)).or_default();
         let value = values.iter().rfind(|(since, _)| *since <= version).map(|(_, value)| value);
         let (mut response, mut written) = execute(request, value);
+
         if written.is_some() && written != value {
             (response, written) = execute(request, values.back().map(|(_, value)| value));
             self.latest += 1;
             version = self.latest;
             values.extend(written.map(|value| (version, value.clone())));
+
+            // Drop the values that no client can read any more.
             while values.get(1).is_some_and(|(since, _)| since + LAG_MAX <= version) {
                 values.pop_front();
             }
         }
+
         self.seen.insert(client.to_owned(), version);
         response
     }
@@ -176,9 +196,11 @@ mod tests {
             request["create_if_not_exists"] = json!(create);
             request
         };
+
         assert_eq!(call(&mut services, "lin-kv", 0, &cas(0, 1, false))["code"], 20);
         let created = call(&mut services, "lin-kv", 0, &cas(0, 1, true));
         assert_eq!(created, json!({ "type": "cas_ok", "in_reply_to": 5 }));
+
         assert_eq!(call(&mut services, "lin-kv", 1, &cas(0, 2, true))["code"], 22);
         assert_eq!(
             call(&mut services, "lin-kv", 1, &json!({ "type": "read", "key": "a" }))["value"],
@@ -192,21 +214,19 @@ mod tests {
         for value in 1..=20 {
             call(&mut services, "seq-kv", 0, &json!({ "type": "write", "key": 1, "value": value }));
         }
+
         let read = json!({ "type": "read", "key": 1 });
         let mut stale = 0;
         for node in 1..10 {
             let cas = json!({ "type": "cas", "key": 1, "from": 0, "to": 1 });
-            stale += u32::from(
-                call(&mut services, "seq-kv", node, &cas)["text"] != "current value 20 is not 0",
-            );
-            call(
-                &mut services,
-                "seq-kv",
-                node,
-                &json!({ "type": "write", "key": 2, "value": node }),
-            );
+            let refusal = call(&mut services, "seq-kv", node, &cas);
+            stale += u32::from(refusal["text"] != "current value 20 is not 0");
+
+            let write = json!({ "type": "write", "key": 2, "value": node });
+            call(&mut services, "seq-kv", node, &write);
             assert_eq!(call(&mut services, "seq-kv", node, &read)["value"], 20);
         }
+
         assert!(stale > 0);
     }
 
@@ -217,6 +237,7 @@ mod tests {
         let mut call = |request: Json| services.handle("lww-kv", "n0", &request, &mut random);
         let mut read = || call(json!({ "type": "read", "key": "a" }))["value"].clone();
         assert_eq!(read(), Json::Null);
+
         let mut lost = 0;
         for value in 0..50 {
             call(json!({ "type": "write", "key": "a", "value": value }));
@@ -226,6 +247,7 @@ mod tests {
             assert_eq!(seen[40..], vec![seen[49].clone(); 10], "the replicas converge");
             lost += u32::from(seen[49] != value);
         }
+
         assert!((1..40).contains(&lost), "{lost}");
     }
 
@@ -234,22 +256,22 @@ mod tests {
         let mut services = Services::default();
         let mut last = 0;
         let mut lagged = false;
+
         for value in 1..100 {
             call(&mut services, "seq-kv", 0, &json!({ "type": "write", "key": 1, "value": value }));
-            let read = call(
-                &mut services,
-                "seq-kv",
-                value as u32 % 7 + 1,
-                &json!({ "type": "read", "key": 1 }),
-            );
+            let reader = value as u32 % 7 + 1;
+            let read = call(&mut services, "seq-kv", reader, &json!({ "type": "read", "key": 1 }));
             lagged |= read["value"] != value;
+
             let own = call(&mut services, "seq-kv", 0, &json!({ "type": "read", "key": 1 }));
             assert_eq!(own["value"], value, "a writer sees its write");
+
             let read = call(&mut services, "seq-kv", 9, &json!({ "type": "read", "key": 1 }));
             let read = read["value"].as_u64().unwrap_or(0);
             assert!(read >= last);
             last = read;
         }
+
         assert!(lagged);
     }
 }

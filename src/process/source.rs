@@ -53,8 +53,8 @@ const TOOLS: [&str; 22] = [
 /// The number of functions in a place. The innermost ones often serve all files of a program.
 const FUNCTIONS_MAX: usize = 4;
 
-/// The beginnings of the names of Node.js's functions. Its file does not tell: many a program is
-/// called `node`.
+/// The prefixes of Node.js's functions. The name of the file proves nothing, because many programs
+/// are called `node`.
 const NODE_JS: [&str; 3] = ["uv_", "node::", "v8::"];
 
 /// The beginnings of the names of functions that only pass a request on to the kernel: in Rust and
@@ -111,22 +111,25 @@ pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Opti
     let before = WATCHED.replace(Some((node, Rc::clone(&watched))));
     rerun();
     WATCHED.set(before);
+
     let functions = own_functions(&watched.backtrace.take());
     let links = ["", ", called from "].into_iter().chain(std::iter::repeat(", from "));
-    let parts = links.zip(&functions).take(FUNCTIONS_MAX).flat_map(|(link, it)| [link, it]);
+    let parts =
+        links.zip(&functions).take(FUNCTIONS_MAX).flat_map(|(link, function)| [link, function]);
     (!functions.is_empty()).then(|| parts.collect())
 }
 
 pub(crate) fn watched_call(node: NodeId) -> Option<Rc<WatchedCall>> {
-    WATCHED.with_borrow(Clone::clone).filter(|it| it.0 == node).map(|it| it.1)
+    let (watched_node, call) = WATCHED.with_borrow(Clone::clone)?;
+    (watched_node == node).then_some(call)
 }
 
 /// Gives frames their functions and lines, as far as those can be found.
 pub fn name_frames(frames: Vec<&mut StackFrame>) {
-    let symbols = look_up(&frames.iter().map(|it| &**it).collect::<Vec<_>>());
+    let symbols = look_up(&frames.iter().map(|frame| &**frame).collect::<Vec<_>>());
     for (frame, symbols) in frames.into_iter().zip(symbols) {
         frame.source = symbols.first().map(|Symbol { function, line }| match line {
-            Some(line) => format!("{function} ({})", short(line)),
+            Some(line) => format!("{function} ({})", short_path(line)),
             None if has_symbol_table(&frame.file) => function.clone(),
             // A stripped file has only its exported names, and the nearest may be that of another
             // function.
@@ -138,35 +141,44 @@ pub fn name_frames(frames: Vec<&mut StackFrame>) {
 /// The functions of the program itself, from the innermost on, as far as they are certain.
 fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
     let mut functions = Vec::new();
-    let is_ours = |frame: &&StackFrame| !SYSTEM_LIBRARIES.contains(&stem(&frame.file));
-    let frames = backtrace.iter().filter(is_ours);
+
+    let is_program = |frame: &&StackFrame| !SYSTEM_LIBRARIES.contains(&stem(&frame.file));
+    let frames = backtrace.iter().filter(is_program);
     // An interpreter's frames would tell nothing about the script.
     let frames: Vec<_> = frames.take_while(|frame| !is_interpreter(&frame.file)).collect();
+
     for (frame, symbols) in frames.iter().zip(look_up(&frames)) {
         for Symbol { function, line } in symbols {
             let name = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
-            let begins = |names: &[&str]| names.iter().any(|it| name.starts_with(it));
-            let source = line.as_deref().and_then(|it| it.rsplit_once(':')).map_or("", |it| it.0);
-            let is_starter = name == "_start" || STARTERS.iter().any(|it| name.contains(it));
+            let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+            let path_and_number = line.as_deref().and_then(|line| line.rsplit_once(':'));
+            let source = path_and_number.map_or("", |(path, _)| path);
+
+            // All further frames are outside the program's own code.
+            let is_starter = name == "_start" || STARTERS.iter().any(|part| name.contains(part));
             if is_starter || begins(&NODE_JS) || name.starts_with("elara_crash_test::") {
                 return functions;
             }
+
             // With Rust's v0 mangling, the shim that calls a function begins with its type.
             if begins(&LIBRARY_FUNCTIONS)
                 || name.contains(" as core::ops::function::")
-                || LIBRARY_SOURCES.iter().any(|it| source.contains(it))
+                || LIBRARY_SOURCES.iter().any(|part| source.contains(part))
             {
                 continue;
             }
-            // Go always keeps frame pointers.
-            if frame.is_guess && Path::new(source).extension().is_none_or(|it| it != "go") {
+
+            // A guessed frame may be wrong, except in Go, which always keeps frame pointers.
+            let is_go = Path::new(source).extension().is_some_and(|extension| extension == "go");
+            if frame.is_guess && !is_go {
                 return functions;
             }
+
             // The file that has made the system call contains the C library, whose functions have
             // no lines.
             let may_be_library = frame.file == backtrace[0].file && !name.contains("::");
             match line {
-                Some(line) => functions.push(format!("{function} at {}", short(&line))),
+                Some(line) => functions.push(format!("{function} at {}", short_path(&line))),
                 None if !may_be_library && has_symbol_table(&frame.file) => {
                     functions.push(function);
                 }
@@ -188,16 +200,20 @@ fn is_interpreter(file: &str) -> bool {
 
 /// The name of a file without `lib`, a version and an ending.
 fn stem(file: &str) -> &str {
-    let name = file.rsplit('/').next().unwrap_or(file);
+    let mut name = file.rsplit('/').next().unwrap_or(file);
     let is_library = name.contains(".so");
-    let name = name.strip_prefix("lib").filter(|_| is_library).unwrap_or(name);
-    let name = name.split(|it| it == '.' || it == '-' && is_library).next().unwrap_or(name);
-    name.trim_end_matches(|it: char| it.is_ascii_digit())
+    if is_library {
+        name = name.strip_prefix("lib").unwrap_or(name);
+    }
+
+    let ends_stem = |character| character == '.' || (is_library && character == '-');
+    let name = name.split(ends_stem).next().unwrap_or(name);
+    name.trim_end_matches(|character: char| character.is_ascii_digit())
 }
 
 /// A path without the part that depends on the machine: from the last `src` on, or else only its
 /// last name.
-fn short(path: &str) -> &str {
+fn short_path(path: &str) -> &str {
     let start = path.rfind("/src/").or_else(|| path.rfind('/'));
     start.map_or(path, |at| &path[at + 1..])
 }

@@ -8,7 +8,7 @@ use crate::program::output::PANICKED;
 const LINES_MAX: usize = 1_000;
 
 /// The number of characters that are kept of each; more than a report shows.
-const LINE_MAX: usize = 300;
+const LINE_LENGTH_MAX: usize = 300;
 
 #[derive(Clone, Copy, Debug)]
 enum Format {
@@ -26,9 +26,11 @@ enum Format {
 /// The part of a command's output that is about its first failed test.
 #[derive(Debug, Default)]
 pub(crate) struct TestOutput {
-    /// The line before that with the name.
+    /// The last line before the one that names the failed test.
     previous: String,
+    /// The format of the test runner, and the name of the failed test.
     failed: Option<(Format, String)>,
+    /// The lines after that name.
     later: Vec<String>,
 }
 
@@ -36,7 +38,7 @@ impl TestOutput {
     pub fn add(&mut self, line: &str) {
         if self.failed.is_some() {
             if self.later.len() < LINES_MAX && !line.trim().is_empty() {
-                self.later.push(line.chars().take(LINE_MAX).collect());
+                self.later.push(line.chars().take(LINE_LENGTH_MAX).collect());
             }
         } else if let Some((format, name)) = failed_test(line.trim(), &self.previous) {
             self.failed = Some((format, name.to_owned()));
@@ -58,34 +60,41 @@ impl TestOutput {
         let mut lines = self.later.iter().map(String::as_str);
         let message = match format {
             Format::Pytest => lines
-                .take_while(|it| !it.starts_with("__"))
-                .find_map(|it| it.strip_prefix("E  "))?,
+                .take_while(|line| !line.starts_with("__"))
+                .find_map(|line| line.strip_prefix("E  "))?,
             Format::PytestSummary => return None,
             Format::Unittest => {
-                lines.find(|it| it.starts_with("Traceback"))?;
-                lines.find(|it| !it.starts_with(' '))?
+                lines.find(|line| line.starts_with("Traceback"))?;
+                lines.find(|line| !line.starts_with(' '))?
             }
             Format::Cargo => {
-                let mut own = lines.take_while(|it| !it.starts_with("---- "));
-                let error = own.find(|it| it.contains(PANICKED) || it.starts_with("Error: "))?;
-                if error.contains(PANICKED) { own.next()? } else { error }
+                let mut section = lines.take_while(|line| !line.starts_with("---- "));
+                let error =
+                    section.find(|line| line.contains(PANICKED) || line.starts_with("Error: "))?;
+                if error.contains(PANICKED) { section.next()? } else { error }
             }
             // With `-v`, the lines of a test come before its result.
             Format::Go => {
-                let own = lines.take_while(|it| it.starts_with(' ') || it.starts_with("panic: "));
-                let own = std::iter::once(&*self.previous).chain(own);
-                own.filter(|it| it.contains(".go:") || it.starts_with("panic: ")).last()?
+                let section =
+                    lines.take_while(|line| line.starts_with(' ') || line.starts_with("panic: "));
+                let section = std::iter::once(&*self.previous).chain(section);
+                section
+                    .filter(|line| line.contains(".go:") || line.starts_with("panic: "))
+                    .last()?
             }
             Format::Tap => {
-                let mut own = lines.take_while(|it| it.starts_with(' ')).map(str::trim);
-                let error = own.find_map(|it| it.strip_prefix("error: "))?;
+                let mut section = lines.take_while(|line| line.starts_with(' ')).map(str::trim);
+                let error = section.find_map(|line| line.strip_prefix("error: "))?;
                 if error == "|-" {
-                    let block = own.take_while(|it| !it.starts_with("code: ") && *it != "...");
+                    let block =
+                        section.take_while(|line| !line.starts_with("code: ") && *line != "...");
                     return Some(block.collect::<Vec<_>>().join(" "));
                 }
                 error
             }
-            Format::NodeSpec => lines.find(|it| it.starts_with(' ') && it.contains("Error"))?,
+            Format::NodeSpec => {
+                lines.find(|line| line.starts_with(' ') && line.contains("Error"))?
+            }
         };
         Some(message.to_owned())
     }
@@ -97,6 +106,7 @@ fn failed_test<'a>(line: &'a str, previous: &str) -> Option<(Format, &'a str)> {
     let before_bracket = |text: &'a str| Some(text.rsplit_once(" (")?.0);
     let is_after =
         |title| previous.starts_with("===") && previous.trim_matches(['=', ' ']) == title;
+
     Some(match first {
         _ if first.starts_with('_') && (is_after("FAILURES") || is_after("ERRORS")) => {
             (Format::Pytest, rest.rsplit_once(' ')?.0)
@@ -107,7 +117,8 @@ fn failed_test<'a>(line: &'a str, previous: &str) -> Option<(Format, &'a str)> {
         "---" => (Format::Go, before_bracket(rest.strip_prefix("FAIL: ")?)?),
         // A directive after `#` says that the failure is expected.
         "not" if !rest.contains(" # ") => {
-            (Format::Tap, rest.strip_prefix("ok ")?.split_once(' ')?.1.trim_start_matches("- "))
+            let (_number, name) = rest.strip_prefix("ok ")?.split_once(' ')?;
+            (Format::Tap, name.trim_start_matches("- "))
         }
         "✖" if rest.ends_with("ms)") => (Format::NodeSpec, before_bracket(rest)?),
         _ => return None,

@@ -14,14 +14,17 @@ pub const TOPOLOGIES: [&str; 7] = ["grid", "line", "total", "tree", "tree2", "tr
 #[must_use]
 pub fn neighbours(topology: &str, node: usize, size: usize) -> Vec<usize> {
     assert!(node < size, "the node is in the cluster");
+
     let tree = |width: usize| {
         let parent = node.checked_sub(1).map(|before| before / width);
         parent.into_iter().chain(node * width + 1..=node * width + width).collect()
     };
+
     let mut all: Vec<usize> = match topology {
         "grid" => {
             let side = (size - 1).isqrt() + 1;
-            let (below, above) = (Some(node + side), node.checked_sub(side));
+            let below = Some(node + side);
+            let above = node.checked_sub(side);
             let right = (node % side < side - 1).then_some(node + 1);
             let left = node.checked_sub(1).filter(|left| left / side == node / side);
             [below, above, right, left].into_iter().flatten().collect()
@@ -33,6 +36,7 @@ pub fn neighbours(topology: &str, node: usize, size: usize) -> Vec<usize> {
         "tree4" => tree(4),
         other => panic!("there is no topology {other}"),
     };
+
     all.retain(|&other| other < size);
     all
 }
@@ -56,9 +60,9 @@ mod tests {
 
     #[test]
     fn each_topology_is_symmetric_and_connected() {
-        for (topology, size) in
-            TOPOLOGIES.into_iter().flat_map(|it| (1..30).map(move |size| (it, size)))
-        {
+        let cases =
+            TOPOLOGIES.into_iter().flat_map(|topology| (1..30).map(move |size| (topology, size)));
+        for (topology, size) in cases {
             let all = all(topology, size);
             for (node, neighbours) in all.iter().enumerate() {
                 assert!(

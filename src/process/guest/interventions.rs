@@ -1,4 +1,4 @@
-//! Carries out the faults that strike within a machine: its processes, its connections, a command.
+//! Carries out the faults inside a machine: on its processes, on its connections, or by a command.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::lines::LineBuffer;
 
 const COMMAND_LINE_CHARACTERS_MAX: usize = 100;
 /// A server that ends later than this after a fault has ended by itself.
-const DYING_MAX: Duration = Duration::from_secs(1);
+const KILL_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// A thread is paused within the next 2, 4, 8 or this many calls that count.
 const CALLS_BEFORE_PAUSE_MAX: u64 = 16;
@@ -26,18 +26,25 @@ const CALLS_BEFORE_PAUSE_MAX: u64 = 16;
 /// The faults that are under way in one kernel, by their numbers.
 #[derive(Default)]
 pub(super) struct Interventions {
-    /// The processes that each has stopped, and the command line if it is aimed at one.
-    pauses: SortedMap<u32, (Vec<i32>, Option<&'static str>)>,
-    /// Those that pause a thread, each with its command line once it has found one.
+    pauses: SortedMap<u32, PausedProcesses>,
+    /// The faults that pause a thread, each with a command line once it has paused one.
     stalls: SortedMap<u32, Option<&'static str>>,
-    /// Also those that have ended: their children may still write.
+    /// The commands of faults, including those that have ended: their children may still write.
     commands: SortedMap<u32, Execution>,
     /// The last time at which a fault has killed a process, or its command has run.
-    struck_at: Option<LocalTime>,
+    last_interference: Option<LocalTime>,
     /// Whether a fault may have sent a deadly signal shortly before the last step.
     pub may_have_killed: bool,
 }
 
+/// The processes that a fault has stopped.
+struct PausedProcesses {
+    pids: Vec<i32>,
+    /// `None` if the fault pauses all processes.
+    command_line: Option<&'static str>,
+}
+
+/// The command of a fault.
 struct Execution {
     command: SideCommand,
     lines: LineBuffer,
@@ -49,91 +56,118 @@ impl Interventions {
     /// Returns the result, if there is one by now. `launch` makes the launch of a command.
     pub fn carry_out(
         &mut self,
-        (fault, order): (u32, InterventionOrder),
+        fault: u32,
+        order: InterventionOrder,
         kernel: &mut Kernel,
         launch: impl FnOnce(&str, &GuestContext<'_>) -> Launch,
         ctx: &mut GuestContext<'_>,
     ) -> Option<InterventionResult> {
-        let (intervention, word) = match order {
-            InterventionOrder::Begin(intervention, word) => (intervention, word),
+        match order {
+            InterventionOrder::Begin(intervention, random) => {
+                self.begin(fault, intervention, random, kernel, launch, ctx)
+            }
             InterventionOrder::PauseAll => {
-                self.pause(fault, kernel.living_processes(), None, kernel);
-                return None;
+                self.pause(
+                    fault,
+                    PausedProcesses { pids: kernel.living_processes(), command_line: None },
+                    kernel,
+                );
+                None
             }
             InterventionOrder::End => {
                 if let Some(process) = self.stalls.remove(&fault) {
                     kernel.end_stall(fault);
                     return process.map(InterventionResult::Released);
                 }
-                return self.resume(fault, kernel).or_else(|| self.give_up(fault, kernel));
+                self.resume(fault, kernel).or_else(|| self.give_up(fault, kernel))
             }
-        };
-        Some(match intervention {
-            Intervention::KillProcess(pattern) => draw_process(pattern, word, kernel).map_or(
-                InterventionResult::NoProcess,
-                |(pid, line)| {
-                    self.struck_at = Some(ctx.now());
-                    kernel.send_signal(Some(pid), "SIGKILL");
-                    InterventionResult::Killed(line)
-                },
-            ),
-            Intervention::PauseProcess(pattern) => draw_process(pattern, word, kernel).map_or(
-                InterventionResult::NoProcess,
-                |(pid, line)| {
-                    self.pause(fault, vec![pid], Some(line), kernel);
-                    InterventionResult::Paused(line)
-                },
-            ),
-            Intervention::PauseThread(pattern) => match matching_processes(pattern, kernel) {
-                processes if processes.is_empty() => InterventionResult::NoProcess,
-                processes => {
-                    // A server sends far more often than it writes to a file.
-                    let is_at_file = word % 2 == 0;
-                    let after_calls = scaled(word, CALLS_BEFORE_PAUSE_MAX >> (word / 2 % 4));
-                    kernel.begin_stall(fault, StallPoint { processes, is_at_file, after_calls });
-                    self.stalls.insert(fault, None);
-                    return None;
-                }
-            },
-            Intervention::ResetConnections => InterventionResult::Reset(kernel.reset_connections()),
-            Intervention::Execute(text) => match kernel
-                .start_beside(launch(text, ctx), ctx.machine())
-            {
-                Ok(command) => {
-                    let (lines, last_words) = (LineBuffer::default(), Some(LastWords::default()));
-                    self.commands.insert(fault, Execution { command, lines, last_words });
-                    self.struck_at = Some(ctx.now());
-                    return None;
-                }
-                Err(why) => InterventionResult::Executed(CommandEnd::Failed(interned(&why))),
-            },
-        })
+        }
     }
 
-    fn pause(
+    /// `random` is a random word, which decides the choices of the fault.
+    fn begin(
         &mut self,
         fault: u32,
-        pids: Vec<i32>,
-        line: Option<&'static str>,
+        intervention: Intervention,
+        random: u64,
         kernel: &mut Kernel,
-    ) {
-        for &pid in &pids {
+        launch: impl FnOnce(&str, &GuestContext<'_>) -> Launch,
+        ctx: &mut GuestContext<'_>,
+    ) -> Option<InterventionResult> {
+        match intervention {
+            Intervention::KillProcess(pattern) => {
+                let Some((pid, line)) = draw_process(pattern, random, kernel) else {
+                    return Some(InterventionResult::NoProcess);
+                };
+                self.last_interference = Some(ctx.now());
+                kernel.send_signal(Some(pid), "SIGKILL");
+                Some(InterventionResult::Killed(line))
+            }
+            Intervention::PauseProcess(pattern) => {
+                let Some((pid, line)) = draw_process(pattern, random, kernel) else {
+                    return Some(InterventionResult::NoProcess);
+                };
+                self.pause(
+                    fault,
+                    PausedProcesses { pids: vec![pid], command_line: Some(line) },
+                    kernel,
+                );
+                Some(InterventionResult::Paused(line))
+            }
+            Intervention::PauseThread(pattern) => {
+                let processes = matching_processes(pattern, kernel);
+                if processes.is_empty() {
+                    return Some(InterventionResult::NoProcess);
+                }
+
+                // A server sends far more often than it writes to a file, so half of the pauses
+                // wait for a call on a file.
+                let is_at_file = random.is_multiple_of(2);
+                let after_calls = scaled(random, CALLS_BEFORE_PAUSE_MAX >> (random / 2 % 4));
+                kernel.begin_stall(fault, StallPoint { processes, is_at_file, after_calls });
+                self.stalls.insert(fault, None);
+                None
+            }
+            Intervention::ResetConnections => {
+                Some(InterventionResult::Reset(kernel.reset_connections()))
+            }
+            Intervention::Execute(text) => {
+                let command = match kernel.start_beside(launch(text, ctx), ctx.machine()) {
+                    Ok(command) => command,
+                    Err(why) => {
+                        let end = CommandEnd::Failed(interned(&why));
+                        return Some(InterventionResult::Executed(end));
+                    }
+                };
+
+                let last_words = Some(LastWords::default());
+                self.commands
+                    .insert(fault, Execution { command, lines: LineBuffer::default(), last_words });
+                self.last_interference = Some(ctx.now());
+                None
+            }
+        }
+    }
+
+    fn pause(&mut self, fault: u32, pause: PausedProcesses, kernel: &mut Kernel) {
+        for &pid in &pause.pids {
             kernel.send_signal(Some(pid), "SIGSTOP");
         }
-        self.pauses.insert(fault, (pids, line));
+        self.pauses.insert(fault, pause);
     }
 
     /// A process continues when its last pause has ended.
     fn resume(&mut self, fault: u32, kernel: &mut Kernel) -> Option<InterventionResult> {
-        let (pids, line) = self.pauses.remove(&fault)?;
+        let PausedProcesses { pids, command_line } = self.pauses.remove(&fault)?;
         for pid in pids {
-            if !self.pauses.values().any(|(others, _)| others.contains(&pid)) {
+            if !self.pauses.values().any(|other| other.pids.contains(&pid)) {
                 kernel.send_signal(Some(pid), "SIGCONT");
             }
         }
-        line.map(InterventionResult::Released)
+        command_line.map(InterventionResult::Released)
     }
 
+    /// Kills the command of a fault if it is still running.
     fn give_up(&mut self, fault: u32, kernel: &mut Kernel) -> Option<InterventionResult> {
         let execution = self.commands.get_mut(&fault)?;
         execution.last_words.take()?;
@@ -156,12 +190,14 @@ impl Interventions {
     /// shows no role and no bug.
     pub fn after_step(&mut self, ctx: &mut GuestContext<'_>) {
         for (&fault, Execution { command, lines, last_words }) in &mut self.commands {
-            let (output, result) = (command.take_output(), command.result());
+            let output = command.take_output();
+            let result = command.result();
             for line in lines.add(&output, result.is_some()) {
                 ctx.log(&line);
             }
+
             let Some(words) = last_words else { continue };
-            self.struck_at = Some(ctx.now());
+            self.last_interference = Some(ctx.now());
             words.add(ctx.now(), &String::from_utf8_lossy(&output), None);
             let end = match result {
                 None => continue,
@@ -171,14 +207,16 @@ impl Interventions {
             *last_words = None;
             ctx.machine().report_intervention(fault, InterventionResult::Executed(end));
         }
-        self.may_have_killed = self.struck_at.is_some_and(|at| ctx.now() <= at + DYING_MAX);
+
+        self.may_have_killed =
+            self.last_interference.is_some_and(|at| ctx.now() <= at + KILL_DELAY_MAX);
     }
 }
 
 /// One of the processes whose command lines match.
-fn draw_process(pattern: &str, word: u64, kernel: &Kernel) -> Option<(i32, &'static str)> {
+fn draw_process(pattern: &str, random: u64, kernel: &Kernel) -> Option<(i32, &'static str)> {
     let matching = matching_processes(pattern, kernel);
-    let pid = *matching.get(scaled(word, matching.len().max(1) as u64) as usize)?;
+    let pid = *matching.get(scaled(random, matching.len().max(1) as u64) as usize)?;
     Some((pid, shown_command_line(pid, kernel)))
 }
 
@@ -186,7 +224,8 @@ fn shown_command_line(pid: i32, kernel: &Kernel) -> &'static str {
     interned(&printable_line(&kernel.command_line(pid), COMMAND_LINE_CHARACTERS_MAX))
 }
 
-/// A shell with `-c` does not count, because its line quotes those of its children.
+/// The processes whose command lines match. A shell with `-c` does not count, because its line
+/// quotes those of its children.
 fn matching_processes(pattern: &str, kernel: &Kernel) -> Vec<i32> {
     let pattern = Regex::new(pattern).expect("it was checked with the scenario");
     let is_shell = |line: &str| {
@@ -195,6 +234,7 @@ fn matching_processes(pattern: &str, kernel: &Kernel) -> Vec<i32> {
                 && rest.starts_with("-c ")
         })
     };
+
     let matches = |line: String| pattern.is_match(&line) && !is_shell(&line);
     kernel.living_processes().into_iter().filter(|&pid| matches(kernel.command_line(pid))).collect()
 }

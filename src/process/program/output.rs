@@ -12,7 +12,7 @@ use crate::protocol::excerpt;
 const KEPT_MAX: usize = 200;
 
 /// The number of characters that are kept of each; more than a report shows.
-const LINE_MAX: usize = 200;
+const LINE_LENGTH_MAX: usize = 200;
 
 /// The number of lines that a report shows.
 const SHOWN_MAX: usize = 8;
@@ -40,7 +40,8 @@ impl Output {
             let start = if self.is_error_line_open { self.errors.pop_back() } else { None };
             self.is_error_line_open = !part.ends_with('\n');
             let line = start.unwrap_or_default() + part;
-            self.errors.push_back(line.chars().take(LINE_MAX).collect());
+            self.errors.push_back(line.chars().take(LINE_LENGTH_MAX).collect());
+
             if self.errors.len() > KEPT_MAX {
                 self.errors.pop_front();
             }
@@ -69,25 +70,31 @@ impl Output {
         })
     }
 
-    /// The last lines of standard error, after an earlier one if that is graver than all of them.
-    /// Go and Rust write the error first, and then the stacks.
+    /// The lines of standard error that a report shows: the start of a panic, or else the last
+    /// lines. An earlier line comes first if it is more severe than all of those.
     pub fn last_errors(&self) -> Vec<String> {
-        let lines = self.errors.iter().map(String::as_str).filter(|it| !it.trim().is_empty());
+        let lines = self.errors.iter().map(String::as_str).filter(|line| !line.trim().is_empty());
         let lines: Vec<&str> = lines.collect();
+
+        // Rust and Go write the error first, and then the stacks.
         if let Some(start) = final_panic(&lines) {
             return lines[start..].iter().take(PANIC_SHOWN_MAX).map(|line| excerpt(line)).collect();
         }
-        let start = lines.iter().position(|line| is_go_error(line));
-        if let Some(start) = start {
+        if let Some(start) = lines.iter().position(|line| is_go_error(line)) {
             return lines[start..].iter().take(SHOWN_MAX).map(|line| excerpt(line)).collect();
         }
+
         let (earlier, last) = lines.split_at(lines.len().saturating_sub(SHOWN_MAX));
-        let shown =
+        let last_severity =
             last.iter().map(|line| severity(line)).fold(LogSeverity::Plain, LogSeverity::max);
-        let graver =
-            earlier.iter().max_by_key(|line| severity(line)).filter(|it| severity(it) > shown);
-        let graver = graver.into_iter().flat_map(|line| [line, &"..."]);
-        graver.chain(last).map(|line| excerpt(line)).collect()
+        let mut shown = Vec::new();
+        if let Some(&worst) = earlier.iter().max_by_key(|line| severity(line))
+            && severity(worst) > last_severity
+        {
+            shown.extend([worst, "..."]);
+        }
+        shown.extend(last);
+        shown.into_iter().map(excerpt).collect()
     }
 }
 
@@ -111,10 +118,12 @@ fn is_go_error(line: &str) -> bool {
 pub(crate) fn error_message(errors: &str) -> Option<&str> {
     let lines: Vec<&str> = errors.split_inclusive('\n').collect();
     if let Some(index) = final_panic(&lines) {
-        let length = |count: usize| lines.iter().take(count).map(|line| line.len()).sum::<usize>();
-        let panic = &errors[length(index)..length(index + 2)];
+        let offset_of =
+            |index: usize| lines.iter().take(index).map(|line| line.len()).sum::<usize>();
+        let panic = &errors[offset_of(index)..offset_of(index + 2)];
         return panic.find(PANICKED).map(|start| panic[start..].trim_end());
     }
+
     let is_message = |line: &&str| {
         let is_general = ["note: ", "Node.js v"].iter().any(|start| line.starts_with(start));
         !is_general && !line.starts_with(char::is_whitespace) && line.contains(char::is_alphabetic)
@@ -142,11 +151,13 @@ mod tests {
             "Exception in thread \"main\" java.lang.Error: boom\n\tat Node.main(Node.java:1)\n",
         ] {
             assert!(error_message(errors).is_some_and(|line| line.ends_with("boom")), "{errors}");
+
             let mut output = Output::default();
             output.add_errors(&"a line of the log\n".repeat(300));
             errors.split_inclusive('o').for_each(|part| output.add_errors(part));
             assert!(output.last_errors().iter().any(|line| line.ends_with("boom")), "{errors}");
         }
+
         assert_eq!(error_message("\n"), None);
     }
 

@@ -1,4 +1,4 @@
-//! The way of messages to and from a program: other nodes, clients and services.
+//! Routes messages between a program and other nodes, clients and services.
 
 use elara_base::node::context::Context;
 use elara_base::node::script::ORDER_LINE;
@@ -32,11 +32,13 @@ impl Program {
         if self.settings.protocol == Protocol::Service {
             return self.step(Some(&operations::encode_request(&request)), ctx);
         }
+
         let Request { token, operation, .. } = request;
         let mut body = messages::request(&operation);
         body["msg_id"] = token.attempt.into();
         // In a token, the clients are numbered after the nodes.
         let client = format!("c{}", token.client - ctx.cluster_size() as u32);
+
         self.shared.borrow_mut().expect_reply(token, ctx.id(), operation);
         self.deliver(&Message::new(client, self.settings.names.name(ctx.id()), &body), ctx);
     }
@@ -54,16 +56,18 @@ impl Program {
                 excerpt(line)
             ));
         }
+
         let is_service = self.settings.protocol == Protocol::Service;
         if is_service && self.handle_service_line(line, ctx)? {
             return Ok(());
         }
+
         match Message::parse(line) {
             Ok(message) if message.destination == ELARA => {
                 message.check_readable()?;
-                match claims::report(&message.body())
-                    .map_err(|why| format!("sent elara a wrong claim: {why}"))?
-                {
+                let report = claims::report(&message.body())
+                    .map_err(|why| format!("sent elara a wrong claim: {why}"))?;
+                match report {
                     Some(Report::Claim(claim)) => ctx.claim(claim),
                     Some(Report::CoveragePoint(name)) => ctx.cover(name),
                     None => {}
@@ -111,7 +115,8 @@ impl Program {
         Ok(true)
     }
 
-    /// As in Maelstrom, a program may pass a message on in the name of its sender.
+    /// Checks that the sender of a message exists. As in Maelstrom, a program may pass a message on
+    /// in the name of another sender.
     fn check_source(&self, Message { source, .. }: &Message, nodes: usize) -> Result<(), String> {
         let exists =
             self.settings.names.node(source, nodes).is_some() || client_of(source).is_some();
@@ -131,6 +136,7 @@ impl Program {
             ctx.send(node, ProgramMessage::Line(Box::new(message)));
             return Ok(());
         }
+
         message.check_readable()?;
         if SERVICES.contains(&destination) {
             ctx.cover(SERVICE_CALLED);
@@ -148,24 +154,22 @@ impl Program {
         Ok(())
     }
 
-    /// Any node may answer a request. As in Maelstrom, a client ignores all messages but the first
-    /// reply.
+    /// Handles a message to a client. Any node may answer a request. As in Maelstrom, a client
+    /// ignores all messages but the first reply.
     fn reply(&mut self, client: u32, message: &Message, ctx: &mut Context<'_, Self>) {
         let body = message.body();
         let Some(attempt) = body["in_reply_to"].as_u64() else {
             return self.note_stray_reply(message);
         };
+
         let token =
             ReplyToken { client: client.saturating_add(ctx.cluster_size() as u32), attempt };
         let operation = self.shared.borrow_mut().take_request(token);
-        match operation {
-            Some(operation) => {
-                let reply = replies::decode(&operation, message, &body)
-                    .unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));
-                self.answer(token, reply, ctx);
-            }
-            None => self.note_stray_reply(message),
-        }
+        let Some(operation) = operation else { return self.note_stray_reply(message) };
+
+        let reply = replies::decode(&operation, message, &body)
+            .unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));
+        self.answer(token, reply, ctx);
     }
 
     /// Sends a reply to a client. Clients retry after some errors and then report only a timeout,
@@ -197,10 +201,12 @@ impl Program {
             return self.deliver(&message, ctx);
         }
         if !SERVICES.contains(&&*message.destination) {
-            // The program has asked in the name of somebody else.
-            return self.route(message, ctx).unwrap_or_else(|offence| self.reject(&offence, ctx));
+            // The program has sent its request in the name of another sender.
+            return self.route(message, ctx).unwrap_or_else(|breach| self.reject(&breach, ctx));
         }
-        let (request, Message { source, destination, .. }) = (message.body(), message);
+
+        let request = message.body();
+        let Message { source, destination, .. } = message;
         let response =
             self.shared.borrow_mut().services.handle(&destination, &source, &request, ctx.random());
         // A service does not answer another one.

@@ -23,11 +23,11 @@ use crate::topology::neighbours;
 const INIT_CLIENT: &str = "c99998";
 const TOPOLOGY_CLIENT: &str = "c99999";
 
-/// The shortest and the longest time after which a node looks again whether the others are as far
-/// as it is.
-const WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+/// The shortest and the longest interval at which a node polls the stages of the others.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
-/// How far a node is.
+/// The progress of a node through the setup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     #[default]
@@ -52,7 +52,7 @@ impl FirstStages {
 
     fn have_all_reached(&self, stage: Stage, nodes: usize) -> bool {
         self.0.len() == nodes
-            && self.0.values().filter_map(Weak::upgrade).all(|it| it.get() >= stage)
+            && self.0.values().filter_map(Weak::upgrade).all(|reached| reached.get() >= stage)
     }
 }
 
@@ -81,6 +81,7 @@ impl Program {
             "node_ids": all,
             "msg_id": 1,
         });
+
         ctx.cover(INIT_SENT);
         self.deliver(&Message::new(INIT_CLIENT.to_owned(), names.name(ctx.id()), &body), ctx);
     }
@@ -88,17 +89,19 @@ impl Program {
     fn send_topology(&mut self, ctx: &mut Context<'_, Self>) {
         let topology =
             self.settings.topology.expect("only a workload with a topology has this stage");
-        let (settings, size) = (&self.settings, ctx.cluster_size());
-        let name = |index: usize| settings.names.name(NodeId(index as u32));
+        let size = ctx.cluster_size();
+        let name = |index: usize| self.settings.names.name(NodeId(index as u32));
         let entry = |node| {
             (name(node), neighbours(topology, node, size).into_iter().map(name).collect::<Json>())
         };
+
         let body = json!({
             "type": "topology",
             "topology": (0..size).map(entry).collect::<Json>(),
             "msg_id": 1,
         });
         let message = Message::new(TOPOLOGY_CLIENT.to_owned(), name(ctx.id().index()), &body);
+
         self.stage.set(Stage::TopologySent);
         ctx.cover(TOPOLOGY_SENT);
         self.deliver(&message, ctx);
@@ -134,9 +137,10 @@ impl Program {
             }
             _ => return Ok(()),
         };
+
         self.stage.set(next);
         ctx.cover(SETUP_ANSWERED);
-        ctx.set_timer(Timer::Setup(WAIT.0), WAIT.0);
+        ctx.set_timer(Timer::Setup(POLL_INTERVAL_MIN), POLL_INTERVAL_MIN);
         Ok(())
     }
 
@@ -148,8 +152,9 @@ impl Program {
             matches!(stage, Stage::InitAnswered | Stage::AllAnswered),
             "only an answer sets the timer"
         );
+
         if !self.shared.borrow().first_stages.have_all_reached(stage, ctx.cluster_size()) {
-            let wait = (2 * waited).min(WAIT.1);
+            let wait = (2 * waited).min(POLL_INTERVAL_MAX);
             ctx.set_timer(Timer::Setup(wait), wait);
         } else if stage == Stage::InitAnswered {
             self.send_topology(ctx);

@@ -18,19 +18,27 @@ pub(crate) const INIT_SENT: &str = "setup.init-sent";
 pub(crate) const TOPOLOGY_SENT: &str = "setup.topology-sent";
 pub(crate) const SETUP_ANSWERED: &str = "setup.answered";
 
-/// The requests of the setup, each with its coverage point and with Maelstrom's time limit.
-const SETUP: [(&str, &str, Duration); 2] = [
-    ("init", INIT_SENT, Duration::from_secs(10)),
-    ("topology", TOPOLOGY_SENT, Duration::from_secs(5)),
+/// A request that a program must answer before it gets those of clients.
+#[derive(Clone, Copy, Debug)]
+struct SetupRequest {
+    kind: &'static str,
+    /// The coverage point that shows that it was sent.
+    sent: &'static str,
+    /// Maelstrom's time limit for the answer.
+    limit: Duration,
+}
+
+const SETUP: [SetupRequest; 2] = [
+    SetupRequest { kind: "init", sent: INIT_SENT, limit: Duration::from_secs(10) },
+    SetupRequest { kind: "topology", sent: TOPOLOGY_SENT, limit: Duration::from_secs(5) },
 ];
 
 /// Checks that programs answer the requests of the setup, write only messages, and that their
 /// replies fit the schemas.
 #[derive(Debug, Default)]
 pub struct WellFormed {
-    /// The request of the setup that each node has not answered: its type, its time, and its time
-    /// limit.
-    unanswered: SortedMap<NodeId, (&'static str, Instant, Duration)>,
+    /// The request of the setup that each node has not answered, and when it was sent.
+    unanswered: SortedMap<NodeId, (SetupRequest, Instant)>,
     /// The errors that have replaced malformed replies. Each counts when a client gets it.
     malformed: SortedSet<String>,
     /// The output for which a node is about to be stopped.
@@ -47,7 +55,9 @@ impl WellFormed {
 
     /// Fails if a node has left a request of the setup unanswered for too long by `now`.
     fn check_time_limit(&self, node: NodeId, now: Instant) -> Result<(), Violation> {
-        let Some(&(kind, since, limit)) = self.unanswered.get(&node) else { return Ok(()) };
+        let Some(&(SetupRequest { kind, limit, .. }, since)) = self.unanswered.get(&node) else {
+            return Ok(());
+        };
         // A program may need its disk or its peers for the answer, so only time without faults
         // counts.
         if self.recovery.longest_without_faults(node, since..now) < limit {
@@ -55,7 +65,7 @@ impl WellFormed {
         }
 
         let message = format!("{node} did not answer `{kind}` within {}", format_duration(limit));
-        // It is dated from the request, because the timeouts of clients are only its consequences.
+        // Date it from the request, because the timeouts of clients are only its consequences.
         Err(Violation::new(since, message)
             .with_signature(format!("no answer to `{kind}`"))
             .because(Evidence::at(since, node, format_args!("gets `{kind}`"))))
@@ -98,15 +108,15 @@ impl Checker for WellFormed {
                 self.unanswered.remove(&node);
             }
             (Fact::Covered(point), Some(node)) => {
-                let request = SETUP.iter().find(|(_, sent, _)| sent == point);
-                self.unanswered
-                    .extend(request.map(|&(kind, _, limit)| (node, (kind, event.at, limit))));
+                if let Some(&request) = SETUP.iter().find(|request| request.sent == *point) {
+                    self.unanswered.insert(node, (request, event.at));
+                }
             }
-            (Fact::Incident(it), _) if it.kind == IncidentKind::Malformed => {
-                self.malformed.insert(it.text.clone());
+            (Fact::Incident(incident), _) if incident.kind == IncidentKind::Malformed => {
+                self.malformed.insert(incident.text.clone());
             }
-            (Fact::Incident(it), Some(node)) if it.kind == IncidentKind::Unreadable => {
-                self.unreadable.insert(node, (**it).clone());
+            (Fact::Incident(incident), Some(node)) if incident.kind == IncidentKind::Unreadable => {
+                self.unreadable.insert(node, (**incident).clone());
             }
             (Fact::Stopped(_), Some(node)) => {
                 self.unanswered.remove(&node);

@@ -13,8 +13,11 @@ use serde_json::Value as Json;
 
 use crate::protocol::{Message, excerpt};
 
+// Maelstrom's error codes.
+pub(crate) const NOT_SUPPORTED: u64 = 10;
 const TEMPORARILY_UNAVAILABLE: u64 = 11;
-const KEY_DOES_NOT_EXIST: u64 = 20;
+pub(crate) const KEY_DOES_NOT_EXIST: u64 = 20;
+pub(crate) const PRECONDITION_FAILED: u64 = 22;
 
 /// The error codes after which an operation has definitely not taken effect. After any other code
 /// its outcome is unknown: after a timeout (0), a crash (13), and every code that a program defines
@@ -46,16 +49,14 @@ fn decode_error(operation: &Operation, body: &Json) -> Reply {
         Some(text) => interned(&excerpt(text)),
         None => interned(&format!("error {}", excerpt(&body["code"].to_string()))),
     };
+
     let function = operation.function.definition();
+    let reads_key = || {
+        function.argument == ValueShape::Nil && operation.key != Value::Nil && operation.is_read()
+    };
     match body["code"].as_u64() {
         _ if function.ignores_error_codes => Reply::Unknown(text),
-        Some(KEY_DOES_NOT_EXIST)
-            if function.argument == ValueShape::Nil
-                && operation.key != Value::Nil
-                && operation.is_read() =>
-        {
-            Reply::ok(Value::Nil)
-        }
+        Some(KEY_DOES_NOT_EXIST) if reads_key() => Reply::ok(Value::Nil),
         Some(TEMPORARILY_UNAVAILABLE) => Reply::Refused(text),
         Some(code) if DEFINITE_ERRORS.contains(&code) => Reply::Fail(text),
         _ => Reply::Unknown(text),
@@ -66,17 +67,14 @@ fn decode_error(operation: &Operation, body: &Json) -> Reply {
 fn result(operation: &Operation, message: &Message, body: &Json) -> Result<Value, String> {
     let function = operation.function.definition();
     let field = result_field(&messages::request_type(operation), body, function.reply)?;
-    match function.reply {
-        None => Ok(Value::Nil),
-        Some(name)
-            if function.result == ValueShape::Any
-                && function.decode.is_none()
-                && has_float(field) =>
-        {
-            Ok(message.raw_field(name).map_or(Value::Nil, Value::from))
-        }
-        Some(_) => messages::result(operation, field),
+    let Some(name) = function.reply else { return Ok(Value::Nil) };
+
+    // Parsing rounds integers above 64 bits, so keep such a result as the text that was sent.
+    let is_opaque = function.result == ValueShape::Any && function.decode.is_none();
+    if is_opaque && has_float(field) {
+        return Ok(message.raw_field(name).map_or(Value::Nil, Value::from));
     }
+    messages::result(operation, field)
 }
 
 /// Checks the type and the names of the fields of a reply to a request of this kind. Returns its
@@ -93,19 +91,22 @@ pub(crate) fn result_field<'a>(
             excerpt(&body["type"].to_string())
         ));
     }
+
     let found = match result {
         Some(name) => {
             body.get(name).ok_or_else(|| format!("`{expected}` lacks the field `{name}`"))?
         }
         None => &Json::Null,
     };
+
     let is_allowed =
         |name: &str| ["type", "in_reply_to", "msg_id"].contains(&name) || result == Some(name);
-    if let Some((name, _)) =
-        body.as_object().into_iter().flatten().find(|(name, _)| !is_allowed(name))
+    if let Some(fields) = body.as_object()
+        && let Some(name) = fields.keys().find(|name| !is_allowed(name))
     {
         return Err(format!("`{expected}` must not have the field `{}`", excerpt(name)));
     }
+
     match body.get("msg_id") {
         Some(id) if !id.is_u64() => integer(id, "msg_id").map(|_| found),
         _ => Ok(found),
@@ -132,7 +133,7 @@ mod tests {
     fn decoded(function: &str, workload: &str, body: &str) -> Result<Reply, String> {
         let message = Message::parse(&format!(r#"{{"src":"n0","dest":"c0","body":{body}}}"#));
         let message = message.expect("it is a message");
-        let workload = elara_workloads::known(&[]).into_iter().find(|it| it.name == workload);
+        let workload = elara_workloads::known(&[]).into_iter().find(|known| known.name == workload);
         let (_, function) = elara_workloads::resolve(workload.as_ref(), function);
         decode(&Operation::new(function, 0, 35), &message, &message.body())
     }
@@ -148,6 +149,7 @@ mod tests {
         ] {
             assert_eq!(decoded("read", "pn-counter", body), Err(problem.into()));
         }
+
         let empty = reply("read", "broadcast", r#"{"type":"read_ok","messages":null,"msg_id":3}"#);
         assert_eq!(empty, Reply::ok(Value::list([])));
     }
@@ -179,6 +181,7 @@ mod tests {
         let error = |function, workload, code: u64| {
             reply(function, workload, &format!(r#"{{"type":"error","code":{code},"text":"why"}}"#))
         };
+
         let write = |code| error("write", "lin-kv", code);
         assert_eq!([0, 13, 1_000].map(write), [const { Reply::Unknown("why") }; 3]);
         assert_eq!(

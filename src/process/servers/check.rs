@@ -17,20 +17,20 @@ use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::Timer;
-use crate::servers::Site;
+use crate::servers::ServerCluster;
 use crate::servers::setup::RETRY_INTERVAL;
 
 /// The coverage point of a check that has succeeded.
 const SUCCEEDED: &str = "check.succeeded";
 
 /// The timer of the next attempt, or else of the deadline.
-const NEXT: Timer = Timer::Setup(RETRY_INTERVAL);
+const ATTEMPT_TIMER: Timer = Timer::Setup(RETRY_INTERVAL);
 
 /// The machine of the administrator who runs the check.
 pub(super) struct CheckCommand {
-    pub site: Rc<Site>,
+    pub cluster: Rc<ServerCluster>,
     pub guest: Guest,
-    /// The run waits for a reply to it.
+    /// The request that gets the result of the check. The run waits for that reply.
     token: ReplyToken,
     deadline: LocalTime,
     /// The start of the latest attempt.
@@ -42,18 +42,26 @@ pub(super) struct CheckCommand {
 }
 
 impl CheckCommand {
-    pub fn begin(site: Rc<Site>, request: &Request, ctx: &mut GuestContext<'_>) -> Self {
-        let (started_at, guest) = (ctx.now(), Guest::default());
-        let deadline = started_at;
-        let token = request.token;
-        let mut check =
-            Self { site, guest, token, deadline, started_at, failure: None, symptoms: None };
-        check.repeat(request, ctx);
+    pub fn begin(
+        cluster: Rc<ServerCluster>,
+        request: &Request,
+        ctx: &mut GuestContext<'_>,
+    ) -> Self {
+        let mut check = Self {
+            cluster,
+            guest: Guest::default(),
+            token: request.token,
+            deadline: ctx.now(),
+            started_at: ctx.now(),
+            failure: None,
+            symptoms: None,
+        };
+        check.start_attempts(request, ctx);
         check
     }
 
     /// Begins a series of attempts, with the time limit of this request.
-    pub fn repeat(&mut self, request: &Request, ctx: &mut GuestContext<'_>) {
+    pub fn start_attempts(&mut self, request: &Request, ctx: &mut GuestContext<'_>) {
         let limit = request.operation.value.as_int().expect("its argument is the limit");
         self.deadline = ctx.now() + Duration::from_nanos(limit as u64);
         self.token = request.token;
@@ -65,11 +73,13 @@ impl CheckCommand {
         if ctx.now() >= self.deadline {
             return self.give_up(ctx);
         }
+
         self.started_at = ctx.now();
-        ctx.set_timer(NEXT, self.deadline.since(self.started_at));
-        let run = self.site.deployment.check.clone().expect("the scenario has a check");
-        let line = CommandLine { run, ..self.site.deployment.client.clone() };
-        let reason = match Guest::start(self.site.launch(&line, NodeId(0), ctx), ctx) {
+        ctx.set_timer(ATTEMPT_TIMER, self.deadline.since(self.started_at));
+
+        let run = self.cluster.deployment.check.clone().expect("the scenario has a check");
+        let line = CommandLine { run, ..self.cluster.deployment.client.clone() };
+        let reason = match Guest::start(self.cluster.launch(&line, NodeId(0), ctx), ctx) {
             Ok(guest) => {
                 self.guest = guest;
                 self.guest.charge_to(TimeAccount::Clients);
@@ -85,29 +95,33 @@ impl CheckCommand {
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
         let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
         let Some(end) = end else { return };
+
         self.guest.blame_failed_test(ctx);
-        let (incident, _) = self.guest.finish(&end, &self.site.host_names(ctx));
+        let (incident, _) = self.guest.finish(&end, &self.cluster.host_names(ctx));
         if !end.is_success() {
             return self.retry(incident, ctx);
         }
+
         if let Some((failure, _)) = self.failure.take() {
             ctx.machine().report(Incident { kind: IncidentKind::RetriedCheck, ..failure });
         }
-        ctx.cancel_timer(NEXT);
+        ctx.cancel_timer(ATTEMPT_TIMER);
         ctx.cover(SUCCEEDED);
         ctx.reply(self.token, Reply::ok(Value::Nil));
     }
 
     fn retry(&mut self, end: Incident, ctx: &mut GuestContext<'_>) {
         self.failure = Some((end, self.last_lines()));
-        ctx.set_timer(NEXT, RETRY_INTERVAL.min(self.deadline.since(ctx.now())));
+        ctx.set_timer(ATTEMPT_TIMER, RETRY_INTERVAL.min(self.deadline.since(ctx.now())));
     }
 
     fn last_lines(&self) -> Symptoms {
-        self.guest.symptoms("has run the check without success".into(), String::new(), false)
+        let is_silent = false;
+        self.guest.symptoms("has run the check without success".into(), String::new(), is_silent)
     }
 
-    /// The deadline may cut an attempt short by chance, so one that has failed says more.
+    /// Reports that the check has not succeeded in time. The deadline may cut an attempt short by
+    /// chance, so the report prefers an attempt that has failed.
     fn give_up(&mut self, ctx: &mut GuestContext<'_>) {
         let age = format_duration(self.deadline.since(self.started_at));
         let running = format!("it is still running after {age}");
@@ -122,6 +136,7 @@ impl CheckCommand {
                 (running + &words.unwrap_or_default(), "it does not end".into(), symptoms)
             }
         };
+
         self.symptoms.get_or_insert(symptoms);
         self.guest.kill();
         ctx.machine().report(Incident::new(IncidentKind::Check, text, signature));
@@ -145,6 +160,7 @@ impl CheckSucceeds {
             Some(faults) => format!("while {faults}"),
             None => "without faults".to_owned(),
         };
+
         if self.has_succeeded {
             return format!("the check no longer succeeds after further operations {setting}: ");
         }

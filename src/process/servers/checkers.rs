@@ -18,11 +18,13 @@ use crate::servers::forbid::Forbidden;
 #[must_use]
 pub fn of_servers(deployment: Option<&Deployment>) -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(CleanLogs::default())];
-    if deployment.is_none_or(|it| it.check.is_some()) {
+    if deployment.is_none_or(|deployment| deployment.check.is_some()) {
         checkers.push(Box::new(CheckSucceeds::default()));
     }
-    if deployment.is_none_or(|it| !it.forbid.is_empty()) {
-        checkers.push(Box::new(Forbidden::new(deployment.map_or(&[], |it| &it.forbid))));
+    if deployment.is_none_or(|deployment| !deployment.forbid.is_empty()) {
+        checkers.push(Box::new(Forbidden::new(
+            deployment.map_or(&[], |deployment| &deployment.forbid),
+        )));
     }
     checkers
 }
@@ -64,6 +66,7 @@ impl Checker for CommandsSucceed {
         if matches!(event.fact, Fact::FaultBegan { .. }) {
             self.before_faults.get_or_insert(self.succeeded);
         }
+
         let Fact::History(history) = &event.fact else { return Ok(()) };
         match history.phase {
             _ if history.operation.function != RUN => {}
@@ -95,6 +98,7 @@ impl Checker for CommandsSucceed {
                     .into(),
             );
         }
+
         if self.are_tests && self.started > 0 && self.before_faults == Some(self.succeeded) {
             return Verdict::Unknown(
                 "all commands had ended before the first fault; let them repeat their tests".into(),

@@ -23,23 +23,23 @@ use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::Timer;
 use crate::protocol::{excerpt, replies};
 use crate::servers::exceptions::Exceptions;
-use crate::servers::setup::{LOOK_INTERVAL, Setup};
-use crate::servers::{Site, results};
+use crate::servers::setup::{POLL_INTERVAL, Setup};
+use crate::servers::{ServerCluster, results};
 
-/// The number of ends before the first result after which the program of the clients is taken to be
-/// broken. It may also have met a fault while it connected.
-const EARLY_ENDS_MAX: u32 = 12;
+/// The client program counts as broken once it has ended this often before any result. A few such
+/// ends are normal, because it may meet a fault while it connects.
+const EARLY_EXITS_MAX: u32 = 12;
 
 /// The reason why an operation has no result.
 #[derive(Clone, Copy)]
-enum Setback {
+enum NoResultReason {
     Timeout,
     Error(&'static str),
     FailedCommand,
 }
 
 pub(super) struct ClientProgram {
-    pub site: Rc<Site>,
+    pub cluster: Rc<ServerCluster>,
     pub guest: Guest,
     exceptions: Exceptions,
     /// The command of the running program, with its placeholders filled in.
@@ -48,25 +48,26 @@ pub(super) struct ClientProgram {
     pending: Option<Request>,
     /// The steps that remain, if this machine takes them.
     setup: Option<Setup>,
-    /// The number of operations since the last one that succeeded or failed definitely, and the
-    /// reason of the last one.
-    unanswered: (u64, Setback),
+    /// The number of operations since the last one that succeeded or failed definitely.
+    unanswered: u64,
+    /// The reason why the last of them has no result.
+    no_result_reason: NoResultReason,
     /// Whether it has run the command of a fault, whose failure is no symptom.
     has_administered: bool,
 }
 
 impl ClientProgram {
-    pub fn new(id: NodeId, site: Rc<Site>, setup: Option<Setup>) -> Self {
-        assert!(site.deployment.kind_of(id).is_none(), "clients have machines of their own");
-        let (guest, command) = (Guest::default(), String::new());
+    pub fn new(id: NodeId, cluster: Rc<ServerCluster>, setup: Option<Setup>) -> Self {
+        assert!(cluster.deployment.kind_of(id).is_none(), "clients have machines of their own");
         Self {
-            site,
-            guest,
+            cluster,
+            guest: Guest::default(),
             exceptions: Exceptions::default(),
-            command,
+            command: String::new(),
             pending: None,
             setup,
-            unanswered: (0, Setback::Timeout),
+            unanswered: 0,
+            no_result_reason: NoResultReason::Timeout,
             has_administered: false,
         }
     }
@@ -74,46 +75,54 @@ impl ClientProgram {
     /// Takes the next step of the set-up if it is due.
     pub fn continue_setup(&mut self, ctx: &mut GuestContext<'_>) {
         let Some(setup) = &mut self.setup else { return };
-        if let Some((run, server)) = setup.advance(&self.site) {
-            let line = CommandLine { run, ..self.site.deployment.client.clone() };
+
+        if let Some((run, server)) = setup.advance(&self.cluster) {
+            let line = CommandLine { run, ..self.cluster.deployment.client.clone() };
             return self.run_to_end(&line, server, ctx);
         }
-        if !setup.is_over(&self.site) {
-            return ctx.set_timer(Timer::Setup(LOOK_INTERVAL), LOOK_INTERVAL);
+
+        if !setup.is_over(&self.cluster) {
+            return ctx.set_timer(Timer::Setup(POLL_INTERVAL), POLL_INTERVAL);
         }
+
         self.setup = None;
-        self.site.state.borrow_mut().is_set_up = true;
+        self.cluster.state.borrow_mut().is_set_up = true;
         ctx.cover(SETUP_DONE);
     }
 
     pub fn invoke(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
         assert!(self.setup.is_none(), "operations wait for the set-up");
-        let site = Rc::clone(&self.site);
-        let line = &site.deployment.client;
-        // The value of a client's operation comes from a script, whose texts nobody was asked to
-        // trust.
-        if let (true, Value::Text(run)) = (ctx.id() >= site.administrator, &request.operation.value)
+        let cluster = Rc::clone(&self.cluster);
+        let line = &cluster.deployment.client;
+
+        // Only an administrator executes the value of an operation. A client's value comes from a
+        // script, which is not trusted.
+        if ctx.id() >= cluster.administrator
+            && let Value::Text(run) = &request.operation.value
         {
             let line = CommandLine { run: run.to_string(), ..line.clone() };
-            (self.pending, self.has_administered) = (Some(request), true);
+            self.pending = Some(request);
+            self.has_administered = true;
             return self.run_to_end(&line, server, ctx);
         }
-        let (is_command, body) =
-            (request.operation.function == RUN, messages::request(&request.operation));
+
+        let is_command = request.operation.function == RUN;
+        let body = messages::request(&request.operation);
         let is_stuck = self.pending.replace(request).is_some();
-        self.unanswered =
-            (self.unanswered.0 + 1, if is_stuck { Setback::Timeout } else { self.unanswered.1 });
+        self.unanswered += 1;
         if is_stuck {
+            self.no_result_reason = NoResultReason::Timeout;
             let text = "it has printed no result in time".to_owned();
             ctx.machine().report(Incident::new(IncidentKind::Killed, text.clone(), text));
         }
+
         if is_command {
             return self.run_to_end(line, server, ctx);
         }
-        let has_other_server = self.command != self.filled(line, server, ctx);
-        if (is_stuck || has_other_server || !self.guest.is_running())
-            && !self.start(line, server, ctx)
-        {
+
+        let has_other_server = self.command != self.expanded_command(line, server, ctx);
+        let needs_start = is_stuck || has_other_server || !self.guest.is_running();
+        if needs_start && !self.start(line, server, ctx) {
             return;
         }
         self.guest.write_line(&body.to_string());
@@ -126,9 +135,16 @@ impl ClientProgram {
         self.pending = None;
     }
 
-    fn filled(&self, line: &CommandLine, server: NodeId, ctx: &GuestContext<'_>) -> String {
+    /// The variables and the command as one text, with their placeholders filled in. It changes if
+    /// the command depends on the server.
+    fn expanded_command(
+        &self,
+        line: &CommandLine,
+        server: NodeId,
+        ctx: &GuestContext<'_>,
+    ) -> String {
         let texts = line.environment.iter().map(|(_, value)| value).chain([&line.run]);
-        texts.map(|text| self.site.fill(text, ctx.id(), server)).collect()
+        texts.map(|text| self.cluster.fill(text, ctx.id(), server)).collect()
     }
 
     fn run_to_end(&mut self, line: &CommandLine, server: NodeId, ctx: &mut GuestContext<'_>) {
@@ -142,8 +158,9 @@ impl ClientProgram {
     fn start(&mut self, line: &CommandLine, server: NodeId, ctx: &mut GuestContext<'_>) -> bool {
         self.guest.kill();
         self.exceptions = Exceptions::default();
-        self.command = self.filled(line, server, ctx);
-        match Guest::start(self.site.launch(line, server, ctx), ctx) {
+        self.command = self.expanded_command(line, server, ctx);
+
+        match Guest::start(self.cluster.launch(line, server, ctx), ctx) {
             Ok(guest) => self.guest = guest,
             Err(StartError::Disk(error)) => self.on_end(Err(error.to_string()), ctx),
             Err(StartError::Program(reason)) => self.on_end(Err(reason), ctx),
@@ -154,34 +171,45 @@ impl ClientProgram {
         self.guest.is_running()
     }
 
+    /// Whether the pending operation is a plain command, whose result is its exit code.
+    fn is_running_command(&self) -> bool {
+        self.pending.as_ref().is_some_and(|request| request.operation.function == RUN)
+    }
+
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let operation =
-            self.pending.as_ref().map(|it| &it.operation).filter(|it| it.function != RUN);
+        // The first line that is a result answers the pending operation.
+        let is_command = self.is_running_command();
         let mut reply = None;
         let take_result = |line: &str| {
-            let Some(operation) = operation.filter(|_| reply.is_none()) else { return false };
+            let Some(Request { operation, .. }) = &self.pending else { return false };
+            if is_command || reply.is_some() {
+                return false;
+            }
             reply = results::decode(operation, line);
             reply.is_some()
         };
         let Some(step) = self.guest.step_client(ctx, take_result) else { return };
+
         // The commands of administrators may fail.
-        let is_client = ctx.id() < self.site.administrator;
+        let is_client = ctx.id() < self.cluster.administrator;
         if is_client {
             for exception in self.exceptions.read(&step, ctx.now()) {
                 ctx.machine().report(exception);
             }
         }
+
         let Activity { end, is_set_up, .. } = step;
         if let Some(reply) = reply {
-            self.site.state.borrow_mut().has_result = true;
+            self.cluster.state.borrow_mut().has_result = true;
             let reply = reply.unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));
             self.answer(reply, ctx);
         }
+
         if let Some(end) = &end {
             self.guest.blame_failed_test(ctx);
-            let (incident, _) = self.guest.finish(end, &self.site.host_names(ctx));
+            let (incident, _) = self.guest.finish(end, &self.cluster.host_names(ctx));
             let reason = incident.text.clone();
-            if is_client && self.pending.as_ref().is_none_or(|it| it.operation.function != RUN) {
+            if is_client && !self.is_running_command() {
                 ctx.machine().report(Incident { kind: IncidentKind::Exit, ..incident });
             }
             self.on_end(if end.is_success() { Ok(()) } else { Err(reason) }, ctx);
@@ -196,9 +224,10 @@ impl ClientProgram {
     /// Handles the end of the program. An error is a clause about it.
     fn on_end(&mut self, end: Result<(), String>, ctx: &mut GuestContext<'_>) {
         if let Some(setup) = &mut self.setup {
-            let pause = setup.on_end(end, &self.site);
+            let pause = setup.on_end(end, &self.cluster);
             return ctx.set_timer(Timer::Setup(pause), pause);
         }
+
         let Some(request) = &self.pending else { return };
         let is_command = request.operation.function == RUN;
         let reply = match (is_command, end) {
@@ -208,49 +237,64 @@ impl ClientProgram {
             (false, Err(why)) => Reply::Unknown(interned(&format!("the client ended: {why}"))),
         };
         self.answer(reply, ctx);
-        let mut state = self.site.state.borrow_mut();
-        state.early_ends += u32::from(!is_command && !state.has_result);
-        if state.early_ends == EARLY_ENDS_MAX && !state.has_result {
+
+        let mut state = self.cluster.state.borrow_mut();
+        if !is_command && !state.has_result {
+            state.early_exits += 1;
+        }
+        if state.early_exits == EARLY_EXITS_MAX && !state.has_result {
             ctx.stop("the program of the clients keeps ending without a result");
         }
     }
 
     fn answer(&mut self, reply: Reply, ctx: &mut GuestContext<'_>) {
         let request = self.pending.take().expect("only an operation has a result");
-        self.unanswered = match reply {
-            Reply::Unknown(why) | Reply::Refused(why) => (self.unanswered.0, Setback::Error(why)),
-            Reply::Fail(_) if request.operation.function == RUN => (1, Setback::FailedCommand),
-            _ => (0, Setback::Timeout),
-        };
+        match reply {
+            Reply::Unknown(why) | Reply::Refused(why) => {
+                self.no_result_reason = NoResultReason::Error(why);
+            }
+            Reply::Fail(_) if request.operation.function == RUN => {
+                self.unanswered = 1;
+                self.no_result_reason = NoResultReason::FailedCommand;
+            }
+            _ => {
+                self.unanswered = 0;
+                self.no_result_reason = NoResultReason::Timeout;
+            }
+        }
+
         ctx.reply(request.token, reply);
     }
 
     pub fn waits_for(&self) -> String {
-        self.setup.as_ref().map(|setup| setup.reason(&self.site)).unwrap_or_default()
+        self.setup.as_ref().map(|setup| setup.reason(&self.cluster)).unwrap_or_default()
     }
 
     pub fn symptoms(&self) -> Option<Symptoms> {
-        let (count, setback) = self.unanswered;
+        let count = self.unanswered;
         let no_result = |why| {
             format!("has no result for its last {}: {}", count_of(count, "operation"), excerpt(why))
         };
-        let is_command = self.pending.as_ref().is_some_and(|it| it.operation.function == RUN);
+
         let (state, hint) = match &self.setup {
             Some(_) if self.command.is_empty() => return None,
             Some(_) => ("has not finished the set-up".to_owned(), ""),
             None if self.has_administered => return None,
-            None if is_command => ("has not finished its command".to_owned(), ""),
+            None if self.is_running_command() => ("has not finished its command".to_owned(), ""),
             None if count == 0 || (count == 1 && self.pending.is_some()) => return None,
-            None => match setback {
-                Setback::FailedCommand => ("has run its command without success".to_owned(), ""),
-                Setback::Error(why) => (no_result(why), ""),
-                Setback::Timeout => (
+            None => match self.no_result_reason {
+                NoResultReason::FailedCommand => {
+                    ("has run its command without success".to_owned(), "")
+                }
+                NoResultReason::Error(why) => (no_result(why), ""),
+                NoResultReason::Timeout => (
                     no_result("timeout"),
                     "A client must print each result as one line of JSON, and flush standard \
                      output.",
                 ),
             },
         };
+
         Some(self.guest.symptoms(state, hint.into(), self.pending.is_some()))
     }
 }

@@ -1,7 +1,7 @@
 //! The uncaught exceptions in the output of a program in Python, JavaScript, Java or Ruby.
 //!
 //! Correct programs log the stack traces of exceptions that they have handled. So a trace counts
-//! only with a sign that the runtime has printed it. In doubt it does not count.
+//! only if a marker shows that the runtime has printed it. In doubt it does not count.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -69,22 +69,28 @@ struct StreamReader {
     expected: Expected,
     /// Whether the latest chain of tracebacks came with a line that may be a logger's message.
     is_logged: bool,
-    /// An exception in the last lines. It has ended the main thread if the program fails now.
-    last: Option<(LocalTime, String)>,
-    /// The last error that was shown below its source. If it is uncaught, Node.js signs it.
-    of_node: Option<String>,
+    /// An exception in the latest lines. It has ended the main thread if the program fails now.
+    main_exception: Option<(LocalTime, String)>,
+    /// The latest error that was shown below its source. If it is uncaught, Node.js then prints its
+    /// version.
+    node_error: Option<String>,
 }
 
 impl StreamReader {
     fn read(&mut self, lines: &[String], has_failed: bool, now: LocalTime) -> Vec<String> {
-        self.last.take_if(|(at, _)| *at + EXIT_WITHIN < now);
-        let (mut found, mut previous) = (Vec::new(), None);
+        self.main_exception.take_if(|(at, _)| *at + EXIT_WITHIN < now);
+
+        let mut found = Vec::new();
+        let mut previous = None;
         for line in lines.iter().filter(|line| !line.is_empty()) {
             // Python draws a margin around a group of exceptions.
             found.extend(self.read_line(line.trim_start_matches("  | "), previous, now));
             previous = Some(line.as_str());
         }
-        found.extend(self.last.take_if(|_| has_failed).map(|(_, text)| text));
+
+        if has_failed && let Some((_, text)) = self.main_exception.take() {
+            found.push(text);
+        }
         found
     }
 
@@ -95,25 +101,33 @@ impl StreamReader {
         match std::mem::take(&mut self.expected) {
             Expected::PythonFrame => self.read_first_frame(line),
             frames @ Expected::PythonError { .. } if is_indented => self.expected = frames,
-            Expected::PythonError { is_main: true } => self.last = Some((now, line.into())),
+            Expected::PythonError { is_main: true } => {
+                self.main_exception = Some((now, line.into()));
+            }
             Expected::PythonError { is_main: false } => return Some(line.into()),
             Expected::PythonTask => {
-                return Some(line.split_once(" exception=")?.1.trim_end_matches('>').into());
+                let (_, exception) = line.split_once(" exception=")?;
+                return Some(exception.trim_end_matches('>').into());
             }
-            Expected::NodeError => self.of_node = Some(line.into()),
+            Expected::NodeError => self.node_error = Some(line.into()),
             Expected::RubyError => return Some(ruby_error().unwrap_or_else(|| line.into())),
             Expected::Anything if line.contains(":in ") && !is_indented => {
                 // Ruby prints the causes of an exception after it.
-                self.last = ruby_error().map(|text| self.last.take().unwrap_or((now, text)));
+                self.main_exception =
+                    ruby_error().map(|text| self.main_exception.take().unwrap_or((now, text)));
             }
             Expected::Anything => {
-                self.last.take_if(|_| !is_indented && !line.starts_with("Did you mean?"));
-                return self.read_sign(line, previous);
+                // A program that prints something new has survived the exception.
+                if !is_indented && !line.starts_with("Did you mean?") {
+                    self.main_exception = None;
+                }
+                return self.read_marker(line, previous);
             }
         }
         None
     }
 
+    /// The first frame of a Python traceback shows who has caught the exception.
     fn read_first_frame(&mut self, line: &str) {
         let is_main = line.ends_with("in <module>") || line.ends_with("in _run_module_as_main");
         let is_runtime =
@@ -123,10 +137,14 @@ impl StreamReader {
         }
     }
 
-    fn read_sign(&mut self, line: &str, previous: Option<&str>) -> Option<String> {
+    /// Looks for a line with which a runtime begins or ends its report. Returns the exception if
+    /// the line completes the report.
+    fn read_marker(&mut self, line: &str, previous: Option<&str>) -> Option<String> {
         if line.ends_with("Traceback (most recent call last):") {
-            if !previous.is_some_and(|it| it.contains("he above exception")) {
-                let is_routine = |it: &str| it.contains("INFO") || it.contains("DEBUG");
+            let is_chained =
+                previous.is_some_and(|previous| previous.contains("he above exception"));
+            if !is_chained {
+                let is_routine = |line: &str| line.contains("INFO") || line.contains("DEBUG");
                 let has_prefix = !line.starts_with("Traceback") && !line.starts_with("  + ");
                 self.is_logged = has_prefix || !previous.is_none_or(is_routine);
             }
@@ -135,12 +153,16 @@ impl StreamReader {
             self.expected = Expected::PythonTask;
         } else if line.ends_with("terminated with exception (report_on_exception is true):") {
             self.expected = Expected::RubyError;
-        } else if line.ends_with('^') && line.trim_start().bytes().all(|it| it == b'^') {
+        } else if line.ends_with('^') && line.trim_start().bytes().all(|byte| byte == b'^') {
             self.expected = Expected::NodeError;
         } else if line.starts_with("Node.js v") {
-            return self.of_node.take();
+            return self.node_error.take();
         }
-        Some(line.strip_prefix("Exception in thread \"")?.split_once("\" ")?.1.into())
+
+        // Java names the thread and the exception in one line.
+        let (_thread, exception) =
+            line.strip_prefix("Exception in thread \"")?.split_once("\" ")?;
+        Some(exception.into())
     }
 }
 
@@ -161,9 +183,11 @@ mod tests {
     fn the_runtimes_of_java_and_ruby_mark_their_reports() {
         let java = format!("Exception in thread \"pool 1\" {JAVA}");
         assert_eq!(found(&java, false), ["java.lang.IllegalStateException: boom"]);
+
         let thread =
             "#<Thread:0x7f a.rb:1 run> terminated with exception (report_on_exception is true):";
         assert_eq!(found(&format!("{thread}\n{RUBY}"), false), ["boom (RuntimeError)"]);
+
         let with_cause = format!("{RUBY}a.rb:7:in 'A#g': closed (IOError)\n");
         assert_eq!(found(&with_cause, true), ["boom (RuntimeError)"]);
     }

@@ -23,9 +23,9 @@ pub(super) struct Forbidden {
     notices: NoticeReader,
     damaged: DamagedDisks,
     is_set_up: bool,
-    /// The signature of the end of a server whose stop comes next.
-    end: Option<String>,
-    /// A server whose grace was cut short, as the end of the faults does.
+    /// The signature of a server's exit, kept until its stop follows.
+    exit_signature: Option<String>,
+    /// A server that was killed before its grace period was over, because the faults ended.
     killed_early: Option<NodeId>,
     /// The last invocation of each client.
     invoked: SortedMap<ClientId, HistoryEvent>,
@@ -42,26 +42,30 @@ impl Forbidden {
             self.invoked.get(&event.fact.client()?)?;
         let is_command = operation.function == RUN;
         let noun = if is_command { "command".into() } else { operations::noun(operation) };
+
         let after = format_duration(event.at.since(*at));
         let message = Text::quotation(format!("{client} {} after {after}", problem(&noun)));
         Some(Violation::new(event.at, message).because(event).about(*request))
     }
 
     /// The kind of an event's notice, and the violation that it is if that kind is forbidden.
-    fn judge(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
+    fn violation_of(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
         let incident = self.damaged.observe(event);
-        if let Some(end) =
-            incident.filter(|it| it.kind == IncidentKind::Exit && it.client.is_none())
+        if let Some(incident) = incident
+            && incident.kind == IncidentKind::Exit
+            && incident.client.is_none()
         {
-            self.end = Some(end.signature.clone());
+            self.exit_signature = Some(incident.signature.clone());
         }
+
         let (mut kind, reason) = self.notices.read(event)?;
         // The kill itself comes only with the next operation, and there may be none.
-        if matches!(&event.fact, Fact::History(it) if it.ended_by == EndedBy::Timeout)
+        if matches!(&event.fact, Fact::History(history) if history.ended_by == EndedBy::Timeout)
             && self.kinds.contains(&NoticeKind::KilledClient)
         {
             kind = NoticeKind::KilledClient;
         }
+
         let of_server = |message| Violation::new(event.at, message).because(event);
         let found = match (kind, event.node) {
             (NoticeKind::KilledClient, _) => {
@@ -79,17 +83,17 @@ impl Forbidden {
             }
             (NoticeKind::Exit, Some(node)) => {
                 of_server(Text::from(format!("{node} ends by itself: ")).quote(reason))
-                    .with_signature(self.end.take()?)
+                    .with_signature(self.exit_signature.take()?)
             }
             (NoticeKind::Exit | NoticeKind::UncaughtException | NoticeKind::RetriedCheck, _) => {
                 violation(event, incident?)
             }
         };
+
+        // A program may give up because its disk was damaged.
         let is_giving_up = matches!(kind, NoticeKind::Exit | NoticeKind::UncaughtException);
-        Some((
-            kind,
-            if is_giving_up { self.damaged.mark(found, IncidentKind::Exit) } else { found },
-        ))
+        let found = if is_giving_up { self.damaged.mark(found, IncidentKind::Exit) } else { found };
+        Some((kind, found))
     }
 }
 
@@ -109,14 +113,15 @@ impl Checker for Forbidden {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
             Fact::Covered(SETUP_DONE) => self.is_set_up = true,
-            Fact::History(it) if it.phase == Phase::Invoke => {
-                self.invoked.insert(it.client, (**it).clone());
+            Fact::History(history) if history.phase == Phase::Invoke => {
+                self.invoked.insert(history.client, (**history).clone());
             }
             _ => {}
         }
-        match self.judge(event) {
+
+        match self.violation_of(event) {
             Some((kind, found)) if self.is_set_up && self.kinds.contains(&kind) => {
-                let details = found.signature.as_ref().map(|it| format!(": {it}"));
+                let details = found.signature.as_ref().map(|signature| format!(": {signature}"));
                 let found = found.with_kind(ViolationKind::Unserved);
                 Err(found.with_signature(kind.name().to_owned() + &details.unwrap_or_default()))
             }
@@ -129,11 +134,12 @@ impl Checker for Forbidden {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        match self.killed_early.filter(|_| self.kinds.contains(&NoticeKind::IgnoredSignal)) {
-            Some(node) => Verdict::Unknown(format!(
+        let is_forbidden = self.kinds.contains(&NoticeKind::IgnoredSignal);
+        match self.killed_early {
+            Some(node) if is_forbidden => Verdict::Unknown(format!(
                 "{node} was killed before its grace was over; shorten `grace`, or raise `duration`"
             )),
-            None => Verdict::Ok,
+            _ => Verdict::Ok,
         }
     }
 }

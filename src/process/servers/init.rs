@@ -6,9 +6,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use elara_base::node::Node;
 use elara_base::node::disk::{DiskResult, DiskTicket, OpenMode};
 use elara_base::node::host::{Host, NodeHost};
-use elara_base::node::{Node, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::deployment::{CommandLine, Deployment, ServerKind};
@@ -16,50 +16,56 @@ use elara_linux::{Launch, StartError};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
-use crate::servers::Site;
+use crate::servers::ServerCluster;
 
 /// For each server whose disk is not ready: its last output, and a clause about the reason, unless
 /// it is still at work.
 pub type UnreadyDisks = Rc<RefCell<SortedMap<NodeId, (Vec<String>, Option<String>)>>>;
 
-/// The machines that prepare the disks, and the place where they say how far they are.
+/// The machines that prepare the disks, and the map in which they report their progress.
 #[must_use]
 pub fn host(deployment: &Deployment) -> (Box<dyn Host>, UnreadyDisks) {
-    let site = Rc::new(Site::new(deployment, 0));
+    let cluster = Rc::new(ServerCluster::new(deployment, 0));
     let unready = UnreadyDisks::default();
     let shared = Rc::clone(&unready);
-    let installer = move |id| {
-        let (site, unready) = (Rc::clone(&site), Rc::clone(&shared));
-        Installer { id, site, unready, guest: Guest::default() }
+
+    let installer = move |id| Installer {
+        id,
+        cluster: Rc::clone(&cluster),
+        unready: Rc::clone(&shared),
+        guest: Guest::default(),
     };
     (Box::new(NodeHost::new(installer)), unready)
 }
 
 struct Installer {
     id: NodeId,
-    site: Rc<Site>,
+    cluster: Rc<ServerCluster>,
     unready: UnreadyDisks,
     guest: Guest,
 }
 
 impl Installer {
     fn kind(&self) -> &ServerKind {
-        self.site.deployment.kind_of(self.id).expect("it is a server")
+        self.cluster.deployment.kind_of(self.id).expect("it is a server")
     }
 
     fn write_files(&self, ctx: &mut GuestContext<'_>) -> Result<(), String> {
-        self.kind().files.iter().try_for_each(|(path, text)| {
-            write_file(path, &self.site.fill(text, self.id, self.id), ctx)
-                .map_err(|error| format!("the file {path} cannot be written: {error}"))
-        })
+        for (path, text) in &self.kind().files {
+            write_file(path, &self.cluster.fill(text, self.id, self.id), ctx)
+                .map_err(|error| format!("the file {path} cannot be written: {error}"))?;
+        }
+        Ok(())
     }
 
+    /// Writes the files, and starts the `init` command if there is one.
     fn start(&self, ctx: &mut GuestContext<'_>) -> Result<Option<Guest>, String> {
         self.write_files(ctx)?;
+
         let Some(run) = self.kind().init.clone() else { return Ok(None) };
         let launch =
-            self.site.launch(&CommandLine { run, ..self.kind().command.clone() }, self.id, ctx);
-        // The calls that somebody watches are those of a run.
+            self.cluster.launch(&CommandLine { run, ..self.kind().command.clone() }, self.id, ctx);
+        // A watched disk call belongs to the run itself, not to this simulation.
         match Guest::start(Launch { watched_call: None, ..launch }, ctx) {
             Ok(guest) => Ok(Some(guest)),
             Err(StartError::Disk(error)) => Err(error.to_string()),
@@ -79,8 +85,7 @@ impl Installer {
     }
 
     fn report(&self, reason: Option<String>) {
-        let Symptoms { standard_error, .. } =
-            self.guest.symptoms(String::new(), String::new(), false);
+        let standard_error = self.guest.output.last_errors();
         self.unready.borrow_mut().insert(self.id, (standard_error, reason));
     }
 
@@ -125,6 +130,7 @@ fn write_file(path: &str, text: &str, ctx: &mut GuestContext<'_>) -> DiskResult 
             disk.create_directory(&path[..end])?;
         }
     }
+
     let file = disk.open(path, OpenMode::New)?;
     disk.write(file, 0, text.as_bytes())?;
     disk.close(file);

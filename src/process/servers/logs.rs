@@ -21,7 +21,14 @@ use crate::protocol::excerpt;
 const AGE_MAX: Duration = Duration::from_secs(2);
 
 /// A server that outlives the sign of a bug by this time has survived it, unless it then aborts.
-const DYING_MAX: Duration = Duration::from_millis(100);
+const CRASH_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// A line of the log that may explain the end of its server.
+struct LoggedError {
+    severity: LogSeverity,
+    at: LocalTime,
+    line: String,
+}
 
 /// The reader of one process's log.
 pub(super) struct Log {
@@ -30,7 +37,7 @@ pub(super) struct Log {
     /// The name of the group of its kind.
     group: String,
     /// The last of its most severe recent lines.
-    error: Option<(LogSeverity, LocalTime, String)>,
+    error: Option<LoggedError>,
     pub is_ready: bool,
     pub has_led: bool,
 }
@@ -39,7 +46,11 @@ impl Log {
     pub fn new(kind: &ServerKind) -> Self {
         let compile =
             |pattern: &str| Regex::new(pattern).expect("it was checked with the scenario");
-        let patterns = kind.logs.iter().map(|(name, it)| (name.clone(), compile(it))).collect();
+        let patterns = kind
+            .logs
+            .iter()
+            .map(|(meaning, pattern)| (meaning.clone(), compile(pattern)))
+            .collect();
         let ready = match &kind.ready {
             Some(Readiness::Log(pattern)) => Some(compile(pattern)),
             _ => None,
@@ -65,11 +76,12 @@ impl Log {
         groups: &mut Vec<String>,
         machine: &mut Machine<'_>,
     ) -> Option<Incident> {
-        let mut first = None;
+        let mut first_bug = None;
         for (index, line) in lines.iter().enumerate() {
             self.is_ready =
-                self.is_ready || self.ready.as_ref().is_some_and(|it| it.is_match(line));
+                self.is_ready || self.ready.as_ref().is_some_and(|pattern| pattern.is_match(line));
             self.claim(line, groups, machine);
+
             let bug = bugs::find(line, lines.get(index + 1).map(String::as_str))
                 .or_else(|| self.means(&LogMeaning::Violation, line).then(|| message(line)));
             let Some(text) = bug else {
@@ -78,34 +90,41 @@ impl Log {
             };
             self.add_error(LogSeverity::Bug, &text, machine.now());
             if !self.means(&LogMeaning::Ignore, line) && !self.means(&LogMeaning::Ignore, &text) {
-                first = first.or(Some(text));
+                first_bug = first_bug.or(Some(text));
             }
         }
-        let text = first?;
+
+        let text = first_bug?;
         let signature = bugs::place(&text).map_or_else(|| masked(&text, host_names), str::to_owned);
         Some(Incident::new(IncidentKind::Log, excerpt(&text), excerpt(&signature)))
     }
 
     pub fn means(&self, meaning: &LogMeaning, line: &str) -> bool {
-        self.patterns.iter().any(|(it, pattern)| it == meaning && pattern.is_match(line))
+        self.patterns.iter().any(|(other, pattern)| other == meaning && pattern.is_match(line))
     }
 
-    /// A line counts once for each meaning, however many of its patterns match.
+    /// Makes the claims and coverage points of a line. It counts once for each meaning, however
+    /// many of its patterns match.
     fn claim(&mut self, line: &str, groups: &mut Vec<String>, machine: &mut Machine<'_>) {
-        for patterns in self.patterns.chunk_by(|one, next| one.0 == next.0) {
-            let matching = || patterns.iter().map(|(_, it)| it).find(|it| it.is_match(line));
-            match &patterns[0].0 {
+        for patterns in self.patterns.chunk_by(|(one, _), (next, _)| one == next) {
+            let (meaning, _) = &patterns[0];
+            let matching = || {
+                patterns.iter().map(|(_, pattern)| pattern).find(|pattern| pattern.is_match(line))
+            };
+            match meaning {
                 LogMeaning::Role(role) => {
                     let Some(pattern) = matching() else { continue };
                     let found = pattern.captures(line).expect("it matches");
+
+                    // The term is the first capture other than that of the group.
                     let mut captures = pattern.capture_names().zip(found.iter()).skip(1);
                     let term = captures.find(|(name, _)| *name != Some(GROUP_CAPTURE));
                     let term = term.and_then(|(_, term)| term?.as_str().parse().ok());
-                    let shard = found.name(GROUP_CAPTURE).map_or("", |it| it.as_str());
+                    let generation = term.map_or(Generation::NONE, Generation);
+
+                    let shard = found.name(GROUP_CAPTURE).map_or("", |capture| capture.as_str());
                     let group = group_id(groups, format!("{} {shard}", self.group));
-                    machine
-                        .for_group(group)
-                        .claim_role(term.map_or(Generation::NONE, Generation), *role);
+                    machine.for_group(group).claim_role(generation, *role);
                     self.has_led |= *role == Role::Leader;
                 }
                 LogMeaning::CoveragePoint(name) if matching().is_some() => {
@@ -116,28 +135,35 @@ impl Log {
         }
     }
 
-    /// Of several signs of one bug, the first is the cause. Of other errors, the last is the one
-    /// that the server gives up at.
+    /// Keeps a line if it explains an end better than the kept one. Of several signs of one bug,
+    /// the first is the cause. Of other errors, the last is the one at which the server gives up.
     fn add_error(&mut self, severity: LogSeverity, line: &str, now: LocalTime) {
-        let stays = |(known, at, _): &(LogSeverity, LocalTime, String)| {
-            now <= *at + AGE_MAX && (*known > severity || *known == LogSeverity::Bug)
-        };
-        if severity > LogSeverity::Noise && !self.error.as_ref().is_some_and(stays) {
-            self.error = Some((severity, now, line.to_owned()));
+        let keeps_earlier = self.error.as_ref().is_some_and(|earlier| {
+            let is_recent = now <= earlier.at + AGE_MAX;
+            is_recent && (earlier.severity > severity || earlier.severity == LogSeverity::Bug)
+        });
+        if severity > LogSeverity::Noise && !keeps_earlier {
+            self.error = Some(LoggedError { severity, at: now, line: line.to_owned() });
         }
     }
 
     /// The line that is most likely to explain an end `now`, and whether it has the form of a bug.
     pub fn last_error(&self, now: LocalTime, is_deliberate: bool) -> Option<(String, bool)> {
-        let (severity, at, line) = self.error.as_ref().filter(|(_, at, _)| now <= *at + AGE_MAX)?;
-        let is_bug = *severity == LogSeverity::Bug;
-        (!is_bug || is_deliberate || now <= *at + DYING_MAX).then(|| (message(line), is_bug))
+        let error = self.error.as_ref()?;
+        let is_bug = error.severity == LogSeverity::Bug;
+
+        let is_old = now > error.at + AGE_MAX;
+        let has_survived_bug = is_bug && !is_deliberate && now > error.at + CRASH_DELAY_MAX;
+        if is_old || has_survived_bug {
+            return None;
+        }
+        Some((message(&error.line), is_bug))
     }
 }
 
 /// Groups are numbered in the order in which logs first mention them.
 fn group_id(groups: &mut Vec<String>, name: String) -> GroupId {
-    let index = groups.iter().position(|it| *it == name).unwrap_or_else(|| {
+    let index = groups.iter().position(|group| *group == name).unwrap_or_else(|| {
         groups.push(name);
         groups.len() - 1
     });

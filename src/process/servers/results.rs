@@ -23,7 +23,8 @@ const ERRORS: [(&str, ErrorReply); 3] =
 /// An error says why the result is malformed.
 pub(super) fn decode(operation: &Operation, line: &str) -> Option<Result<Reply, String>> {
     let mut fields: Map<String, Json> = serde_json::from_str(line).ok()?;
-    // If a result has several, the one that says least is safe.
+
+    // If a result has several of these keys, the one that promises least is safe.
     for (key, reply) in ERRORS.into_iter().rev() {
         if let Some(reason) = fields.get(key).filter(|reason| !reason.is_null()) {
             let reason = reason.as_str().map_or_else(|| reason.to_string(), str::to_owned);
@@ -31,6 +32,7 @@ pub(super) fn decode(operation: &Operation, line: &str) -> Option<Result<Reply, 
             return Some(Ok(reply(interned(&reason))));
         }
     }
+
     let kind = messages::request_type(operation);
     fields.insert("type".into(), format!("{kind}_ok").into());
     let body = Json::Object(fields);

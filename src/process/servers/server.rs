@@ -15,17 +15,17 @@ use elara_linux::{ProgramEnd, StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::Timer;
-use crate::servers::Site;
+use crate::servers::ServerCluster;
 use crate::servers::exceptions::Exceptions;
 use crate::servers::logs::Log;
-use crate::servers::setup::LOOK_INTERVAL;
+use crate::servers::setup::POLL_INTERVAL;
 
 /// The coverage point of a server that has ended by itself.
 const EXITED: &str = "server.exited";
 
 pub(super) struct Server {
     id: NodeId,
-    pub site: Rc<Site>,
+    pub cluster: Rc<ServerCluster>,
     pub guest: Guest,
     log: Log,
     exceptions: Exceptions,
@@ -39,11 +39,11 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub fn new(id: NodeId, site: Rc<Site>) -> Self {
-        let log = Log::new(site.deployment.kind_of(id).expect("it is a server"));
+    pub fn new(id: NodeId, cluster: Rc<ServerCluster>) -> Self {
+        let log = Log::new(cluster.deployment.kind_of(id).expect("it is a server"));
         Self {
             id,
-            site,
+            cluster,
             guest: Guest::default(),
             log,
             exceptions: Exceptions::default(),
@@ -55,31 +55,37 @@ impl Server {
     }
 
     fn kind(&self) -> &ServerKind {
-        self.site.deployment.kind_of(self.id).expect("it is a server")
+        self.cluster.deployment.kind_of(self.id).expect("it is a server")
     }
 
     /// Whether it is the first server of its kind, and has never been ready.
-    fn is_founder(&self) -> bool {
-        self.site.deployment.nodes().any(|(id, _, number)| (id, number) == (self.id, 1))
-            && !self.site.state.borrow().ever_ready.contains(&self.id)
+    fn needs_bootstrap(&self) -> bool {
+        let is_first =
+            self.cluster.deployment.nodes().any(|(id, _, number)| id == self.id && number == 1);
+        is_first && !self.cluster.state.borrow().ever_ready.contains(&self.id)
     }
 
     /// Starts its program, or waits for the kinds on which it depends.
     pub fn start(&mut self, ctx: &mut GuestContext<'_>) {
-        self.site.state.borrow_mut().ready.remove(&self.id);
+        self.cluster.state.borrow_mut().ready.remove(&self.id);
         self.log.declare_coverage_points(ctx.machine());
-        if self.site.awaited(self.kind()).is_some() {
-            return ctx.set_timer(Timer::Setup(LOOK_INTERVAL), LOOK_INTERVAL);
+        if self.cluster.awaited_kind(self.kind()).is_some() {
+            return ctx.set_timer(Timer::Setup(POLL_INTERVAL), POLL_INTERVAL);
         }
+
         let mut command = self.kind().command_of(ctx.version());
-        if let Some(bootstrap) = self.kind().bootstrap.as_ref().filter(|_| self.is_founder()) {
+        if let Some(bootstrap) = &self.kind().bootstrap
+            && self.needs_bootstrap()
+        {
             command.run.clone_from(bootstrap);
         }
-        let started = Guest::start(self.site.launch(&command, self.id, ctx), ctx);
+
+        let started = Guest::start(self.cluster.launch(&command, self.id, ctx), ctx);
         let reason = match started {
             Ok(guest) => {
-                (self.guest, self.silent_since) = (guest, ctx.now());
-                self.site.note_start(self.id);
+                self.guest = guest;
+                self.silent_since = ctx.now();
+                self.cluster.note_start(self.id);
                 return self.step(ctx);
             }
             Err(StartError::Disk(error)) => format!("its files cannot be read: {error}"),
@@ -90,20 +96,22 @@ impl Server {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        self.site.state.borrow_mut().restarts.entry(self.id).or_default().now = ctx.now();
+        self.cluster.state.borrow_mut().restarts.entry(self.id).or_default().now = ctx.now();
 
         let Some(step) = self.guest.step_command(ctx) else { return };
         let exceptions = self.exceptions.read(&step, ctx.now());
         let Activity { lines, mut log, end, .. } = step;
         log.extend(lines);
         self.read_log(&log, ctx);
+
         for exception in exceptions {
             if !self.guest.has_disk_error() && !self.log.means(&LogMeaning::Ignore, &exception.text)
             {
                 ctx.machine().report(exception);
             }
         }
-        self.site.state.borrow_mut().has_leader |= self.log.has_led;
+        self.cluster.state.borrow_mut().has_leader |= self.log.has_led;
+
         match end {
             Some(end) if self.guest.is_shutdown(&end) => self.guest.shut_down(&end, ctx),
             Some(end) if self.guest.is_killed_by_fault(&end) => {
@@ -114,9 +122,9 @@ impl Server {
             None if !self.is_ready && self.shows_readiness() => {
                 self.is_ready = true;
                 self.guest.charge_to(TimeAccount::Servers);
-                let mut state = self.site.state.borrow_mut();
+                let mut state = self.cluster.state.borrow_mut();
                 state.ready.insert(self.id);
-                // The set-up knows when a command has shown that.
+                // If a command tests readiness, the set-up records it once that succeeds.
                 if !matches!(self.kind().ready, Some(Readiness::Command(_))) {
                     state.ever_ready.insert(self.id);
                 }
@@ -125,20 +133,26 @@ impl Server {
         }
     }
 
-    /// A panic during the set-up is most often the complaint about a wrong setting, so it only
-    /// makes the run unknown.
+    /// Reads the new lines of the log, and reports a sign of a bug. A panic during the set-up is
+    /// most often about a wrong setting, so it only makes the run unknown.
     fn read_log(&mut self, lines: &[String], ctx: &mut GuestContext<'_>) {
         if lines.is_empty() {
             return;
         }
+
         self.silent_since = ctx.now();
-        let names = self.site.host_names(ctx);
-        let bug =
-            self.log.read(lines, &names, &mut self.site.state.borrow_mut().groups, ctx.machine());
+        let names = self.cluster.host_names(ctx);
+        let bug = self.log.read(
+            lines,
+            &names,
+            &mut self.cluster.state.borrow_mut().groups,
+            ctx.machine(),
+        );
         let Some(bug) = bug else {
             return;
         };
-        self.has_early_bug = !self.site.state.borrow().is_set_up;
+
+        self.has_early_bug = !self.cluster.state.borrow().is_set_up;
         if !self.has_early_bug && !self.guest.has_disk_error() {
             ctx.machine().report(bug);
         }
@@ -152,7 +166,7 @@ impl Server {
     pub fn intervene(&mut self, fault: u32, order: InterventionOrder, ctx: &mut GuestContext<'_>) {
         let environment = self.kind().command.environment.clone();
         let launch = |run: &str, ctx: &GuestContext<'_>| {
-            self.site.launch(&CommandLine { run: run.to_owned(), environment }, self.id, ctx)
+            self.cluster.launch(&CommandLine { run: run.to_owned(), environment }, self.id, ctx)
         };
         self.guest.intervene(fault, order, launch, ctx);
         self.step(ctx);
@@ -161,7 +175,7 @@ impl Server {
     fn shows_readiness(&self) -> bool {
         match self.kind().ready {
             Some(Readiness::Port(port)) => {
-                self.guest.kernel().is_some_and(|it| it.listens_on(port))
+                self.guest.kernel().is_some_and(|kernel| kernel.listens_on(port))
             }
             Some(Readiness::Log(_)) => self.log.is_ready,
             Some(Readiness::Command(_)) | None => true,
@@ -176,16 +190,19 @@ impl Server {
         let (error, is_announced) =
             self.log.last_error(ctx.now(), is_deliberate).unwrap_or_default();
         self.guest.set_last_error(&error, ctx);
-        let (incident, has_disk_error) = self.guest.finish(end, &self.site.host_names(ctx));
-        let mut state = self.site.state.borrow_mut();
+        let (incident, has_disk_error) = self.guest.finish(end, &self.cluster.host_names(ctx));
+
+        let mut state = self.cluster.state.borrow_mut();
         state.ready.remove(&self.id);
         let is_orderly = matches!(end, ProgramEnd::Exit(_)) && end.crash_signal().is_none();
         let is_crash = !is_orderly && (!is_announced || self.has_early_bug);
         let kind = if is_crash { IncidentKind::Crash } else { IncidentKind::Exit };
         let reason = incident.text.clone();
+
         if state.is_set_up && !has_disk_error {
             ctx.machine().report(Incident { kind, ..incident });
         }
+
         ctx.cover(EXITED);
         ctx.stop(interned(&reason));
         self.end = Some(end.clone());
@@ -193,28 +210,30 @@ impl Server {
 
     pub fn waits_for(&self) -> String {
         let Some(kernel) = self.guest.kernel() else { return String::new() };
-        let awaited = kernel.waits_for(&self.site.state.borrow().restarts[&self.id].by_peer);
+        let awaited = kernel.waits_for(&self.cluster.state.borrow().restarts[&self.id].by_peer);
         if awaited.is_empty() { String::new() } else { join_list(awaited) }
     }
 
     /// A sentence about a server that runs, but may be stuck.
-    fn silence(&self, now: LocalTime) -> String {
-        let (silence, awaited) = (format_duration(now.since(self.silent_since)), self.waits_for());
+    fn describe_silence(&self, now: LocalTime) -> String {
+        let duration = format_duration(now.since(self.silent_since));
+        let awaited = self.waits_for();
         let waits = if awaited.is_empty() { "" } else { ", and waits for " };
-        format!("It has logged nothing for {silence}{waits}{awaited}.")
+        format!("It has logged nothing for {duration}{waits}{awaited}.")
     }
 
     pub fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
-        let is_set_up = self.site.state.borrow().is_set_up;
-        let ever_ready = self.site.state.borrow().ever_ready.clone();
-        let is_ahead = !self.site.unready(|_| true).is_empty()
-            || (ever_ready.contains(&self.id) && ever_ready.len() < self.site.deployment.size());
-        // A server that only waits for others would hide their logs.
-        if self.site.awaited(self.kind()).is_some()
-            || (self.is_ready && self.end.is_none() && is_ahead)
-        {
+        let is_set_up = self.cluster.state.borrow().is_set_up;
+        let ever_ready = self.cluster.state.borrow().ever_ready.clone();
+
+        // The symptoms of a server that only waits for others would hide their logs.
+        let are_others_behind = !self.cluster.unready_servers(|_| true).is_empty()
+            || (ever_ready.contains(&self.id) && ever_ready.len() < self.cluster.deployment.size());
+        let is_healthy = self.is_ready && self.end.is_none();
+        if self.cluster.awaited_kind(self.kind()).is_some() || (is_healthy && are_others_behind) {
             return None;
         }
+
         let (state, hint) = match (&self.end, &self.kind().ready) {
             (Some(ProgramEnd::Exit(0)), _) if !is_set_up => (
                 "has ended".into(),
@@ -230,7 +249,9 @@ impl Server {
             (None, _) if !is_set_up => ("runs".into(), ""),
             (None, _) => return None,
         };
-        let hint = if self.end.is_some() { hint.into() } else { self.silence(now) };
-        Some(self.guest.symptoms(state, hint, false))
+
+        let hint = if self.end.is_some() { hint.into() } else { self.describe_silence(now) };
+        let is_silent = false;
+        Some(self.guest.symptoms(state, hint, is_silent))
     }
 }

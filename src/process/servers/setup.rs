@@ -13,10 +13,10 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::deployment::{Readiness, ServerKind};
 
 use crate::protocol::excerpt;
-use crate::servers::Site;
+use crate::servers::ServerCluster;
 
-/// The time between two looks at the servers.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval at which the set-up polls the servers.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause after a command has failed. Each attempt costs the start of a program.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause grows by one interval after this many failures of a command.
@@ -35,80 +35,98 @@ struct Stage {
 pub(super) struct Setup(VecDeque<Stage>);
 
 impl Setup {
-    pub fn new(site: &Site) -> Self {
-        let deployment = &site.deployment;
-        let firsts = deployment.nodes().filter(|(.., number)| *number == 1);
-        let stages = firsts.map(|(first, kind, _)| {
-            let servers = (first.0..first.0 + kind.count).map(NodeId);
-            let tests = servers.filter_map(|server| match &kind.ready {
-                Some(Readiness::Command(command)) => Some((command, server)),
-                _ => None,
-            });
-            let commands = tests.chain(kind.setup.iter().map(|command| (command, first)));
-            let commands = commands.map(|(it, server)| (site.fill(it, server, server), server));
-            Stage { kind: Some(kind.clone()), commands: commands.collect(), failure: None }
-        });
-        let commands = deployment.setup.iter().map(|it| (it.clone(), NodeId(0))).collect();
-        Self(stages.chain([Stage { kind: None, commands, failure: None }]).collect())
+    pub fn new(cluster: &ServerCluster) -> Self {
+        let deployment = &cluster.deployment;
+        let mut stages = VecDeque::new();
+
+        let first_servers = deployment.nodes().filter(|(.., number)| *number == 1);
+        for (first, kind, _) in first_servers {
+            let on_server = |command: &str, server| (cluster.fill(command, server, server), server);
+            let mut commands = VecDeque::new();
+            if let Some(Readiness::Command(test)) = &kind.ready {
+                let servers = (first.0..first.0 + kind.count).map(NodeId);
+                commands.extend(servers.map(|server| on_server(test, server)));
+            }
+            commands.extend(kind.setup.iter().map(|command| on_server(command, first)));
+            stages.push_back(Stage { kind: Some(kind.clone()), commands, failure: None });
+        }
+
+        let commands =
+            deployment.setup.iter().map(|command| (command.clone(), NodeId(0))).collect();
+        stages.push_back(Stage { kind: None, commands, failure: None });
+        Self(stages)
     }
 
-    fn is_due(&self, stage: &Stage, site: &Site) -> bool {
+    /// Whether the servers that a stage needs are ready.
+    fn is_due(&self, stage: &Stage, cluster: &ServerCluster) -> bool {
         match &stage.kind {
             Some(kind) => {
-                site.awaited(kind).is_none() && site.unready(|it| it.name == kind.name).is_empty()
+                cluster.awaited_kind(kind).is_none()
+                    && cluster.unready_servers(|other| other.name == kind.name).is_empty()
             }
-            None => self.0.len() == 1 && site.unready(|_| true).is_empty(),
+            None => self.0.len() == 1 && cluster.unready_servers(|_| true).is_empty(),
         }
     }
 
     /// Ends the stages that are done. Returns the command to run now, with its server.
-    pub fn advance(&mut self, site: &Site) -> Option<(String, NodeId)> {
+    pub fn advance(&mut self, cluster: &ServerCluster) -> Option<(String, NodeId)> {
         loop {
-            let due = self.0.iter().position(|stage| self.is_due(stage, site))?;
+            let due = self.0.iter().position(|stage| self.is_due(stage, cluster))?;
             self.0.rotate_left(due);
             if let Some(command) = self.0[0].commands.front() {
                 return Some(command.clone());
             }
+
             let kind = self.0.pop_front()?.kind?;
-            site.state.borrow_mut().kinds_set_up.insert(kind.name);
+            cluster.state.borrow_mut().kinds_set_up.insert(kind.name);
         }
     }
 
     /// Takes the result of the running command, and returns the pause before the next step.
-    pub fn on_end(&mut self, end: Result<(), String>, site: &Site) -> Duration {
+    pub fn on_end(&mut self, end: Result<(), String>, cluster: &ServerCluster) -> Duration {
         let stage = &mut self.0[0];
         let failures = stage.failure.take().map_or(0, |(count, _)| count);
+
         let Err(why) = end else {
             let server = stage.commands.pop_front().map(|(_, server)| server);
-            site.state.borrow_mut().ever_ready.extend(server);
-            return LOOK_INTERVAL;
+            cluster.state.borrow_mut().ever_ready.extend(server);
+            return POLL_INTERVAL;
         };
+
         stage.failure = Some((failures + 1, why));
-        // It may need another kind without saying so.
+        // Try the other stages first: this one may have a dependency that it does not declare.
         self.0.rotate_left(1);
         RETRY_INTERVAL * (1 + failures / FAILURES_PER_INTERVAL)
     }
 
-    /// The set-up may be what makes a leader, so that comes last.
-    pub fn is_over(&self, site: &Site) -> bool {
-        let needs_leader = site.deployment.servers.iter().any(|it| it.logs_role(Role::Leader));
+    /// Whether clients and faults may begin. A leader is only required at the end, because the
+    /// commands of the set-up may be needed to elect one.
+    pub fn is_over(&self, cluster: &ServerCluster) -> bool {
+        let needs_leader =
+            cluster.deployment.servers.iter().any(|kind| kind.logs_role(Role::Leader));
         self.0.is_empty()
-            && site.unready(|_| true).is_empty()
-            && (site.state.borrow().has_leader || !needs_leader)
+            && cluster.unready_servers(|_| true).is_empty()
+            && (cluster.state.borrow().has_leader || !needs_leader)
     }
 
     /// Why the set-up is not over, as a clause.
-    pub fn reason(&self, site: &Site) -> String {
-        let mut due = self.0.iter().filter(|stage| self.is_due(stage, site));
-        let command = due.find_map(|it| Some((excerpt(&it.commands.front()?.0), &it.failure)));
-        let waits = self.0.iter().any(|it| it.kind.is_none() && !it.commands.is_empty());
-        let hint = if waits && site.deployment.servers.len() > 1 {
+    pub fn reason(&self, cluster: &ServerCluster) -> String {
+        let mut due = self.0.iter().filter(|stage| self.is_due(stage, cluster));
+        let command = due.find_map(|stage| {
+            let (command, _) = stage.commands.front()?;
+            Some((excerpt(command), &stage.failure))
+        });
+
+        let is_last_stage_waiting =
+            self.0.iter().any(|stage| stage.kind.is_none() && !stage.commands.is_empty());
+        let hint = if is_last_stage_waiting && cluster.deployment.servers.len() > 1 {
             " (`setup` waits for all servers; if one kind needs it, make it the `setup` of \
              another kind, and name that in `depends-on`)"
         } else {
             ""
         };
-        match (&site.unready(|_| true)[..], command) {
+
+        match (&cluster.unready_servers(|_| true)[..], command) {
             ([], Some((command, Some((_, why))))) => format!("`{command}` failed: {why}"),
             ([], Some((command, None))) => format!("`{command}` did not end"),
             ([], None) => "no line of a log matched the pattern `leader`".to_owned(),

@@ -56,7 +56,10 @@ const SIGNS: &[(&str, &str)] = &[
 const RUST_PANIC: &str = "panicked at ";
 
 static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
-    SIGNS.iter().map(|(_, it)| Regex::new(it).expect("the tests compile each pattern")).collect()
+    SIGNS
+        .iter()
+        .map(|(_, pattern)| Regex::new(pattern).expect("the tests compile each pattern"))
+        .collect()
 });
 
 /// If the line shows a bug: its text from the pattern's group on, or else from the match on. `next`
@@ -65,6 +68,8 @@ pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
     let mut candidates = SIGNS.iter().enumerate().filter(|(_, (text, _))| line.contains(text));
     let found = candidates.find_map(|(index, _)| PATTERNS[index].captures(line))?;
     let text = line[found.get(1).or(found.get(0))?.start()..].trim_end();
+
+    // Rust prints the message of a panic in the line after its place.
     Some(match next {
         Some(message) if place(text).is_some() && text.ends_with(':') => {
             format!("{text} {message}")
@@ -118,6 +123,7 @@ mod tests {
             ("[ERROR] [InnoDB] ", "Assertion failure: a.cc:7"),
             ("[ERROR] ", "mysqld got signal 11 ;"),
         ];
+
         assert_eq!(lines.len(), SIGNS.len());
         for ((prefix, text), pattern) in lines.iter().zip(&*PATTERNS) {
             let line = format!("{prefix}{text}");
@@ -127,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_errors_of_correct_servers_are_no_bugs() {
+    fn the_errors_of_correct_servers_are_not_bugs() {
         for line in [
             "2026-01-01 00:00:01.000 UTC [7] FATAL:  the database system is starting up",
             "[7] LOG:  server process (PID 9) was terminated by signal 9: Killed",
