@@ -1,4 +1,4 @@
-//! The only way from a program to the real machine's files, working directory and `PATH`.
+//! All access of programs to the real machine's files, working directory and `PATH`.
 //!
 //! During a run, each lookup and each listing is remembered. So all nodes see the same files, and
 //! a failure can be recorded with them. The answers come through a `View`, which makes this machine
@@ -19,13 +19,14 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use elara_base::system::inputs::{Fingerprint, ListedName, RecordedFile, RecordedInputs};
+use nix::libc;
 
 pub(crate) use self::machine::RealFile;
 pub use self::machine::own_inputs;
 use self::view::{Restoration, View};
 pub use self::watch::InputWatch;
 
-/// The most symbolic links in the resolution of one path.
+/// The greatest number of symlinks in the resolution of one path.
 pub(crate) const LINKS_MAX: u32 = 40;
 
 /// The permissions of a directory whose real ones do not show, such as a mount point.
@@ -54,32 +55,38 @@ pub fn with_inputs<T>(
 
 fn with_view<T>(view: View, run: impl FnOnce() -> T) -> (T, RunInputs) {
     /// Puts the earlier state back, also after a panic.
-    struct Outer(Option<RunInputs>);
-    impl Drop for Outer {
+    struct RestoreOnDrop(Option<RunInputs>);
+    impl Drop for RestoreOnDrop {
         fn drop(&mut self) {
             CURRENT.set(self.0.take());
         }
     }
-    let view = Arc::new(view);
-    let (restoration, files, listings) = (view.restoration(), BTreeMap::new(), BTreeMap::new());
-    let _outer = Outer(CURRENT.replace(Some(RunInputs { view, restoration, files, listings })));
+
+    let inputs = RunInputs {
+        restoration: view.restoration(),
+        view: Arc::new(view),
+        files: BTreeMap::new(),
+        listings: BTreeMap::new(),
+    };
+    let _restore = RestoreOnDrop(CURRENT.replace(Some(inputs)));
     let result = run();
     (result, CURRENT.take().expect("it was set above"))
 }
 
-fn in_run<T>(then: impl FnOnce(&mut RunInputs) -> T) -> Option<T> {
-    CURRENT.with_borrow_mut(|current| current.as_mut().map(then))
+/// Calls `action` with the inputs of the current run. `None` outside a run.
+fn in_run<T>(action: impl FnOnce(&mut RunInputs) -> T) -> Option<T> {
+    CURRENT.with_borrow_mut(|current| current.as_mut().map(action))
 }
 
 impl RunInputs {
-    /// Those of the current run so far.
+    /// The inputs of the current run so far.
     #[must_use]
     pub fn so_far() -> Option<Self> {
         in_run(|run| run.clone())
     }
 
-    /// Adds them to those of the current run, which reuses work that has depended on them. Returns
-    /// false, and adds nothing, if that run sees the machine in another way.
+    /// Adds these inputs to those of the current run, which reuses work that depended on them.
+    /// Returns false, and adds nothing, if that run has another view of the machine.
     #[must_use]
     pub fn try_reuse(&self) -> bool {
         let add = |run: &mut Self| {
@@ -94,25 +101,28 @@ impl RunInputs {
         in_run(add).unwrap_or(false)
     }
 
-    /// Their record. It reads the files, for their checksums. Paths that are not UTF-8 are left
-    /// out, and if that of the working directory is one, there is no record.
+    /// The record of these inputs. It reads the files, for their checksums. Paths that are not
+    /// UTF-8 are left out. If the working directory has such a path, there is no record.
     #[must_use]
     pub fn record(&self) -> Option<RecordedInputs> {
-        let files = (self.files.iter())
-            .map(|(path, file)| (path, file.record(&self.view.real_path(path.as_ref()))));
-        let listings = self.listings.iter().map(|(path, names)| {
+        let mut files = BTreeMap::new();
+        for (path, file) in &self.files {
+            files.insert(path, file.record(&self.view.real_path(path.as_ref())));
+        }
+        for (path, names) in &self.listings {
             let mode = match self.files.get(path) {
                 Some(&RealFile::Directory { mode }) => mode,
                 _ => DIRECTORY_MODE,
             };
-            (path, RecordedFile::Directory { mode, names: Some(names.clone()) })
-        });
-        let all: BTreeMap<_, _> = files.chain(listings).collect();
-        let named = all.into_iter().filter_map(|(path, it)| Some((path.to_str()?.to_owned(), it)));
+            files.insert(path, RecordedFile::Directory { mode, names: Some(names.clone()) });
+        }
+
+        let files =
+            files.into_iter().filter_map(|(path, file)| Some((path.to_str()?.to_owned(), file)));
         Some(RecordedInputs {
-            directory: self.view.directory.to_str().filter(|it| !it.is_empty())?.to_owned(),
+            directory: self.view.directory.to_str().filter(|path| !path.is_empty())?.to_owned(),
             search_path: self.view.search_path.clone(),
-            files: named.collect(),
+            files: files.collect(),
         })
     }
 
@@ -120,7 +130,7 @@ impl RunInputs {
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         let installed = self.files.iter().filter_map(|(path, file)| {
-            let path = path.to_str().filter(|path| tells_version(path, file))?;
+            let path = path.to_str().filter(|path| indicates_version(path, file))?;
             let checksum = machine::checksum(&self.view.real_path(path.as_ref()))?;
             Some((path.to_owned(), format!("{checksum:08x}")))
         });
@@ -128,7 +138,7 @@ impl RunInputs {
         Fingerprint(installed.chain(search_path).collect())
     }
 
-    /// In a replay: a clause about each file that is not as recorded.
+    /// In a replay: a message about each file that differs from the record.
     #[must_use]
     pub fn changes(&self) -> Vec<String> {
         self.view.changes(&self.files)
@@ -150,24 +160,28 @@ impl RunInputs {
 }
 
 /// Whether a file belongs to an installed package, and is likely to change with its version.
-fn tells_version(path: &str, file: &RealFile) -> bool {
+fn indicates_version(path: &str, file: &RealFile) -> bool {
     let RealFile::Regular { mode, .. } = file else { return false };
+
     let in_python_package =
         path.rsplit_once("-packages/").and_then(|(_, rest)| rest.split_once('/'));
     let is_library = in_python_package.is_some_and(|(_, rest)| rest == "__init__.py")
         || [".so", ".jar", "/package.json"].iter().any(|ending| path.ends_with(ending))
         || (path.contains(".so.") && !path.starts_with("/etc/"));
-    (is_library || mode & 0o100 != 0) && !view::is_of_project(path.as_ref())
+    let is_executable = mode & libc::S_IXUSR != 0;
+    (is_library || is_executable) && !view::is_of_project(path.as_ref())
 }
 
 /// For a link on the `PATH`: the path at which the user's shell would have found the program. If
 /// that may be a shim, its `environment` gets the `PATH` that it needs.
 pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> Option<PathBuf> {
     let view = in_run(|run| Arc::clone(&run.view))?;
-    let (program, pinned) = (view.link_target(link)?, view.search_path.as_ref()?);
+    let program = view.link_target(link)?;
+    let pinned = view.search_path.as_ref()?;
     let name = link.file_name()?;
+
     let has_program = |folder: &&str| view.real_path(&Path::new(folder).join(name)).is_file();
-    if let Some(new) = search_path::of_shim(pinned, has_program)
+    if let Some(new) = search_path::for_shim(pinned, has_program)
         && let Some(variable) =
             environment.iter_mut().find(|variable| variable.starts_with(b"PATH="))
     {
@@ -215,7 +229,7 @@ pub fn search_path() -> Option<String> {
 /// Like [`Path::canonicalize`], in the tree that programs see.
 #[must_use]
 pub fn resolve(path: &Path) -> Option<PathBuf> {
-    fn walk(mut at: PathBuf, path: &Path, links: &mut u32) -> Option<PathBuf> {
+    fn walk(mut at: PathBuf, path: &Path, links_left: &mut u32) -> Option<PathBuf> {
         for component in path.components() {
             match component {
                 Component::RootDir | Component::Prefix(_) => at = "/".into(),
@@ -225,8 +239,8 @@ pub fn resolve(path: &Path) -> Option<PathBuf> {
                 Component::Normal(name) => match look_up(&at.join(name)) {
                     RealFile::Absent => return None,
                     RealFile::Link(target) => {
-                        *links = links.checked_sub(1)?;
-                        at = walk(at, &target, links)?;
+                        *links_left = links_left.checked_sub(1)?;
+                        at = walk(at, &target, links_left)?;
                     }
                     RealFile::Directory { .. } | RealFile::Regular { .. } => at.push(name),
                 },
@@ -234,5 +248,7 @@ pub fn resolve(path: &Path) -> Option<PathBuf> {
         }
         Some(at)
     }
-    walk(directory(), path, &mut { LINKS_MAX })
+
+    let mut links_left = LINKS_MAX;
+    walk(directory(), path, &mut links_left)
 }

@@ -1,4 +1,4 @@
-//! This machine as it is. All paths here are real.
+//! The real machine, without any translation of paths.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -63,34 +63,39 @@ pub(super) fn directory() -> PathBuf {
 /// The user's `PATH`, without repeated folders and those that do not exist: they find no program,
 /// but would change the run of a seed. Folders that a program is likely to create stay.
 pub(super) fn search_path() -> Option<String> {
-    let (whole, own) = (env::var_os("PATH")?.to_string_lossy().into_owned(), directory());
+    let whole = env::var_os("PATH")?.to_string_lossy().into_owned();
+    let working_directory = directory();
+
     let mut kept = Vec::new();
     for folder in whole.split(':') {
-        let path = own.join(folder);
-        if !kept.contains(&folder)
-            && (path.starts_with(&own) || path.starts_with(HOME) || path.is_dir())
-        {
+        let path = working_directory.join(folder);
+        let may_be_created = path.starts_with(&working_directory) || path.starts_with(HOME);
+        if !kept.contains(&folder) && (may_be_created || path.is_dir()) {
             kept.push(folder);
         }
     }
+
     // An empty `PATH` would mean the working directory.
     Some(if kept.is_empty() { whole } else { kept.join(":") })
 }
 
 pub(super) fn look_up(path: &Path) -> RealFile {
-    match checked(fs::symlink_metadata(path)) {
+    let Some(metadata) = checked(fs::symlink_metadata(path)) else { return RealFile::Absent };
+
+    if metadata.is_dir() {
         // A node may write anywhere, and some systems give even `/` the mode 555.
-        Some(it) if it.is_dir() => RealFile::Directory { mode: it.mode() & 0o1777 | 0o700 },
-        Some(it) if it.is_symlink() => {
-            checked(fs::read_link(path)).map_or(RealFile::Absent, RealFile::Link)
+        RealFile::Directory { mode: metadata.mode() & 0o1777 | 0o700 }
+    } else if metadata.is_symlink() {
+        checked(fs::read_link(path)).map_or(RealFile::Absent, RealFile::Link)
+    } else if metadata.is_file() {
+        RealFile::Regular {
+            size: metadata.len(),
+            mode: metadata.mode() & 0o777,
+            modified: metadata.mtime().max(0) as u64,
+            version: Digest::of(&(metadata.ino(), metadata.ctime(), metadata.ctime_nsec())),
         }
-        Some(it) if it.is_file() => RealFile::Regular {
-            size: it.len(),
-            mode: it.mode() & 0o777,
-            modified: it.mtime().max(0) as u64,
-            version: Digest::of(&(it.ino(), it.ctime(), it.ctime_nsec())),
-        },
-        _ => RealFile::Absent,
+    } else {
+        RealFile::Absent
     }
 }
 
@@ -99,13 +104,14 @@ pub(super) fn list(directory: &Path) -> Vec<ListedName> {
     let entries = checked(fs::read_dir(directory)).into_iter().flatten().filter_map(checked);
     let names = entries.filter_map(|entry| {
         let kind = match checked(entry.file_type())? {
-            it if it.is_dir() => ListedKind::Directory,
-            it if it.is_file() => ListedKind::File,
-            it if it.is_symlink() => ListedKind::Link,
+            file_type if file_type.is_dir() => ListedKind::Directory,
+            file_type if file_type.is_file() => ListedKind::File,
+            file_type if file_type.is_symlink() => ListedKind::Link,
             _ => return None,
         };
         Some((entry.file_name().into_vec(), kind))
     });
+
     let mut names: Vec<_> = names.collect();
     names.sort_unstable();
     names
@@ -116,14 +122,23 @@ pub(super) fn list(directory: &Path) -> Vec<ListedName> {
 pub(super) fn checksum(path: &Path) -> Option<u32> {
     static KNOWN: Mutex<BTreeMap<[u64; 5], u32>> = Mutex::new(BTreeMap::new());
     let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+
     let file = open_real(path).ok()?;
-    let it = file.metadata().ok()?;
-    let version = [it.dev(), it.ino(), it.len(), it.ctime() as u64, it.ctime_nsec() as u64];
+    let metadata = file.metadata().ok()?;
+    let version = [
+        metadata.dev(),
+        metadata.ino(),
+        metadata.len(),
+        metadata.ctime() as u64,
+        metadata.ctime_nsec() as u64,
+    ];
     if let Some(&checksum) = known().get(&version) {
         return Some(checksum);
     }
-    let mut content = file.take(it.len().min(CHECKED_BYTES_MAX));
-    let (mut checksum, mut buffer) = (0, vec![0; 1 << 16]);
+
+    let mut content = file.take(metadata.len().min(CHECKED_BYTES_MAX));
+    let mut checksum = 0;
+    let mut buffer = vec![0; 1 << 16];
     while let count @ 1.. = content.read(&mut buffer).ok()? {
         checksum = crc32c::crc32c_append(checksum, &buffer[..count]);
     }

@@ -23,20 +23,25 @@ const SYSTEM: [&str; 2] = ["/usr/bin", "/bin"];
 
 /// The user's `PATH` as a record has it: the folders that override the system, the system,
 /// [`LINKS`], and all others.
-pub(super) fn pinned(own: &str) -> String {
+pub(super) fn pinned(user_path: &str) -> String {
     // An empty entry, and a `~` that no shell has expanded, are accidents.
-    let own: Vec<&str> =
-        own.split(':').filter(|folder| !folder.is_empty() && !folder.starts_with('~')).collect();
-    let system_at = own.iter().position(|folder| SYSTEM.contains(folder)).unwrap_or(own.len());
-    let (before, after) = own.split_at(system_at);
+    let folders: Vec<&str> = user_path
+        .split(':')
+        .filter(|folder| !folder.is_empty() && !folder.starts_with('~'))
+        .collect();
+    let system_at =
+        folders.iter().position(|folder| SYSTEM.contains(folder)).unwrap_or(folders.len());
+    let (before, after) = folders.split_at(system_at);
+
     let mut front = if after.is_empty() { Vec::new() } else { SYSTEM.to_vec() };
-    front.extend(after.iter().filter(|folder| is_of_node(folder)));
+    front.extend(after.iter().filter(|folder| is_node_local(folder)));
     for folder in before.iter().rev() {
-        if is_of_node(folder) || overrides(folder, &front) {
+        if is_node_local(folder) || overrides(folder, &front) {
             front.insert(0, folder);
         }
     }
-    let linked = own.iter().copied().filter(|folder| !front.contains(folder)).collect();
+
+    let linked = folders.iter().copied().filter(|folder| !front.contains(folder)).collect();
     [front, vec![LINKS], linked].concat().join(":")
 }
 
@@ -44,15 +49,20 @@ pub(super) fn pinned(own: &str) -> String {
 pub(super) fn visible(pinned: &str) -> String {
     let mut folders: Vec<&str> = pinned.split(':').collect();
     if folders.contains(&LINKS) {
-        folders.retain(|folder| is_of_node(folder) || SYSTEM.contains(folder));
-        folders.insert(folders.iter().take_while(|folder| is_of_node(folder)).count(), LINKS);
+        folders.retain(|folder| is_node_local(folder) || SYSTEM.contains(folder));
+        let after_local = folders.iter().take_while(|folder| is_node_local(folder)).count();
+        folders.insert(after_local, LINKS);
     }
     folders.join(":")
 }
 
 /// The `PATH` for a program that several folders have; `None` if only one has it.
-pub(super) fn of_shim(pinned: &str, has_program: impl Fn(&&str) -> bool) -> Option<String> {
-    pinned.split(':').filter(&has_program).nth(1)?;
+pub(super) fn for_shim(pinned: &str, has_program: impl Fn(&&str) -> bool) -> Option<String> {
+    let is_in_several = pinned.split(':').filter(&has_program).nth(1).is_some();
+    if !is_in_several {
+        return None;
+    }
+
     let mut rest = pinned.split(':');
     let mut folders: Vec<&str> = rest.by_ref().take_while(|folder| *folder != LINKS).collect();
     folders.extend(rest.filter(has_program).chain([LINKS]));
@@ -65,17 +75,18 @@ pub(super) fn link_target(
     name: &OsStr,
     real: impl Fn(&Path) -> PathBuf,
 ) -> Option<PathBuf> {
-    let files = pinned.split(':').filter(|folder| !is_of_node(folder)).filter_map(|folder| {
+    let files = pinned.split(':').filter(|folder| !is_node_local(folder)).filter_map(|folder| {
         let metadata = real(&Path::new(folder).join(name)).metadata().ok()?;
         metadata.is_file().then(|| (folder, metadata.mode() & 0o111 != 0))
     });
+
     // A shell prefers an executable file, but `source` takes any.
     let (folder, _) = files.min_by_key(|(_, is_executable)| !is_executable)?;
     (!SYSTEM.contains(&folder)).then(|| Path::new(folder).join(name))
 }
 
-/// Whether its content depends on the node that looks.
-fn is_of_node(folder: &str) -> bool {
+/// Whether each node has its own content in this folder.
+fn is_node_local(folder: &str) -> bool {
     !folder.starts_with('/') || Path::new(folder).starts_with(HOME)
 }
 
@@ -84,9 +95,12 @@ fn overrides(folder: &str, later: &[&str]) -> bool {
     machine::list(folder.as_ref()).iter().any(|(name, _)| {
         let file_in = |folder: &str| {
             let path = Path::new(folder).join(OsStr::from_bytes(name));
-            path.is_file().then(|| path.canonicalize().ok())?
+            if path.is_file() { path.canonicalize().ok() } else { None }
         };
-        let other = later.iter().find_map(|folder| file_in(folder));
-        other.is_some_and(|other| file_in(folder).is_some_and(|own| own != other))
+
+        let Some(later_file) = later.iter().find_map(|folder| file_in(folder)) else {
+            return false;
+        };
+        file_in(folder).is_some_and(|file| file != later_file)
     })
 }

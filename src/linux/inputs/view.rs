@@ -14,6 +14,7 @@ use std::{env, iter};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
+use nix::libc;
 
 use crate::files::GENERATED;
 use crate::inputs::DIRECTORY_MODE;
@@ -49,7 +50,7 @@ pub(super) struct View {
     /// The real path of each file or tree that is not where it was.
     moves: BTreeMap<PathBuf, PathBuf>,
     recorded: SortedMap<String, RecordedFile>,
-    /// The recorded files and links that differ here, each with a predicate about it.
+    /// The recorded files and links that differ here, each with a phrase such as "is missing".
     changed: Vec<(PathBuf, &'static str)>,
 }
 
@@ -72,16 +73,25 @@ impl View {
             recorded: record.files.clone(),
             ..Self::default()
         };
-        let needed = (record.files.iter())
-            .filter(|(_, it)| matches!(it, RecordedFile::File { .. } | RecordedFile::Link(_)));
-        let needed: Vec<&Path> = needed.map(|(path, _)| Path::new(path)).collect();
+
+        let mut needed: Vec<&Path> = Vec::new();
+        for (path, file) in &record.files {
+            if matches!(file, RecordedFile::File { .. } | RecordedFile::Link(_)) {
+                needed.push(Path::new(path));
+            }
+        }
+
         view.find_directory(&needed);
         view.show_project(folder, &needed);
         for path in &needed {
             view.moves.extend(view.find_program(path));
         }
-        view.changed =
-            needed.iter().filter_map(|&it| Some((it.into(), view.change(it)?))).collect();
+
+        for path in needed {
+            if let Some(change) = view.change(path) {
+                view.changed.push((path.into(), change));
+            }
+        }
         view
     }
 
@@ -93,9 +103,11 @@ impl View {
             let mut inside = needed.iter().filter_map(|path| path.strip_prefix(PROJECT).ok());
             inside.any(|path| exists(&project.join(path)))
         };
+
         let found = [here.clone(), self.directory.join(folder)].into_iter().find(has_files);
         let real = found.unwrap_or(here);
         let mut real = real.canonicalize().unwrap_or(real);
+
         for visible in Path::new(PROJECT).ancestors().filter(|path| is_of_project(path)) {
             self.moves.insert(visible.into(), real.clone());
             if !real.pop() {
@@ -104,52 +116,58 @@ impl View {
         }
     }
 
-    /// For absolute paths, takes the working directory for a copy of the recorded one. Its
+    /// Maps the recorded working directory to the present one, assuming that it is a copy. Its
     /// neighbours may have been copied with it, as `../target` is with a crate of a workspace.
     fn find_directory(&mut self, needed: &[&Path]) {
-        let (then, now) = (&self.directory, machine::directory());
-        let inside: Vec<_> = needed.iter().filter_map(|it| it.strip_prefix(then).ok()).collect();
-        let has_files = |directory: &Path| inside.iter().any(|it| exists(&directory.join(it)));
-        if *then == now || (has_files(then) && !has_files(&now)) {
+        let recorded = &self.directory;
+        let present = machine::directory();
+        let inside: Vec<_> =
+            needed.iter().filter_map(|path| path.strip_prefix(recorded).ok()).collect();
+        let has_files = |directory: &Path| inside.iter().any(|path| exists(&directory.join(path)));
+        if *recorded == present || (has_files(recorded) && !has_files(&present)) {
             return;
         }
+
         // The root also has the system's files, so only parts of it can have moved.
-        if then.parent().is_some() {
-            self.moves.insert(then.clone(), now.clone());
+        if recorded.parent().is_some() {
+            self.moves.insert(recorded.clone(), present.clone());
         }
-        let neighbour = |path: &&Path| {
-            let mut pairs = then.ancestors().zip(now.ancestors());
-            let (old, new) = pairs.find(|(old, _)| path.starts_with(old))?;
-            let rest = path.strip_prefix(old).ok()?;
-            let (top, is_root) = (rest.iter().next()?, old.parent().is_none());
-            let may_move = if old == then { is_root } else { !is_root && old != new };
-            let to = new.join(top);
-            let is_plain = !to.is_symlink() && !GENERATED.iter().any(|it| to.starts_with(it));
-            (may_move && is_plain && exists(&new.join(rest))).then(|| (old.join(top), to))
-        };
-        self.moves.extend(needed.iter().filter_map(neighbour));
+        for path in needed {
+            if let Some((old, new)) = moved_neighbour(path, recorded, &present) {
+                self.moves.insert(old, new);
+            }
+        }
     }
 
     /// The move of a program that is missing on the recorded `PATH`, and is on the user's. If its
     /// whole prefix is missing, such as `/home/ci/.pyenv`, its libraries have moved with it.
     fn find_program(&self, path: &Path) -> Option<(PathBuf, PathBuf)> {
-        let (old, name) = (path.parent()?, path.file_name()?);
-        let is_on_path = self.search_path.as_ref()?.split(':').any(|it| Path::new(it) == old);
+        let old = path.parent()?;
+        let name = path.file_name()?;
+        let is_on_path =
+            self.search_path.as_ref()?.split(':').any(|folder| Path::new(folder) == old);
         if !is_on_path || old == Path::new(LINKS) || exists(&self.real_path(path)) {
             return None;
         }
-        let new = env::split_paths(&machine::search_path()?).find(|it| it.join(name).is_file())?;
+
+        let new = env::split_paths(&machine::search_path()?)
+            .find(|folder| folder.join(name).is_file())?;
         let new = new.canonicalize().ok()?;
-        let prefixes =
-            old.parent().zip(new.parent()).filter(|_| old.file_name() == new.file_name());
-        match prefixes.filter(|(old, _)| !exists(&self.real_path(old))) {
-            Some((old, new)) => Some((old.into(), new.into())),
-            None => Some((path.into(), new.join(name).canonicalize().ok()?)),
+
+        if old.file_name() == new.file_name()
+            && let Some(old_prefix) = old.parent()
+            && let Some(new_prefix) = new.parent()
+            && !exists(&self.real_path(old_prefix))
+        {
+            return Some((old_prefix.into(), new_prefix.into()));
         }
+        Some((path.into(), new.join(name).canonicalize().ok()?))
     }
 
+    /// How a recorded file differs on this machine, if it does.
     fn change(&self, path: &Path) -> Option<&'static str> {
         use RecordedFile::{Absent, File};
+
         let real = self.real_path(path);
         match (self.recorded(path)?, &self.current(path).record(&real)) {
             (_, Absent) => Some("is missing"),
@@ -159,40 +177,41 @@ impl View {
             (File { checksum: then, .. }, File { checksum: now, .. }) if then != now => {
                 Some("has changed")
             }
-            // Git keeps only this bit, and the real kernel needs it.
+            // Git keeps only the executable bit, and the real kernel needs it.
             (File { mode: then, .. }, File { mode: now, .. }) => {
-                ((then ^ now) & 0o100 != 0).then_some("has other permissions")
+                ((then ^ now) & libc::S_IXUSR != 0).then_some("has other permissions")
             }
             (then, now) => (then != now).then_some("has changed"),
         }
     }
 
-    /// A clause about each difference from the record, after a run that has seen these files.
+    /// A message about each difference from the record, after a run that has seen these files.
     /// Those in the working directory come first.
     pub fn changes(&self, seen: &BTreeMap<OsString, RealFile>) -> Vec<String> {
-        let new = seen.iter().filter_map(|(path, file)| {
+        let mut all = self.changed.clone();
+        for (path, file) in seen {
             let path = Path::new(path);
-            let was_absent = *self.recorded(path)? == RecordedFile::Absent;
-            let what = if *file == RealFile::Absent {
-                "is new, and was hidden from the run"
-            } else {
-                "is new"
-            };
-            (was_absent && self.current(path) != RealFile::Absent).then(|| (path.to_owned(), what))
-        });
-        let mut all: Vec<_> = self.changed.iter().cloned().chain(new).collect();
-        all.sort_by_key(|(path, _)| self.after_change_of(path));
+            let was_absent = self.recorded(path) == Some(&RecordedFile::Absent);
+            if was_absent && self.current(path) != RealFile::Absent {
+                let is_hidden = *file == RealFile::Absent;
+                let what = if is_hidden { "is new, and was hidden from the run" } else { "is new" };
+                all.push((path.to_owned(), what));
+            }
+        }
+
+        all.sort_by_key(|(path, _)| self.restoration_after_change(path));
         let shown = |path| printable_line(&self.real_path(path).to_string_lossy(), SHOWN_MAX);
         all.iter().map(|(path, what)| format!("{} {what}", shown(path))).collect()
     }
 
     /// The restoration with which a run begins.
     pub fn restoration(&self) -> Restoration {
-        let limits = self.changed.iter().map(|(path, _)| self.after_change_of(path));
+        let limits = self.changed.iter().map(|(path, _)| self.restoration_after_change(path));
         limits.min().unwrap_or(Restoration::Everywhere)
     }
 
-    fn after_change_of(&self, path: &Path) -> Restoration {
+    /// The restoration that remains possible if the file at `path` has changed.
+    fn restoration_after_change(&self, path: &Path) -> Restoration {
         if path.starts_with(&self.project) || path.starts_with(&self.directory) {
             Restoration::Nowhere
         } else {
@@ -204,18 +223,22 @@ impl View {
         self.recorded.get(path.to_str()?)
     }
 
+    /// The record of a file, if `restoration` covers its path.
     fn restored(&self, path: &Path, restoration: Restoration) -> Option<&RecordedFile> {
-        self.recorded(path).filter(|_| restoration > self.after_change_of(path))
+        if restoration > self.restoration_after_change(path) { self.recorded(path) } else { None }
     }
 
-    /// A file that the record does not know counts as a change: the run has taken another way.
+    /// The file that a program sees at `path`. A regular file that is not in the record counts as a
+    /// change, and reduces `restoration`: the run has diverged from the recorded one.
     pub fn look_up(&self, path: &Path, restoration: &mut Restoration) -> RealFile {
+        // The directories above a moved path exist, whatever this machine has there.
         if self.moves.keys().any(|moved| moved != path && moved.starts_with(path)) {
             return match self.recorded(path) {
                 Some(&RecordedFile::Directory { mode, .. }) => RealFile::Directory { mode },
                 _ => RealFile::Directory { mode: DIRECTORY_MODE },
             };
         }
+
         let file = self.current(path);
         match (self.restored(path, *restoration), &file) {
             (Some(RecordedFile::Absent), _) => return RealFile::Absent,
@@ -230,7 +253,7 @@ impl View {
                 return RealFile::Regular { size, mode, modified, version };
             }
             (None, RealFile::Regular { .. }) => {
-                *restoration = self.after_change_of(path).min(*restoration);
+                *restoration = self.restoration_after_change(path).min(*restoration);
             }
             _ => {}
         }
@@ -243,6 +266,7 @@ impl View {
         {
             return names.clone();
         }
+
         let mut names = machine::list(&self.real_path(path));
         names.retain(|(name, _)| !self.is_hidden(&path.join(OsStr::from_bytes(name))));
         names
@@ -265,7 +289,10 @@ impl View {
 
     /// The target of a link in [`LINKS`].
     pub fn link_target(&self, link: &Path) -> Option<PathBuf> {
-        let name = link.file_name().filter(|_| link.parent() == Some(LINKS.as_ref()))?;
+        if link.parent() != Some(LINKS.as_ref()) {
+            return None;
+        }
+        let name = link.file_name()?;
         search_path::link_target(self.search_path.as_ref()?, name, |path| self.real_path(path))
     }
 
@@ -280,7 +307,8 @@ impl View {
         }
     }
 
-    /// A node must see its changes of the project by each path that leads there.
+    /// Whether another path leads to the project's real directory. It must be a link, so that a
+    /// node sees its changes of the project by both paths.
     fn is_alias_of_project(&self, path: &Path) -> bool {
         path != self.project && self.moves.get(&self.project) == Some(&self.real_path(path))
     }
@@ -288,27 +316,50 @@ impl View {
     /// Whether a cache is that of Python itself, or of a package that pip has installed. Every
     /// machine has those, and without them each start would compile the package again.
     fn is_installed(&self, cache: &Path) -> bool {
+        if cache.to_string_lossy().contains("/lib/python3") {
+            return true;
+        }
+
         let has_packages = |folder: &Path| {
-            machine::list(&self.real_path(folder))
-                .iter()
-                .any(|(name, _)| name.ends_with(b".dist-info"))
+            let entries = machine::list(&self.real_path(folder));
+            entries.iter().any(|(name, _)| name.ends_with(b".dist-info"))
         };
         let mut folders =
             cache.ancestors().skip(1).take_while(|folder| !self.project.starts_with(folder));
-        cache.to_string_lossy().contains("/lib/python3") || folders.any(has_packages)
+        folders.any(has_packages)
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
         if !is_of_project(path) {
             return false;
         }
-        let is_cache = path.ends_with(PYTHON_CACHE) && !self.is_installed(path);
+        if path.ends_with(PYTHON_CACHE) && !self.is_installed(path) {
+            return true;
+        }
+
         // A folder above the project may be the root, with the real `/proc` and `/etc`.
         let real = self.real_path(path);
-        is_cache
-            || (real == Path::new("/etc") && path != self.project)
-            || (GENERATED.iter().any(|top| real.starts_with(top)) && !real.starts_with("/dev/shm"))
+        let is_real_etc = real == Path::new("/etc") && path != self.project;
+        let is_generated =
+            GENERATED.iter().any(|top| real.starts_with(top)) && !real.starts_with("/dev/shm");
+        is_real_etc || is_generated
     }
+}
+
+/// The old and the new path of the tree that contains `path`, if that tree has moved together with
+/// the working directory from `recorded` to `present`.
+fn moved_neighbour(path: &Path, recorded: &Path, present: &Path) -> Option<(PathBuf, PathBuf)> {
+    // Go up from both directories in step, until the recorded one contains the path.
+    let mut pairs = recorded.ancestors().zip(present.ancestors());
+    let (old, new) = pairs.find(|(old, _)| path.starts_with(old))?;
+    let rest = path.strip_prefix(old).ok()?;
+    let top = rest.iter().next()?;
+
+    let is_root = old.parent().is_none();
+    let may_move = if old == recorded { is_root } else { !is_root && old != new };
+    let to = new.join(top);
+    let is_plain = !to.is_symlink() && !GENERATED.iter().any(|generated| to.starts_with(generated));
+    (may_move && is_plain && exists(&new.join(rest))).then(|| (old.join(top), to))
 }
 
 /// Whether a path leads into [`PROJECT`], or into one of its neighbours.

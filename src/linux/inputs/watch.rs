@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::inputs::view::View;
 use crate::inputs::{RunInputs, machine, with_view};
 
-/// The real files as some runs have first seen them.
+/// The real files as they were when one of several runs first saw them.
 #[derive(Debug, Default)]
 pub struct InputWatch(Mutex<Option<RunInputs>>);
 
@@ -18,7 +18,7 @@ impl InputWatch {
     /// an earlier run, or is different now.
     pub fn run<T>(&self, run: impl FnOnce() -> T) -> (T, Option<PathBuf>) {
         let (result, seen) = with_view(View::of_this_machine(), run);
-        let changed = seen.change_since().or_else(|| {
+        let changed = seen.changed_file().or_else(|| {
             let mut first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             first.get_or_insert_with(|| seen.clone()).add(seen)
         });
@@ -28,29 +28,34 @@ impl InputWatch {
 
 impl RunInputs {
     /// A file that is no longer as it was seen. Its content may have been read after the change.
-    fn change_since(&self) -> Option<PathBuf> {
+    fn changed_file(&self) -> Option<PathBuf> {
         let mut files = self.files.iter();
-        files.find(|(path, file)| machine::look_up(path.as_ref()) != **file).map(|it| it.0.into())
+        let (path, _) = files.find(|(path, file)| machine::look_up(path.as_ref()) != **file)?;
+        Some(path.into())
     }
 
-    /// Adds the inputs of another run, up to the first file about which the two disagree.
+    /// Adds the inputs of another run. Stops at the first file about which the two disagree, and
+    /// returns its path.
     fn add(&mut self, other: Self) -> Option<PathBuf> {
         // Only the folders that exist are on the `PATH`.
-        let [ours, theirs] = [&self.view, &other.view]
-            .map(|view| view.search_path.iter().flat_map(|it| it.split(':')).collect::<Vec<_>>());
+        let [ours, theirs] = [&self.view, &other.view].map(|view| {
+            view.search_path.iter().flat_map(|path| path.split(':')).collect::<Vec<_>>()
+        });
         if let Some(folder) = only_in_one(&ours, &theirs) {
             return Some(folder.into());
         }
+
         if let Some((path, _)) = merge(&mut self.files, other.files) {
             return Some(path.into());
         }
+
         let (directory, names) = merge(&mut self.listings, other.listings)?;
         let (name, _) = only_in_one(&self.listings[&directory], &names)?;
         Some(PathBuf::from(directory).join(&*String::from_utf8_lossy(name)))
     }
 }
 
-/// Adds entries, up to the first one that is known with another value.
+/// Adds the `new` entries. Stops at the first one that is known with another value, and returns it.
 fn merge<T: PartialEq>(
     known: &mut BTreeMap<OsString, T>,
     new: BTreeMap<OsString, T>,
@@ -66,5 +71,6 @@ fn merge<T: PartialEq>(
 }
 
 fn only_in_one<'a, T: PartialEq>(one: &'a [T], other: &'a [T]) -> Option<&'a T> {
-    one.iter().find(|it| !other.contains(it)).or_else(|| other.iter().find(|it| !one.contains(it)))
+    let only_in_first = one.iter().find(|item| !other.contains(item));
+    only_in_first.or_else(|| other.iter().find(|item| !one.contains(item)))
 }
