@@ -11,16 +11,16 @@ use crate::errno::Result;
 use crate::memory::{Memory, PATH_MAX, Pointer};
 
 pub(crate) trait Argument: Sized {
-    /// Whether a trace shows it after the call, with the data that the call has put there.
+    /// Whether a trace shows the argument after the call, with the data that the call has written.
     const IS_OUTPUT: bool = false;
 
     fn decode(register: u64) -> Self;
 
-    /// Appends it to a trace.
+    /// Appends the argument to the text of a trace.
     fn show(self, call: ShownCall, text: &mut String);
 }
 
-/// The rest of a call, as far as it is needed to show an argument.
+/// The context that is needed to show an argument of a call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ShownCall {
     memory: Memory,
@@ -68,12 +68,15 @@ impl Argument for Fd {
     }
 
     fn show(self, _: ShownCall, text: &mut String) {
-        *text +=
-            &if self == Self::WORKING_DIRECTORY { "AT_FDCWD".into() } else { self.0.to_string() };
+        if self == Self::WORKING_DIRECTORY {
+            *text += "AT_FDCWD";
+        } else {
+            *text += &self.0.to_string();
+        }
     }
 }
 
-/// A trace leaves addresses out: they differ between runs if the machine insists on random ones.
+/// A trace leaves addresses out: they differ between runs if the machine enforces ASLR.
 impl Argument for Pointer {
     fn decode(register: u64) -> Self {
         Self(register)

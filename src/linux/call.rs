@@ -1,4 +1,4 @@
-//! A system call in progress: all that its handler can reach, and the way to block.
+//! A system call in progress: the state that its handler can access, and how the handler blocks.
 //!
 //! A handler that cannot finish returns the error of [`Call::block`]. It is called again, from its
 //! start and with the same arguments, when one of its queues was woken, its deadline has passed, or
@@ -23,8 +23,8 @@ use crate::processes::{Pid, Process, Thread};
 use crate::transport::{Mapping, Tracee, Tracer};
 use crate::wait_queue::WaitQueue;
 
-/// A system call of a thread. No thread or process appears or vanishes during it, unless its own
-/// handler sees to that.
+/// A system call of a thread. During it, only its own handler adds or removes threads and
+/// processes.
 pub(crate) struct Call<'a> {
     pub kernel: &'a mut Kernel,
     pub machine: Machine<'a>,
@@ -36,7 +36,7 @@ pub(crate) struct Call<'a> {
     pub progress: Progress,
     /// Whether other calls of this step had used the disk when this attempt began.
     pub began_ahead: bool,
-    /// Its wait, after [`block`](Self::block).
+    /// The events that the thread waits for, once the handler has called [`block`](Self::block).
     pub wait: Option<Wait>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Progress {
     /// The number of bytes, requests or events that it has transferred. If it is not 0 and the
     /// call then fails, the call returns it instead.
     pub transferred: usize,
-    /// Anything else. It is dropped when the call ends, also if the thread is killed.
+    /// Any other state of the handler. It is dropped when the call ends or the thread is killed.
     pub state: Option<Box<dyn Any>>,
     deadline: Option<LocalTime>,
     /// Whether its deadline is a reading of the wall clock, so that a step of that clock moves it.
@@ -81,7 +81,7 @@ pub(crate) struct Wait {
 
 impl Wait {
     pub fn includes(&self, queue: &WaitQueue) -> bool {
-        self.queues.iter().any(|(it, _)| it.is(queue))
+        self.queues.iter().any(|(awaited, _)| awaited.is(queue))
     }
 
     pub fn is_over(&self, now: LocalTime) -> bool {
@@ -96,8 +96,7 @@ impl Call<'_> {
         self.kernel.clock.now()
     }
 
-    /// The time at which a timeout ends that began with the call. Each attempt of a call gets the
-    /// same result.
+    /// The end of a timeout that began with the call. Every attempt of a call gets the same result.
     pub fn deadline(&mut self, timeout: Duration) -> LocalTime {
         let now = self.now();
         *self.progress.deadline.get_or_insert(now + timeout)
@@ -123,9 +122,11 @@ impl Call<'_> {
         if on_signal != OnSignal::Wait && self.kernel.is_interrupted(self.tid) {
             return if on_signal == OnSignal::Restart { ERESTARTSYS } else { EINTR };
         }
-        let seen = |queue: &WaitQueue| (queue.clone(), queue.wake_ups());
-        let steps = self.progress.follows_wall_clock.then(|| seen(&self.kernel.clock.steps));
-        let queues = queues.into_iter().map(seen).chain(steps).collect();
+
+        let with_wake_ups = |queue: &WaitQueue| (queue.clone(), queue.wake_ups());
+        let clock_steps =
+            self.progress.follows_wall_clock.then(|| with_wake_ups(&self.kernel.clock.steps));
+        let queues = queues.into_iter().map(with_wake_ups).chain(clock_steps).collect();
         self.wait = Some(Wait { queues, deadline, on_signal });
         BLOCKED
     }
@@ -154,9 +155,9 @@ impl Call<'_> {
         self.block([&next_step], None, OnSignal::Wait)
     }
 
-    /// Fails the call for something that elara does not have. If the program then ends, the report
-    /// names `what`: a noun phrase, with advice if there is any, such as "`O_DIRECT` (use
-    /// `fsync`)".
+    /// Fails the call because it needs a feature that elara does not support. If the program then
+    /// ends, the report names `what`: a noun phrase, with advice if there is any, such as
+    /// "`O_DIRECT` (use `fsync`)".
     #[must_use]
     pub fn refuse(&mut self, what: impl Into<String>, error: Errno) -> Errno {
         self.kernel.refused = Some(what.into());
@@ -179,7 +180,7 @@ impl Call<'_> {
         self.kernel.thread_mut(self.tid)
     }
 
-    /// Has the calling process map a real file. The errors are those of `mmap`.
+    /// Maps a real file into the calling process. The errors are those of `mmap`.
     pub fn map(&mut self, file: BorrowedFd<'_>, mapping: Mapping) -> Result<Pointer> {
         let (tracer, tracee) = self.transport();
         tracer.map(tracee, file, mapping)
@@ -190,7 +191,7 @@ impl Call<'_> {
         tracer.unmap(tracee, address, length)
     }
 
-    /// The way to the real thread.
+    /// The tracer, and the real thread that makes the call.
     pub fn transport(&mut self) -> (&mut Tracer, &mut Tracee) {
         let thread = self.kernel.threads.get_mut(&self.tid).expect("it makes the call");
         (&mut self.kernel.tracer, &mut thread.tracee)

@@ -1,8 +1,8 @@
 //! The file tree of a node.
 //!
 //! A program sees one tree. It can read the real machine's files, where its interpreter and its
-//! libraries are. But whatever it writes, at any path, is the node's own: a real file is copied
-//! before its first change, and a removed one is only hidden.
+//! libraries are. But whatever it writes, at any path, stays private to the node: a real file is
+//! copied before its first change, and a removed one is only hidden.
 //!
 //! ```text
 //!   /node, or a command's real folder    the first working directory: the simulated disk's root
@@ -63,7 +63,7 @@ pub(crate) use crate::files::open_file::{OpenFile, check_size_limit};
 pub use crate::files::page_cache::PageCache;
 pub(crate) use crate::files::real::open as open_real;
 pub(crate) use crate::files::regions::MappedRegion;
-pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
+pub(crate) use crate::files::resolve::{Follow, NAME_MAX, ResolvedPath, find, resolve_path};
 pub(crate) use crate::files::sync::{
     RunningSync, detach_sync, flush, resume_sync, sync_after_write, sync_all, sync_directory,
     sync_file,
@@ -73,7 +73,7 @@ use crate::pipes::Pipe;
 /// The home directory, and the first working directory of a node.
 pub(crate) const HOME: &str = "/node";
 
-/// The trees whose real files never show.
+/// The directories whose real files are always hidden.
 pub(crate) const GENERATED: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// The size of the memory volume.
@@ -85,7 +85,7 @@ pub(crate) struct Files {
     /// The first working directory.
     disk_root: Rc<Inode>,
     page_cache: PageCache,
-    /// It decides the order in which directories are listed.
+    /// The seed of the order in which directories are listed.
     listing_order: u64,
     last_open_id: locks::OpenId,
     /// The number that pairs the events of the last rename.
@@ -98,14 +98,14 @@ pub(crate) struct Files {
     /// The background syncs, by the numbers of their tickets.
     syncs: BTreeMap<u64, Rc<RunningSync>>,
     closed: disk::Closed,
-    /// Whether this step has used the disk. Its operations lie in the future, and a crash may still
-    /// undo them.
+    /// Whether this step has used the disk. Those operations complete later in virtual time, so a
+    /// crash may still undo them.
     pub is_ahead: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
     failed_at: Option<LocalTime>,
     /// The size of the real files that were copied, so that they could be changed.
     copied_bytes: u64,
-    /// Whether a command has executed instructions since its stores were last written to the disk.
+    /// Whether a command has run since its stores to shared mappings were last written to the disk.
     pub owes_stores: bool,
     /// The path of the first regular file in memory that the program has changed.
     pub first_in_memory: Option<Vec<u8>>,
@@ -147,12 +147,12 @@ impl Files {
         })
     }
 
-    /// Those of the first process.
+    /// The working directory and the umask of the first process.
     pub fn first_directories(&self) -> Directories {
         Directories { working: Rc::clone(&self.disk_root), umask: 0o022 }
     }
 
-    /// A background sync has ended.
+    /// Handles the end of a background sync.
     pub fn on_synced(&mut self, ticket: DiskTicket, result: DiskResult) {
         if let Some(sync) = self.syncs.remove(&ticket.number) {
             sync.end(result);
@@ -164,27 +164,32 @@ impl Files {
         self.failed_at.is_some()
     }
 
-    /// Writes the stores of a command to the disk. Call it before anything that could depend on
-    /// them, with no content borrowed.
+    /// Writes a command's stores to shared mappings to the disk. Call it before anything that could
+    /// depend on them, with no content borrowed.
     pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
         if std::mem::take(&mut self.owes_stores) {
             let mut disk = machine.disk();
             let outer = disk.replace_error_visibility(ErrorVisibility::Hidden);
-            self.page_cache.mapped().iter().for_each(|it| it.write_stores(&mut disk));
+            for inode in self.page_cache.mapped() {
+                inode.write_stores(&mut disk);
+            }
             disk.replace_error_visibility(outer);
         }
     }
 
-    /// The step is over.
+    /// Closes the disk files whose handles were dropped during the step.
     pub fn after_step(&mut self, machine: &mut Machine<'_>) {
         self.is_ahead = false;
-        self.closed.take().into_iter().for_each(|file| machine.disk().close(file));
+        for file in self.closed.take() {
+            machine.disk().close(file);
+        }
     }
 
-    /// The pipe behind a FIFO. What is in it is lost when its last end is closed.
+    /// The pipe behind a FIFO. Its content is lost when its last end is closed.
     pub fn pipe_of(&mut self, inode: &Inode) -> Rc<Pipe> {
         assert!(inode.kind() == libc::S_IFIFO, "only a FIFO has a pipe");
         self.pipes.retain(|_, pipe| pipe.strong_count() > 0);
+
         let pipe = self.pipes.get(&inode.key()).and_then(Weak::upgrade).unwrap_or_default();
         self.pipes.insert(inode.key(), Rc::downgrade(&pipe));
         pipe
@@ -214,10 +219,11 @@ pub(crate) fn opened(call: &mut Call<'_>, fd: Fd) -> Result<Rc<Description>> {
 
 /// Creates the file through which the socket with this id can be found. See unix(7).
 pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8], id: u64) -> Result {
-    let place = place(call, Fd::WORKING_DIRECTORY, path, Follow::Never)?;
-    ensure(place.inode.is_none(), EADDRINUSE)?;
+    let resolved = resolve_path(call, Fd::WORKING_DIRECTORY, path, Follow::Never)?;
+    ensure(resolved.inode.is_none(), EADDRINUSE)?;
+
     let mode = libc::S_IFSOCK | 0o777 & !call.process().directories.umask;
-    let inode = names::create(call, &place, mode, &[])?;
+    let inode = names::create(call, &resolved, mode, &[])?;
     call.kernel.files.sockets.insert(inode.key(), id);
     Ok(())
 }
@@ -225,7 +231,7 @@ pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8], id: u64) -> Result {
 /// The id of the socket that was bound to a path. It may be closed by now.
 pub(crate) fn find_socket(call: &Call<'_>, path: &[u8]) -> Result<u64> {
     let inode = find(call, Fd::WORKING_DIRECTORY, path, 0)?;
-    inode.permit(libc::W_OK)?;
+    inode.check_access(libc::W_OK)?;
     ensure(inode.kind() == libc::S_IFSOCK, ECONNREFUSED)?;
     call.kernel.files.sockets.get(&inode.key()).copied().ok_or(ECONNREFUSED)
 }

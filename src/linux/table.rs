@@ -31,8 +31,8 @@ enum Treatment {
         show: fn(Memory, [u64; 6], Option<usize>) -> String,
         has_output: fn() -> bool,
     },
-    /// The real kernel executes it, without a stop. Contains the reason why that is safe and
-    /// repeatable.
+    /// The real kernel executes it, and elara does not intercept it. Contains the reason why that
+    /// is safe and repeatable.
     Native(&'static str),
     /// It fails. Contains advice, which the report shows if the program then ends.
     Refused(Errno, &'static str),
@@ -41,7 +41,7 @@ enum Treatment {
     Absent(&'static str),
 }
 
-/// The rows by the numbers of this processor.
+/// The rows, indexed by the system call numbers of this architecture.
 static ROWS: LazyLock<Vec<Option<&Row>>> = LazyLock::new(|| {
     let mut by_number = vec![None; Sysno::last().id() as usize + 1];
     for row in rows() {
@@ -92,13 +92,15 @@ pub(crate) fn show(request: &Request, memory: Memory) -> String {
     }
 }
 
-/// The same after the call, if it has filled buffers: with their data.
+/// Like [`show`], but after the call, with the data that it has written to buffers. `None` if it
+/// has failed or has no such buffers.
 pub(crate) fn show_filled(
     request: &Request,
     memory: Memory,
     result: Result<i64>,
 ) -> Option<String> {
-    let (Row { name, treatment }, result) = (row(request.number)?, result.ok()? as usize);
+    let Row { name, treatment } = row(request.number)?;
+    let result = result.ok()? as usize;
     let Treatment::Emulated { show, has_output, .. } = treatment else { return None };
     has_output().then(|| format!("{name}({})", show(memory, request.arguments, Some(result))))
 }
@@ -116,6 +118,7 @@ pub(crate) fn native_calls() -> impl Iterator<Item = u32> {
 pub fn system_calls_page() -> String {
     let mut page = String::new();
     for (title, rows) in SECTIONS {
+        // Calls with the same treatment share a line.
         let mut groups: Vec<(String, Vec<String>)> = Vec::new();
         for Row { name, treatment } in *rows {
             let text = match treatment {
@@ -129,6 +132,7 @@ pub fn system_calls_page() -> String {
                 None => groups.push((text, vec![format!("`{name}`")])),
             }
         }
+
         _ = write!(page, "\n## {title}\n\n| calls | treatment |\n|---|---|\n");
         for (text, names) in groups {
             _ = writeln!(page, "| {} | {text} |", names.join(", "));
@@ -145,7 +149,7 @@ mod tests {
 
     /// The crate `syscalls` makes its list from the sources of Linux.
     #[test]
-    fn the_rows_are_the_calls_of_linux() {
+    fn every_linux_call_has_exactly_one_row() {
         let calls = || (0..ROWS.len()).filter_map(Sysno::new);
         let missing: Vec<Sysno> = calls().filter(|call| row(call.id().into()).is_none()).collect();
         assert_eq!(missing, []);

@@ -1,4 +1,4 @@
-//! The arguments that lead to a program's data. A trace shows the data, as `strace` does.
+//! The arguments that point to a program's data. A trace shows the data, as `strace` does.
 
 use elara_base::primitives::digest::Digest;
 
@@ -7,9 +7,19 @@ use crate::calls::socket_messages::{ENTRY_SIZE, HEADER_SIZE, VECTOR, VECTOR_LENG
 use crate::errno::Result;
 use crate::memory::{Memory, Pointer};
 
-/// The number of bytes of a buffer, and of elements of an array, that a trace shows.
+/// The number of bytes of a buffer that a trace shows.
 const PREVIEW_MAX: usize = 60;
+
+/// The number of bytes of a longer buffer that its digest covers.
+const DIGESTED_MAX: usize = 1 << 16;
+
+/// The number of elements of an array that a trace shows.
 const ELEMENTS_MAX: usize = 16;
+
+/// The layout of an `iovec`.
+const IOVEC_SIZE: usize = 16;
+const IOV_BASE: usize = 0;
+const IOV_LEN: usize = 8;
 
 /// Marks an argument whose buffers the call fills. Without it, the call reads them.
 pub(crate) const OUT: bool = true;
@@ -50,13 +60,14 @@ data_pointers! {
     MessagesPointer: messages;
 }
 
-/// Here and below, `filled` is the result of a call that has filled the buffers.
+/// Formats a buffer. Here and below, `filled` is the result of a call that has filled the buffers.
 fn bytes(memory: Memory, at: Pointer, length: usize, filled: Option<usize>) -> Result<String> {
     let length = length.min(filled.unwrap_or(length));
-    let bytes = memory.bytes(at, length.min(1 << 16))?;
+    let bytes = memory.bytes(at, length.min(DIGESTED_MAX))?;
+
     let preview = bytes[..length.min(PREVIEW_MAX)].escape_ascii();
     Ok(if length > PREVIEW_MAX {
-        // Two runs may differ only in the rest.
+        // Add a digest, because two runs may differ only after the preview.
         format!("\"{preview}\"...#{:08x}", Digest::of(&bytes) as u32)
     } else {
         format!("\"{preview}\"")
@@ -65,9 +76,9 @@ fn bytes(memory: Memory, at: Pointer, length: usize, filled: Option<usize>) -> R
 
 fn vectors(memory: Memory, at: Pointer, count: usize, mut filled: Option<usize>) -> Result<String> {
     array(count, |index| {
-        let vector = memory.structure(at + 16 * index, 16)?;
-        let length = vector.get(8);
-        let data = bytes(memory, Pointer(vector.get(0)), length, filled)?;
+        let vector = memory.structure(at + IOVEC_SIZE * index, IOVEC_SIZE)?;
+        let length = vector.get(IOV_LEN);
+        let data = bytes(memory, Pointer(vector.get(IOV_BASE)), length, filled)?;
         filled = filled.map(|rest| rest.saturating_sub(length));
         Ok(format!("{{iov_base={data}, iov_len={length}}}"))
     })
@@ -89,5 +100,6 @@ fn messages(memory: Memory, at: Pointer, count: usize, filled: Option<usize>) ->
 
 fn array(count: usize, element: impl FnMut(usize) -> Result<String>) -> Result<String> {
     let elements: Vec<String> = (0..count.min(ELEMENTS_MAX)).map(element).collect::<Result<_>>()?;
-    Ok(format!("[{}{}]", elements.join(", "), if count > ELEMENTS_MAX { ", ..." } else { "" }))
+    let ellipsis = if count > ELEMENTS_MAX { ", ..." } else { "" };
+    Ok(format!("[{}{ellipsis}]", elements.join(", ")))
 }

@@ -1,5 +1,6 @@
 //! The calls that set the permissions, the owner and the times of an inode.
 
+use std::mem::offset_of;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use crate::clock::ClockKind;
 use crate::errno::{EINVAL, EOPNOTSUPP, EPERM, Result, ensure};
 use crate::files::{self, Body, Device, Generated, Inode};
 use crate::identity::{GROUP, USER};
-use crate::memory::{Pointer, Structure};
+use crate::memory::Pointer;
 
-const HERE: Fd = Fd::WORKING_DIRECTORY;
+const AT_FDCWD: Fd = Fd::WORKING_DIRECTORY;
 
 /// The id that leaves an owner or a group as it is.
 const UNCHANGED: u32 = u32::MAX;
 
+/// The inode at a path. `flags` may have `AT_SYMLINK_NOFOLLOW` and `AT_EMPTY_PATH`.
 pub(crate) fn at_path(
     call: &Call<'_>,
     directory: Fd,
@@ -29,6 +31,7 @@ pub(crate) fn at_path(
     files::find(call, directory, &path.read(call.memory)?, flags)
 }
 
+/// The inode behind a descriptor.
 pub(crate) fn at_descriptor(call: &mut Call<'_>, fd: Fd) -> Result<Rc<Inode>> {
     files::opened(call, fd).map(|description| files::inode_of(&description))
 }
@@ -42,7 +45,7 @@ fn ignores_changes(inode: &Inode) -> bool {
 }
 
 pub(crate) fn chmod(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
-    fchmodat2(call, HERE, path, mode, 0)
+    fchmodat2(call, AT_FDCWD, path, mode, 0)
 }
 
 pub(crate) fn fchmodat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
@@ -60,7 +63,8 @@ pub(crate) fn fchmodat2(
 }
 
 pub(crate) fn fchmod(call: &mut Call<'_>, fd: Fd, mode: u32) -> Result {
-    at_descriptor(call, fd).and_then(|inode| set_mode(call, &inode, mode))
+    let inode = at_descriptor(call, fd)?;
+    set_mode(call, &inode, mode)
 }
 
 fn set_mode(call: &mut Call<'_>, inode: &Rc<Inode>, mode: u32) -> Result {
@@ -68,17 +72,18 @@ fn set_mode(call: &mut Call<'_>, inode: &Rc<Inode>, mode: u32) -> Result {
     if ignores_changes(inode) {
         return Ok(());
     }
+
     inode.set_attributes(call, Some(AttributeKind::Mode), |attributes| {
         attributes.mode = attributes.kind() | mode & 0o7777;
     })
 }
 
 pub(crate) fn chown(call: &mut Call<'_>, path: PathPointer, user: u32, group: u32) -> Result {
-    fchownat(call, HERE, path, user, group, 0)
+    fchownat(call, AT_FDCWD, path, user, group, 0)
 }
 
 pub(crate) fn lchown(call: &mut Call<'_>, path: PathPointer, user: u32, group: u32) -> Result {
-    fchownat(call, HERE, path, user, group, libc::AT_SYMLINK_NOFOLLOW)
+    fchownat(call, AT_FDCWD, path, user, group, libc::AT_SYMLINK_NOFOLLOW)
 }
 
 pub(crate) fn fchownat(
@@ -89,14 +94,17 @@ pub(crate) fn fchownat(
     group: u32,
     flags: i32,
 ) -> Result {
-    at_path(call, directory, path, flags).and_then(|inode| keep_owner(call, &inode, user, group))
+    let inode = at_path(call, directory, path, flags)?;
+    keep_owner(call, &inode, user, group)
 }
 
 pub(crate) fn fchown(call: &mut Call<'_>, fd: Fd, user: u32, group: u32) -> Result {
-    at_descriptor(call, fd).and_then(|inode| keep_owner(call, &inode, user, group))
+    let inode = at_descriptor(call, fd)?;
+    keep_owner(call, &inode, user, group)
 }
 
-/// Only root could give a file to another user, and the user has only one group.
+/// Succeeds only if nothing changes: only root could give a file to another user, and the user has
+/// only one group.
 fn keep_owner(call: &mut Call<'_>, inode: &Inode, user: u32, group: u32) -> Result {
     let is_own = inode.status(call)?.user == USER;
     ensure(user == UNCHANGED || (is_own && user == USER), EPERM)?;
@@ -104,13 +112,15 @@ fn keep_owner(call: &mut Call<'_>, inode: &Inode, user: u32, group: u32) -> Resu
 }
 
 pub(crate) fn utime(call: &mut Call<'_>, path: PathPointer, times: Pointer) -> Result {
-    let seconds = |at| call.memory.get(at).map(|seconds| (seconds, 0));
-    let times = times.optional().map(|at| Ok([seconds(at)?, seconds(at + 8)?])).transpose();
-    times.and_then(|times| set_times(call, HERE, path, times, 0))
+    let Some(at) = times.optional() else { return set_times(call, AT_FDCWD, path, None, 0) };
+
+    let accessed = RawTime { seconds: call.memory.get(at)?, fraction: 0 };
+    let modified = RawTime { seconds: call.memory.get(at + size_of::<i64>())?, fraction: 0 };
+    set_times(call, AT_FDCWD, path, Some([accessed, modified]), 0)
 }
 
 pub(crate) fn utimes(call: &mut Call<'_>, path: PathPointer, times: Pointer) -> Result {
-    futimesat(call, HERE, path, times)
+    futimesat(call, AT_FDCWD, path, times)
 }
 
 pub(crate) fn futimesat(
@@ -119,15 +129,13 @@ pub(crate) fn futimesat(
     path: PathPointer,
     times: Pointer,
 ) -> Result {
-    let times = read_times(call, times)?;
-    ensure(times.iter().flatten().all(|(_, micros)| (0..1_000_000).contains(micros)), EINVAL)?;
-    set_times(
-        call,
-        directory,
-        path,
-        times.map(|it| it.map(|(seconds, micros)| (seconds, micros * 1_000))),
-        0,
-    )
+    let mut times = read_times(call, times)?;
+    // Convert microseconds to nanoseconds.
+    for time in times.iter_mut().flatten() {
+        ensure((0..1_000_000).contains(&time.fraction), EINVAL)?;
+        time.fraction *= 1_000;
+    }
+    set_times(call, directory, path, times, 0)
 }
 
 pub(crate) fn utimensat(
@@ -140,16 +148,28 @@ pub(crate) fn utimensat(
     set_times(call, directory, path, read_times(call, times)?, flags)
 }
 
-/// The times of access and of modification, in seconds and a fraction. `None` stands for the
-/// present.
-type Times = Option<[(i64, i64); 2]>;
-
-fn read_times(call: &Call<'_>, at: Pointer) -> Result<Times> {
-    let decode =
-        |times: Structure| [0, 16].map(|offset| (times.get(offset), times.get(offset + 8)));
-    at.optional().map(|at| call.memory.structure(at, 32).map(decode)).transpose()
+/// A `timespec` or a `timeval` that has not been validated.
+#[derive(Clone, Copy)]
+struct RawTime {
+    seconds: i64,
+    fraction: i64,
 }
 
+/// The times of access and of modification. `None` stands for the present.
+type Times = Option<[RawTime; 2]>;
+
+fn read_times(call: &Call<'_>, at: Pointer) -> Result<Times> {
+    const TIME_SIZE: usize = size_of::<libc::timespec>();
+    const FRACTION: usize = offset_of!(libc::timespec, tv_nsec);
+
+    let Some(at) = at.optional() else { return Ok(None) };
+    let times = call.memory.structure(at, 2 * TIME_SIZE)?;
+    let decode =
+        |offset| RawTime { seconds: times.get(offset), fraction: times.get(offset + FRACTION) };
+    Ok(Some([decode(0), decode(TIME_SIZE)]))
+}
+
+/// The fractions of `times` are nanoseconds, `UTIME_NOW` or `UTIME_OMIT`.
 fn set_times(
     call: &mut Call<'_>,
     directory: Fd,
@@ -158,30 +178,36 @@ fn set_times(
     flags: i32,
 ) -> Result {
     let now = call.kernel.clock.read(ClockKind::Wall);
-    let decode = |(seconds, nanos): (i64, i64)| match nanos {
+    let decode = |RawTime { seconds, fraction: nanos }| match nanos {
         libc::UTIME_OMIT => Ok(None),
         libc::UTIME_NOW => Ok(Some(now)),
         // A time before 1970 wraps around, and back again in `stat`.
         0..1_000_000_000 => Ok(Some(Duration::new(seconds as u64, nanos as u32))),
         _ => Err(EINVAL),
     };
-    let [accessed, modified] = times.unwrap_or([(0, libc::UTIME_NOW); 2]).map(decode);
-    let (accessed, modified) = (accessed?, modified?);
-    if accessed.or(modified).is_none() {
+
+    let present = RawTime { seconds: 0, fraction: libc::UTIME_NOW };
+    let [accessed, modified] = times.unwrap_or([present; 2]);
+    let accessed = decode(accessed)?;
+    let modified = decode(modified)?;
+    if accessed.is_none() && modified.is_none() {
         return Ok(());
     }
-    let is_descriptor = path.0.is_null() && directory != HERE;
+
+    let is_descriptor = path.0.is_null() && directory != AT_FDCWD;
     let inode = if is_descriptor {
         at_descriptor(call, directory)?
     } else {
         at_path(call, directory, path, flags)?
     };
+
     // Everybody who may write to a device may set its times to the present.
     if ignores_changes(&inode) || (inode.kind() == libc::S_IFCHR && times.is_none()) {
         return Ok(());
     }
-    let is_chosen = accessed.into_iter().chain(modified).any(|time| time != now);
-    inode.set_attributes(call, is_chosen.then_some(AttributeKind::Times), |attributes| {
+
+    let has_explicit_time = accessed.into_iter().chain(modified).any(|time| time != now);
+    inode.set_attributes(call, has_explicit_time.then_some(AttributeKind::Times), |attributes| {
         attributes.accessed = accessed.unwrap_or(attributes.accessed);
         attributes.modified = modified.unwrap_or(attributes.modified);
     })

@@ -24,29 +24,43 @@ const F_GETOWN_EX: i32 = 16;
 const F_OWNER_PID: i32 = 1;
 const F_OWNER_PGRP: i32 = 2;
 
+/// The layout of `struct f_owner_ex`.
+const OWNER_SIZE: usize = 8;
+const OWNER_TYPE: usize = 0;
+const OWNER_PID: usize = 4;
+
 /// The flag of `F_NOTIFY` that names no event.
 const DN_MULTISHOT: i32 = i32::MIN;
 
-/// The descriptor is closed even if it fails.
+/// The descriptor is closed even if the call fails.
 pub(crate) fn close(call: &mut Call<'_>, fd: Fd) -> Result {
     let description = Rc::clone(call.process().descriptors.get(fd)?);
     call.process_mut().descriptors.close(fd)?;
-    let ends_writing = description.may_write() && Rc::strong_count(&description) == 1;
-    let file = description.downcast::<OpenFile>().filter(|_| ends_writing);
-    file.map_or(Ok(()), |file| files::flush(call, &file.inode))
+
+    let is_last_reference = Rc::strong_count(&description) == 1;
+    if is_last_reference
+        && description.may_write()
+        && let Some(file) = description.downcast::<OpenFile>()
+    {
+        files::flush(call, &file.inode)?;
+    }
+    Ok(())
 }
 
 /// `CLOSE_RANGE_UNSHARE` has no effect: the threads of a process always share their descriptors.
 pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32) -> Result {
     ensure(flags & !(libc::CLOSE_RANGE_CLOEXEC | libc::CLOSE_RANGE_UNSHARE) == 0, EINVAL)?;
     ensure(first <= last, EINVAL)?;
-    let is_chosen = |fd: Fd| (first..=last).contains(&(fd.0 as u32));
+
+    let is_in_range = |fd: Fd| (first..=last).contains(&(fd.0 as u32));
     let descriptors = &mut call.process_mut().descriptors;
     if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
-        descriptors.close_where(|fd, _| is_chosen(fd));
+        descriptors.close_where(|fd, _| is_in_range(fd));
         return Ok(());
     }
-    for fd in descriptors.iter().map(|(fd, _)| fd).filter(|fd| is_chosen(*fd)).collect::<Vec<_>>() {
+
+    let fds: Vec<Fd> = descriptors.iter().map(|(fd, _)| fd).filter(|&fd| is_in_range(fd)).collect();
+    for fd in fds {
         descriptors.descriptor_mut(fd)?.close_on_exec = true;
     }
     Ok(())
@@ -54,7 +68,8 @@ pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32
 
 pub(crate) fn dup(call: &mut Call<'_>, old: Fd) -> Result<Fd> {
     let description = call.description(old)?;
-    call.install_description(description, false)
+    let close_on_exec = false;
+    call.install_description(description, close_on_exec)
 }
 
 pub(crate) fn dup2(call: &mut Call<'_>, old: Fd, new: Fd) -> Result<Fd> {
@@ -65,9 +80,10 @@ pub(crate) fn dup3(call: &mut Call<'_>, old: Fd, new: Fd, flags: i32) -> Result<
     ensure(flags & !libc::O_CLOEXEC == 0 && old != new, EINVAL)?;
     ensure((new.0 as usize) < call.process().limits.descriptors(), EBADF)?;
     let description = call.description(old)?;
+
     let descriptors = &mut call.process_mut().descriptors;
     _ = descriptors.close(new);
-    descriptors.insert(new, description, flags != 0);
+    descriptors.insert(new, description, flags & libc::O_CLOEXEC != 0);
     Ok(new)
 }
 
@@ -82,10 +98,14 @@ pub(crate) fn pipe2(call: &mut Call<'_>, ends: Pointer, flags: i32) -> Result {
             call.refuse("a pipe of packets (use `socketpair` with `SOCK_SEQPACKET`)", EINVAL)
         );
     }
-    let (descriptors, limit) = (&call.process().descriptors, call.process().limits.descriptors());
+
+    // Nothing may fail after the first end has its descriptor.
+    let descriptors = &call.process().descriptors;
+    let limit = call.process().limits.descriptors();
     let first = descriptors.lowest_free(0, limit)?;
     let second = descriptors.lowest_free(first.0 as usize + 1, limit)?;
-    call.memory.write(ends, &Structure::zeroed(8).set(0, first.0).set(4, second.0).0)?;
+    call.memory.write(ends, [first.0, second.0].map(i32::to_le_bytes).as_flattened())?;
+
     let [reader, writer] = pipes::pair(call.kernel.new_inode());
     let installed = [
         call.install(reader, flags | libc::O_RDONLY)?,
@@ -99,9 +119,12 @@ pub(crate) fn pipe2(call: &mut Call<'_>, ends: Pointer, flags: i32) -> Result {
 pub(crate) fn fcntl(call: &mut Call<'_>, fd: Fd, command: i32, argument: Pointer) -> Result<i64> {
     let description = call.description(fd)?;
     let number = argument.0 as i32;
+
     match command {
-        libc::F_DUPFD => duplicate_from(call, description, number, false),
-        libc::F_DUPFD_CLOEXEC => duplicate_from(call, description, number, true),
+        libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => {
+            let close_on_exec = command == libc::F_DUPFD_CLOEXEC;
+            duplicate_from(call, description, number, close_on_exec)
+        }
         libc::F_GETFD => {
             Ok(call.process_mut().descriptors.descriptor_mut(fd)?.close_on_exec.into())
         }
@@ -123,13 +146,14 @@ pub(crate) fn fcntl(call: &mut Call<'_>, fd: Fd, command: i32, argument: Pointer
         F_GETOWN_EX => {
             let owner = description.owner.get();
             let kind = if owner < 0 { F_OWNER_PGRP } else { F_OWNER_PID };
-            call.memory
-                .write(argument, &Structure::zeroed(8).set(0, kind).set(4, owner.abs()).0)
-                .map(|()| 0)
+            let mut fields = Structure::zeroed(OWNER_SIZE);
+            fields.set(OWNER_TYPE, kind).set(OWNER_PID, owner.abs());
+            call.memory.write(argument, &fields.0).map(|()| 0)
         }
         F_SETOWN_EX => {
-            let owner = call.memory.structure(argument, 8)?;
-            let (kind, id): (i32, Pid) = (owner.get(0), owner.get(4));
+            let owner = call.memory.structure(argument, OWNER_SIZE)?;
+            let kind: i32 = owner.get(OWNER_TYPE);
+            let id: Pid = owner.get(OWNER_PID);
             ensure((0..=F_OWNER_PGRP).contains(&kind), EINVAL)?;
             ensure(id >= 0, ESRCH)?;
             set_owner(call, &description, if kind == F_OWNER_PGRP { -id } else { id })
@@ -147,6 +171,7 @@ pub(crate) fn fcntl(call: &mut Call<'_>, fd: Fd, command: i32, argument: Pointer
 pub(crate) fn ioctl(call: &mut Call<'_>, fd: Fd, request: u32, argument: Pointer) -> Result<i64> {
     let description = call.description(fd)?;
     ensure(!description.is_path_only(), EBADF)?;
+
     let flag = match libc::Ioctl::from(request) {
         libc::FIOCLEX => return set_close_on_exec(call, fd, true),
         libc::FIONCLEX => return set_close_on_exec(call, fd, false),
@@ -154,10 +179,12 @@ pub(crate) fn ioctl(call: &mut Call<'_>, fd: Fd, request: u32, argument: Pointer
         libc::FIOASYNC => libc::O_ASYNC,
         _ => return description.file.ioctl(call, request, argument),
     };
+
     let is_on = call.memory.get::<i32>(argument)? != 0;
     set_flags(call, &description, flag, if is_on { flag } else { 0 })
 }
 
+/// Gives a description the lowest free descriptor from `first` on.
 fn duplicate_from(
     call: &mut Call<'_>,
     description: Rc<Description>,
@@ -167,6 +194,7 @@ fn duplicate_from(
     let process = call.process_mut();
     let limit = process.limits.descriptors();
     ensure((first as usize) < limit, EINVAL)?;
+
     let fd = process.descriptors.lowest_free(first as usize, limit)?;
     process.descriptors.insert(fd, description, close_on_exec);
     Ok(fd.0.into())
@@ -196,6 +224,7 @@ fn set_owner(call: &mut Call<'_>, description: &Description, owner: Pid) -> Resu
     let exists =
         call.kernel.processes.contains_key(&owner) || call.kernel.threads.contains_key(&owner);
     ensure(owner == 0 || is_group || exists, ESRCH)?;
+
     description.owner.set(owner);
     Ok(0)
 }

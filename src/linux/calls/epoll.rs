@@ -18,7 +18,8 @@ const SIZE: usize = size_of::<libc::epoll_event>();
 const DATA: usize = offset_of!(libc::epoll_event, u64);
 
 pub(crate) fn epoll_create(call: &mut Call<'_>, size: i32) -> Result<Fd> {
-    ensure(size > 0, EINVAL).and_then(|()| epoll_create1(call, 0))
+    ensure(size > 0, EINVAL)?;
+    epoll_create1(call, 0)
 }
 
 pub(crate) fn epoll_create1(call: &mut Call<'_>, flags: i32) -> Result<Fd> {
@@ -38,10 +39,13 @@ pub(crate) fn epoll_ctl(
         _ => call.memory.structure(event, SIZE)?,
     };
     let wanted = EpollEvent { events: event.get(0), data: event.get(DATA) };
-    let (instance, target) = (call.description(epoll)?, call.description(fd)?);
+
+    let instance = call.description(epoll)?;
+    let target = call.description(fd)?;
     ensure(!target.is_path_only(), EBADF)?;
     ensure(target.file.queues().is_some(), EPERM)?;
     ensure(!Rc::ptr_eq(&instance, &target), EINVAL)?;
+
     let epoll = instance.downcast::<Epoll>().ok_or(EINVAL)?;
     match operation {
         libc::EPOLL_CTL_ADD => epoll.add(call, fd, &target, wanted),
@@ -99,6 +103,7 @@ fn wait(
     let description = call.description(epoll)?;
     let epoll = description.downcast::<Epoll>().ok_or(EINVAL)?;
     let deadline = timeout.map(|timeout| call.deadline(timeout));
+
     let count = epoll.take(call, count_max as usize, |events| {
         let mut encoded = Structure::zeroed(events.len() * SIZE);
         for (index, event) in events.iter().enumerate() {
@@ -106,6 +111,7 @@ fn wait(
         }
         call.memory.write(array, &encoded.0)
     })?;
+
     if count > 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
         return Ok(count);
     }

@@ -32,7 +32,7 @@ pub(crate) fn eventfd2(call: &mut Call<'_>, count: u32, flags: i32) -> Result<Fd
 }
 
 impl Counter {
-    /// Counts an event of the kernel, which never blocks.
+    /// Adds one on behalf of the kernel. Unlike a write, it never blocks.
     pub fn increment(&self) {
         self.count.update(|count| COUNT_MAX.min(count + 1));
         self.queues.readable.wake();
@@ -51,6 +51,7 @@ impl File for Counter {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.queues.readable], None, OnSignal::Restart));
         }
+
         let taken = if self.is_semaphore { 1 } else { count };
         self.count.set(count - taken);
         self.queues.writable.wake();
@@ -65,6 +66,7 @@ impl File for Counter {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.queues.writable], None, OnSignal::Restart));
         }
+
         self.count.set(self.count.get() + added);
         self.queues.readable.wake();
         Ok(u64::SIZE)

@@ -4,6 +4,7 @@
 mod loader;
 
 use std::ffi::OsStr;
+use std::mem::offset_of;
 use std::os::fd::AsFd;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::FileExt;
@@ -27,11 +28,16 @@ const ARGUMENT_MAX: usize = 128 << 10;
 /// The number of bytes of a file that decide its format.
 const HEADER_SIZE: usize = 256;
 
-/// The interpreter of a script may be a script, this often.
+/// The interpreter of a script may itself be a script. This limits the length of that chain.
 const INTERPRETERS_MAX: usize = 5;
 
 /// The greatest length of a thread's name.
 pub(crate) const NAME_MAX: usize = 15;
+
+/// The number of random bytes that a new program gets as `AT_RANDOM`.
+const AT_RANDOM_SIZE: usize = 16;
+
+const POINTER_SIZE: usize = 8;
 
 type Strings = Vec<Vec<u8>>;
 
@@ -55,12 +61,14 @@ pub(crate) fn execveat(
     ensure(flags & !(libc::AT_EMPTY_PATH | libc::AT_SYMLINK_NOFOLLOW) == 0, EINVAL)?;
     let mut path = path.read(call.memory)?;
     let file = files::open_executable(call, directory, &path, flags)?;
+
     if directory != Fd::WORKING_DIRECTORY && !path.starts_with(b"/") {
         let separator = if path.is_empty() { "" } else { "/" };
         path.splice(..0, format!("/dev/fd/{}{separator}", directory.0).bytes());
     }
-    let (arguments, environment) =
-        (read_strings(call, arguments)?, read_strings(call, environment)?);
+
+    let arguments = read_strings(call, arguments)?;
+    let environment = read_strings(call, environment)?;
     load(call, file, path, arguments, environment)
 }
 
@@ -75,15 +83,18 @@ pub(crate) fn first_program(
     load(call, file, path, arguments, environment)
 }
 
+/// Reads a null-terminated array of strings, such as `argv`.
 fn read_strings(call: &Call<'_>, vector: Pointer) -> Result<Strings> {
-    let (mut strings, mut size) = (Strings::new(), 0);
-    while !vector.is_null()
-        && let Some(at) = Pointer(call.memory.get(vector + 8 * strings.len())?).optional()
+    let mut strings = Strings::new();
+    if vector.is_null() {
+        return Ok(strings);
+    }
+
+    let mut size = 0;
+    while let Some(at) = Pointer(call.memory.get(vector + POINTER_SIZE * strings.len())?).optional()
     {
-        let string = call
-            .memory
-            .string(at, ARGUMENT_MAX)
-            .map_err(|it| if it == ENAMETOOLONG { E2BIG } else { it })?;
+        let string = call.memory.string(at, ARGUMENT_MAX);
+        let string = string.map_err(|error| if error == ENAMETOOLONG { E2BIG } else { error })?;
         size += size_of_string(&string);
         ensure(size <= ARGUMENTS_MAX, E2BIG)?;
         strings.push(string);
@@ -91,11 +102,12 @@ fn read_strings(call: &Call<'_>, vector: Pointer) -> Result<Strings> {
     Ok(strings)
 }
 
-/// With its zero and its pointer.
+/// The space that a string takes on the new stack, with its final zero and its pointer.
 const fn size_of_string(string: &[u8]) -> usize {
-    string.len() + 9
+    string.len() + 1 + POINTER_SIZE
 }
 
+/// Replaces the caller's program with `file`, or with its interpreter if it is a script.
 fn load(
     call: &mut Call<'_>,
     mut file: Executable,
@@ -108,6 +120,7 @@ fn load(
     if arguments.is_empty() {
         arguments.push(Vec::new());
     }
+
     // A program may look for its files beside itself, so it must not learn of elara's link.
     if let Some(program) = follow_program_link(OsStr::from_bytes(&path).as_ref(), &mut environment)
     {
@@ -116,9 +129,11 @@ fn load(
             arguments[0].clone_from(&path);
         }
     }
+
     for _ in 0..=INTERPRETERS_MAX {
         let mut header = Structure::zeroed(HEADER_SIZE);
         file.content.read_at(&mut header.0, 0)?;
+
         if let Some(line) = header.0.strip_prefix(b"#!") {
             let words = interpreter(line)?;
             let script = std::mem::replace(&mut path, words[0].clone());
@@ -126,16 +141,20 @@ fn load(
             file = files::open_executable(call, Fd::WORKING_DIRECTORY, &path, 0)?;
             continue;
         }
+
         ensure(header.0.starts_with(b"\x7fELF"), ENOEXEC)?;
-        if header.0[libc::EI_CLASS] != libc::ELFCLASS64 || header.get::<u16>(18) != ELF_MACHINE {
+        let machine: u16 = header.get(offset_of!(libc::Elf64_Ehdr, e_machine));
+        if header.0[libc::EI_CLASS] != libc::ELFCLASS64 || machine != ELF_MACHINE {
             return Err(
                 call.refuse("a program for another processor, or one with 32 bits", ENOEXEC)
             );
         }
-        let size: usize = arguments.iter().chain(&environment).map(|it| size_of_string(it)).sum();
+        let size: usize =
+            arguments.iter().chain(&environment).map(|string| size_of_string(string)).sum();
         ensure(size <= ARGUMENTS_MAX, E2BIG)?;
+
         let program = loader::with_loader(call, file.content, &header)?;
-        let random = call.random_bytes(16);
+        let random = call.random_bytes(AT_RANDOM_SIZE);
         let (tracer, tracee) = call.transport();
         tracer.exec(tracee, program.as_fd(), [&arguments, &environment], &random)?;
         begin_program(call, name, ProgramImage { executable: file.path, arguments, environment });
@@ -146,35 +165,51 @@ fn load(
 
 /// The path of a script's interpreter, and the one argument that may follow it.
 fn interpreter(header: &[u8]) -> Result<Strings> {
-    let line = header.split(|byte| b"\n\0".contains(byte)).next().unwrap_or_default();
     let is_blank = |byte: &u8| b" \t".contains(byte);
     let trimmed = |text: &[u8]| {
         let start = text.iter().position(|byte| !is_blank(byte))?;
-        Some(text[start..=text.iter().rposition(|byte| !is_blank(byte))?].to_vec())
+        let last = text.iter().rposition(|byte| !is_blank(byte))?;
+        Some(text[start..=last].to_vec())
     };
-    Ok(trimmed(line).ok_or(ENOEXEC)?.splitn(2, is_blank).filter_map(trimmed).collect())
+
+    let line = header.split(|byte| b"\n\0".contains(byte)).next().unwrap_or_default();
+    let line = trimmed(line).ok_or(ENOEXEC)?;
+    Ok(line.splitn(2, is_blank).filter_map(trimmed).collect())
 }
 
-/// Resets all that a process does not keep for its new program.
+/// Resets the state of a process that does not survive `execve`.
 fn begin_program(call: &mut Call<'_>, name: Vec<u8>, program: ProgramImage) {
-    let (kernel, pid) = (&mut *call.kernel, call.pid);
+    let kernel = &mut *call.kernel;
+    let pid = call.pid;
+
     let mut caller = None;
     for tid in kernel.threads_of(pid).map(|thread| thread.id).collect::<Vec<_>>() {
         // These addresses are those of the old program.
         let thread = kernel.thread_mut(tid);
-        (thread.exit_futex, thread.robust_list) = (Pointer::NULL, Pointer::NULL);
-        caller = Some(kernel.remove_thread(tid)).filter(|thread| thread.id == call.tid).or(caller);
+        thread.exit_futex = Pointer::NULL;
+        thread.robust_list = Pointer::NULL;
+
+        let removed = kernel.remove_thread(tid);
+        if removed.id == call.tid {
+            caller = Some(removed);
+        }
     }
+
+    // Only the calling thread survives, and it becomes the main thread.
     let mut thread = caller.expect("it belongs to its process");
-    (thread.id, thread.name, call.tid) = (pid, name, pid);
+    thread.id = pid;
+    thread.name = name;
+    call.tid = pid;
     kernel.add_thread(thread);
 
     let process = kernel.process_mut(pid);
-    (process.program, process.has_executed) = (Rc::new(program), true);
+    process.program = Rc::new(program);
+    process.has_executed = true;
     process.descriptors.close_where(|_, descriptor| descriptor.close_on_exec);
     process.timers.retain(|id, _| matches!(id, TimerId::Interval(_)));
     process.aio_contexts.clear();
     process.actions.on_exec();
+
     kernel.act_on_signals(pid);
     kernel.process_changes.wake();
 }
@@ -184,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_after_the_interpreter_is_one_argument() {
+    fn the_text_after_the_interpreter_is_one_argument() {
         assert_eq!(
             interpreter(b" /usr/bin/env  -S a b \t\nmore"),
             Ok(vec![b"/usr/bin/env".to_vec(), b"-S a b".to_vec()])

@@ -19,7 +19,8 @@ pub(crate) fn truncate(call: &mut Call<'_>, path: PathPointer, size: i64) -> Res
     let inode = files::find(call, Fd::WORKING_DIRECTORY, &path.read(call.memory)?, 0)?;
     ensure(!inode.is_directory(), EISDIR)?;
     ensure(inode.kind() == libc::S_IFREG, EINVAL)?;
-    inode.permit(libc::W_OK)?;
+    inode.check_access(libc::W_OK)?;
+
     resize(call, &inode, size as u64)
 }
 
@@ -34,13 +35,14 @@ fn resize(call: &mut Call<'_>, inode: &Rc<Inode>, size: u64) -> Result {
     if size > inode.size() {
         files::check_size_limit(call, size)?;
     }
+
     inode.prepare_change(call)?;
     inode.set_size(call, size)?;
     inode.touch(call);
     Ok(())
 }
 
-/// The disk counts a hole against its capacity, so a longer file has reserved its space.
+/// The disk counts a hole against its capacity, so extending the file is enough to reserve space.
 pub(crate) fn fallocate(
     call: &mut Call<'_>,
     fd: Fd,
@@ -50,6 +52,7 @@ pub(crate) fn fallocate(
 ) -> Result {
     let inode = at_descriptor(call, fd)?;
     ensure(offset >= 0 && length > 0, EINVAL)?;
+
     let keeps_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
     let zeroes = match mode & !libc::FALLOC_FL_KEEP_SIZE {
         0 => false,
@@ -57,10 +60,12 @@ pub(crate) fn fallocate(
         libc::FALLOC_FL_PUNCH_HOLE if keeps_size => true,
         _ => return Err(EOPNOTSUPP),
     };
+
     ensure(call.description(fd)?.may_write(), EBADF)?;
     ensure(inode.status(call)?.mode & libc::S_IFMT != libc::S_IFIFO, ESPIPE)?;
     ensure(inode.kind() == libc::S_IFREG, ENODEV)?;
     let end = offset.checked_add(length).ok_or(EFBIG)? as u64;
+
     inode.prepare_change(call)?;
     if zeroes {
         inode.zero(call, offset as u64..end)?;
@@ -73,7 +78,7 @@ pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::ALL)
 }
 
-/// It syncs the data and the length. Unlike `fsync`, it leaves out the attributes, and on ext4 a
+/// Syncs the data and the length. Unlike `fsync`, it leaves out the attributes, and on ext4 a
 /// rename of the file.
 pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::data(0..u64::MAX))
@@ -85,10 +90,15 @@ fn sync_descriptor(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usiz
     with_failed_syncs(&description, result)
 }
 
-/// The result of a sync, which also reports the failed syncs that are news to this description.
+/// Turns the success of a sync into `EIO` if a sync of the file has failed, and this description
+/// has not reported that yet.
 pub(super) fn with_failed_syncs(description: &Description, result: Result<usize>) -> Result<usize> {
-    let file = description.downcast::<OpenFile>().filter(|_| result != Err(BLOCKED));
-    if file.is_some_and(OpenFile::take_failed_sync) { result.and(Err(EIO)) } else { result }
+    if result == Err(BLOCKED) {
+        return result;
+    }
+
+    let has_failed = description.downcast::<OpenFile>().is_some_and(OpenFile::take_failed_sync);
+    if has_failed { result.and(Err(EIO)) } else { result }
 }
 
 fn begin_sync(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
@@ -100,7 +110,7 @@ fn begin_sync(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     }
 }
 
-/// It has no way to report an error.
+/// Always succeeds, because sync(2) cannot report an error.
 pub(crate) fn sync(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
     files::with_error_visibility(call, ErrorVisibility::Hidden, files::sync_all).or(Ok(()))
@@ -110,8 +120,8 @@ pub(crate) fn syncfs(call: &mut Call<'_>, fd: Fd) -> Result {
     if at_descriptor(call, fd)?.volume == Volume::Disk { files::sync_all(call) } else { Ok(()) }
 }
 
-/// It syncs nothing, because it guarantees nothing: it flushes neither metadata nor the cache of
-/// the device.
+/// Only checks its arguments. The real call guarantees no durability: it flushes neither metadata
+/// nor the cache of the device.
 pub(crate) fn sync_file_range(
     call: &mut Call<'_>,
     fd: Fd,
@@ -119,11 +129,13 @@ pub(crate) fn sync_file_range(
     length: i64,
     flags: u32,
 ) -> Result {
+    const FLAGS: u32 = libc::SYNC_FILE_RANGE_WAIT_BEFORE
+        | libc::SYNC_FILE_RANGE_WRITE
+        | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+
     let inode = at_descriptor(call, fd)?;
-    ensure(
-        flags < 8 && offset >= 0 && length >= 0 && offset.checked_add(length).is_some(),
-        EINVAL,
-    )?;
+    ensure(flags & !FLAGS == 0, EINVAL)?;
+    ensure(offset >= 0 && length >= 0 && offset.checked_add(length).is_some(), EINVAL)?;
     ensure(matches!(inode.kind(), libc::S_IFREG | libc::S_IFDIR), ESPIPE)
 }
 
@@ -134,11 +146,10 @@ pub(crate) fn fadvise64(
     length: i64,
     advice: i32,
 ) -> Result {
-    ensure(at_descriptor(call, fd)?.status(call)?.mode & libc::S_IFMT != libc::S_IFIFO, ESPIPE)?;
-    ensure(
-        length >= 0 && (libc::POSIX_FADV_NORMAL..=libc::POSIX_FADV_NOREUSE).contains(&advice),
-        EINVAL,
-    )
+    let status = at_descriptor(call, fd)?.status(call)?;
+    ensure(status.mode & libc::S_IFMT != libc::S_IFIFO, ESPIPE)?;
+    ensure(length >= 0, EINVAL)?;
+    ensure((libc::POSIX_FADV_NORMAL..=libc::POSIX_FADV_NOREUSE).contains(&advice), EINVAL)
 }
 
 pub(crate) fn readahead(call: &mut Call<'_>, fd: Fd, _offset: i64, _count: usize) -> Result {

@@ -18,15 +18,21 @@ use crate::wait_queue::WaitQueue;
 
 const ANY_BITS: u32 = u32::MAX;
 
-/// The parts of a futex that names its owner.
+/// The bits of a robust or priority-inheritance futex. `OWNER` masks the id of the owning thread.
 const HAS_WAITERS: u32 = 0x8000_0000;
 const OWNER_DIED: u32 = 0x4000_0000;
 const OWNER: u32 = 0x3fff_ffff;
 
-/// The number of entries of a list of robust futexes that are looked at, as in Linux.
+/// The greatest number of entries of a robust list that are released, as in Linux.
 const ROBUST_MAX: usize = 2_048;
 
-/// The place of a futex.
+/// The layout of `struct robust_list_head`.
+const ROBUST_HEAD_SIZE: usize = 24;
+const FIRST_ENTRY: usize = 0;
+const FUTEX_OFFSET: usize = 8;
+const PENDING_ENTRY: usize = 16;
+
+/// The location of a futex word.
 #[derive(Clone, Copy, Debug)]
 struct Word {
     memory: Memory,
@@ -41,29 +47,35 @@ struct Waiter {
     queue: WaitQueue,
 }
 
-/// The threads that wait for a futex, in the order of their arrival. An entry expires with its
-/// call.
+/// The threads that wait for a futex, in the order of their arrival. An entry expires when its call
+/// ends.
 #[derive(Debug, Default)]
 pub(crate) struct Futexes(Vec<Weak<Waiter>>);
 
 impl Word {
-    /// Whether both are the same memory, perhaps shared by two processes. To find that out, it
-    /// changes one for a moment, while no thread runs. So the kernel need not follow the mappings.
+    /// Whether both are the same memory, perhaps shared by two processes.
     fn is(self, other: Self) -> bool {
-        if (self.memory, self.at) == (other.memory, other.at) {
+        if self.memory == other.memory && self.at == other.at {
             return true;
         }
-        let probe = || -> Result<bool> {
-            let value: u32 = self.memory.get(self.at)?;
-            ensure(other.memory.get(other.at) == Ok(value), EAGAIN)?;
-            self.memory.set(self.at, !value)?;
-            let has_changed = other.memory.get(other.at) == Ok(!value);
-            self.memory.set(self.at, value).map(|()| has_changed)
-        };
-        !self.is_private
-            && !other.is_private
-            && self.at.0 % PAGE == other.at.0 % PAGE
-            && probe() == Ok(true)
+
+        let are_shared = !self.is_private && !other.is_private;
+        let has_same_page_offset = self.at.0 % PAGE == other.at.0 % PAGE;
+        are_shared && has_same_page_offset && self.is_alias_of(other) == Ok(true)
+    }
+
+    /// Inverts this word for a moment, while no thread runs, and checks whether `other` changes
+    /// too. So the kernel need not track the mappings.
+    fn is_alias_of(self, other: Self) -> Result<bool> {
+        let value: u32 = self.memory.get(self.at)?;
+        if other.memory.get(other.at) != Ok(value) {
+            return Ok(false);
+        }
+
+        self.memory.set(self.at, !value)?;
+        let has_changed = other.memory.get(other.at) == Ok(!value);
+        self.memory.set(self.at, value)?;
+        Ok(has_changed)
     }
 }
 
@@ -71,6 +83,7 @@ impl Futexes {
     /// At most `count` threads that wait for one of these bits of a futex.
     fn waiters(&mut self, word: Word, bits: u32, count: usize) -> Vec<Rc<Waiter>> {
         self.0.retain(|waiter| waiter.upgrade().is_some_and(|waiter| waiter.queue.wake_ups() == 0));
+
         let waiters = self.0.iter().filter_map(Weak::upgrade);
         waiters
             .filter(|waiter| waiter.bits & bits != 0 && word.is(waiter.word.get()))
@@ -98,6 +111,7 @@ pub(crate) fn futex(
     third_value: u32,
 ) -> Result<usize> {
     ensure(address.0.is_multiple_of(4), EINVAL)?;
+
     let word = Word {
         memory: call.memory,
         at: address,
@@ -109,7 +123,9 @@ pub(crate) fn futex(
     } else {
         ClockKind::Wall
     };
-    let (count, second_count) = ((value as i32).max(1) as usize, timeout.0 as u32 as usize);
+    let count = (value as i32).max(1) as usize;
+    let second_count = timeout.0 as u32 as usize;
+
     match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => {
             let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
@@ -117,7 +133,7 @@ pub(crate) fn futex(
         }
         libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if third_value == 0 => Err(EINVAL),
         libc::FUTEX_WAIT_BITSET => {
-            let deadline = absolute(call, clock, timeout)?;
+            let deadline = absolute_deadline(call, clock, timeout)?;
             wait(call, word, value, third_value, deadline)
         }
         libc::FUTEX_WAKE => Ok(call.kernel.futexes.wake(word, ANY_BITS, count)),
@@ -132,29 +148,32 @@ pub(crate) fn futex(
             Ok(woken + moved.len())
         }
         libc::FUTEX_WAKE_OP => {
-            let wakes_second = modify(second, third_value)?;
+            let wakes_second = apply_wake_op(second, third_value)?;
             let futexes = &mut call.kernel.futexes;
-            Ok(futexes.wake(word, ANY_BITS, count)
-                + if wakes_second {
-                    futexes.wake(second, ANY_BITS, second_count.max(1))
-                } else {
-                    0
-                })
+            let mut woken = futexes.wake(word, ANY_BITS, count);
+            if wakes_second {
+                woken += futexes.wake(second, ANY_BITS, second_count.max(1));
+            }
+            Ok(woken)
         }
         command @ (libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2) => {
             let clock = if command == libc::FUTEX_LOCK_PI { ClockKind::Wall } else { clock };
-            let deadline = absolute(call, clock, timeout)?;
+            let deadline = absolute_deadline(call, clock, timeout)?;
             lock(call, word, deadline)
         }
         libc::FUTEX_TRYLOCK_PI => lock(call, word, Some(LocalTime::ZERO))
-            .map_err(|it| if it == ETIMEDOUT { EAGAIN } else { it }),
+            .map_err(|error| if error == ETIMEDOUT { EAGAIN } else { error }),
         libc::FUTEX_UNLOCK_PI => unlock(call, word),
         other => Err(call.refuse(format!("operation {other} of `futex`"), ENOSYS)),
     }
 }
 
-/// The deadline for a `timespec` with a reading of a clock.
-fn absolute(call: &mut Call<'_>, clock: ClockKind, timeout: Pointer) -> Result<Option<LocalTime>> {
+/// The deadline for a `timespec` that holds a reading of `clock`, and not a duration.
+fn absolute_deadline(
+    call: &mut Call<'_>,
+    clock: ClockKind,
+    timeout: Pointer,
+) -> Result<Option<LocalTime>> {
     Ok(call.memory.timeout(timeout)?.map(|reading| call.deadline_at(clock, reading)))
 }
 
@@ -165,46 +184,72 @@ fn wait(
     bits: u32,
     deadline: Option<LocalTime>,
 ) -> Result<usize> {
+    // Only the first attempt compares the word.
     if call.progress.state.is_none() {
         ensure(call.memory.get::<u32>(word.at)? == expected, EAGAIN)?;
         enqueue(call, word, bits);
     }
-    let waiter: &Rc<Waiter> =
-        call.progress.state.as_ref().and_then(|it| it.downcast_ref()).expect("it is enqueued");
+
+    let waiter: &Rc<Waiter> = call
+        .progress
+        .state
+        .as_ref()
+        .and_then(|state| state.downcast_ref())
+        .expect("it is enqueued");
     let queue = waiter.queue.clone();
     if queue.wake_ups() > 0 {
         return Ok(0);
     }
+
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), ETIMEDOUT)?;
-    Err(call.block(
-        [&queue],
-        deadline,
-        if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart },
-    ))
+    let on_signal = if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart };
+    Err(call.block([&queue], deadline, on_signal))
 }
 
+/// Adds the caller to the waiters, until its call ends. Returns the queue that wakes it.
 fn enqueue(call: &mut Call<'_>, word: Word, bits: u32) -> WaitQueue {
     let queue = WaitQueue::default();
     let waiter = Rc::new(Waiter { word: Cell::new(word), bits, queue: queue.clone() });
+
     let waiters = &mut call.kernel.futexes.0;
     waiters.retain(|waiter| waiter.strong_count() > 0);
     waiters.push(Rc::downgrade(&waiter));
+
     call.progress.state = Some(Box::new(waiter));
     queue
 }
 
-/// The change of `FUTEX_WAKE_OP`. Returns whether the old value meets its condition.
-fn modify(word: Word, encoded: u32) -> Result<bool> {
-    let signed = |shift: u32| (encoded << (20 - shift)) as i32 >> 20;
-    let operand = if encoded >> 31 == 1 { 1 << (signed(12) & 31) } else { signed(12) };
+/// Changes the word as `FUTEX_WAKE_OP` does. Returns whether its old value meets the condition.
+fn apply_wake_op(word: Word, encoded: u32) -> Result<bool> {
+    // See `FUTEX_OP` in futex(2) for the encoding.
+    let signed_12_bits_at = |shift: u32| (encoded << (20 - shift)) as i32 >> 20;
+    let is_shift = encoded >> 31 == 1;
+    let operation = (encoded >> 28 & 7) as i32;
+    let comparison = (encoded >> 24 & 15) as i32;
+    let argument = signed_12_bits_at(12);
+    let threshold = signed_12_bits_at(0);
+    let operand = if is_shift { 1 << (argument & 31) } else { argument };
+
     let old: i32 = word.memory.get(word.at)?;
-    let changes =
-        [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
-    let order = old.cmp(&signed(0));
-    let conditions =
-        [order.is_eq(), order.is_ne(), order.is_lt(), order.is_le(), order.is_gt(), order.is_ge()];
-    word.memory.set(word.at, *changes.get(encoded as usize >> 28 & 7).ok_or(ENOSYS)?)?;
-    conditions.get(encoded as usize >> 24 & 15).copied().ok_or(ENOSYS)
+    let new = match operation {
+        libc::FUTEX_OP_SET => operand,
+        libc::FUTEX_OP_ADD => old.wrapping_add(operand),
+        libc::FUTEX_OP_OR => old | operand,
+        libc::FUTEX_OP_ANDN => old & !operand,
+        libc::FUTEX_OP_XOR => old ^ operand,
+        _ => return Err(ENOSYS),
+    };
+    word.memory.set(word.at, new)?;
+
+    match comparison {
+        libc::FUTEX_OP_CMP_EQ => Ok(old == threshold),
+        libc::FUTEX_OP_CMP_NE => Ok(old != threshold),
+        libc::FUTEX_OP_CMP_LT => Ok(old < threshold),
+        libc::FUTEX_OP_CMP_LE => Ok(old <= threshold),
+        libc::FUTEX_OP_CMP_GT => Ok(old > threshold),
+        libc::FUTEX_OP_CMP_GE => Ok(old >= threshold),
+        _ => Err(ENOSYS),
+    }
 }
 
 /// Takes a lock with priority inheritance. Threads have no priorities to inherit.
@@ -214,6 +259,7 @@ fn lock(call: &mut Call<'_>, word: Word, deadline: Option<LocalTime>) -> Result<
     if value & OWNER == 0 {
         return call.memory.set(word.at, value | call.tid as u32).map(|()| 0);
     }
+
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), ETIMEDOUT)?;
     call.memory.set(word.at, value | HAS_WAITERS)?;
     let queue = enqueue(call, word, ANY_BITS);
@@ -227,7 +273,8 @@ pub(crate) fn always_restarts(request: &Request) -> bool {
         && matches!(operation, libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2)
 }
 
-/// All waiters try again, and those that fail mark the lock again.
+/// Releases a lock with priority inheritance. All waiters try again, and those that fail set
+/// `HAS_WAITERS` again.
 fn unlock(call: &mut Call<'_>, word: Word) -> Result<usize> {
     ensure(call.memory.get::<u32>(word.at)? & OWNER == call.tid as u32, EPERM)?;
     call.memory.set(word.at, 0_u32)?;
@@ -243,12 +290,12 @@ pub(crate) fn get_robust_list(
 ) -> Result {
     let thread =
         if tid == 0 { call.thread() } else { call.kernel.threads.get(&tid).ok_or(ESRCH)? };
-    call.memory.set(size_at, 24_usize)?;
+    call.memory.set(size_at, ROBUST_HEAD_SIZE)?;
     call.memory.set(head_at, thread.robust_list.0)
 }
 
 pub(crate) fn set_robust_list(call: &mut Call<'_>, head: Pointer, size: usize) -> Result {
-    ensure(size == 24, EINVAL)?;
+    ensure(size == ROBUST_HEAD_SIZE, EINVAL)?;
     call.thread_mut().robust_list = head;
     Ok(())
 }
@@ -257,26 +304,35 @@ impl Kernel {
     /// Reports the end of a thread to those that join it, or wait for one of its robust locks.
     pub(crate) fn release_futexes(&mut self, tid: Pid) {
         let thread = self.thread(tid);
-        let (memory, list, at) = (thread.tracee.memory(), thread.robust_list, thread.exit_futex);
-        // A program that has damaged its list loses the rest of it.
-        let _ = list.optional().map(|list| self.release_robust_list(tid, memory, list));
-        // A process that ends leaves its memory as it is: the parent of a `vfork` may go on with
-        // it.
-        let is_joined = self.threads_of(self.thread(tid).process).nth(1).is_some();
-        if is_joined && !at.is_null() && memory.set(at, 0_u32).is_ok() {
+        let memory = thread.tracee.memory();
+        let at = thread.exit_futex;
+
+        if let Some(list) = thread.robust_list.optional() {
+            // If the program has damaged its list, the remaining entries are not released.
+            _ = self.release_robust_list(tid, memory, list);
+        }
+
+        // The last thread leaves the memory as it is: the parent of a `vfork` may still use it.
+        let has_other_threads = self.threads_of(self.thread(tid).process).nth(1).is_some();
+        if has_other_threads && !at.is_null() && memory.set(at, 0_u32).is_ok() {
             self.futexes.wake(Word { memory, at, is_private: false }, ANY_BITS, 1);
         }
     }
 
-    /// Source: Documentation/locking/robust-futex-ABI.rst of Linux.
+    /// Marks the robust locks of a thread with `OWNER_DIED`, and wakes their waiters. Source:
+    /// Documentation/locking/robust-futex-ABI.rst of Linux.
     fn release_robust_list(&mut self, tid: Pid, memory: Memory, list: Pointer) -> Result {
-        let head = memory.structure(list, 24)?;
+        let head = memory.structure(list, ROBUST_HEAD_SIZE)?;
+
         // The lowest bit of an entry marks a lock with priority inheritance.
-        let next = |entry: &u64| memory.get(Pointer(entry & !1)).ok();
-        let entries =
-            std::iter::successors(Some(head.get(0)), next).take_while(|entry| entry & !1 != list.0);
-        for entry in entries.take(ROBUST_MAX).chain([head.get(16)]).filter(|&entry| entry != 0) {
-            let at = Pointer(entry & !1) + head.get(8);
+        let address_of = |entry: u64| Pointer(entry & !1);
+        let next = |entry: &u64| memory.get(address_of(*entry)).ok();
+        let linked = std::iter::successors(Some(head.get(FIRST_ENTRY)), next)
+            .take_while(|&entry| address_of(entry) != list)
+            .take(ROBUST_MAX);
+
+        for entry in linked.chain([head.get(PENDING_ENTRY)]).filter(|&entry| entry != 0) {
+            let at = address_of(entry) + head.get(FUTEX_OFFSET);
             let value: u32 = memory.get(at)?;
             if value & OWNER == tid as u32 {
                 memory.set(at, value & HAS_WAITERS | OWNER_DIED)?;

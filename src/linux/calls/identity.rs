@@ -20,6 +20,12 @@ const UNCHANGED: u32 = u32::MAX;
 /// The number of random bytes that one call returns at most.
 const RANDOM_MAX: usize = 32 << 20;
 
+/// The highest number of a capability.
+const CAP_LAST_CAP: u64 = 40;
+
+/// Linux's default timer slack.
+const TIMER_SLACK_NANOS: i32 = 50_000;
+
 pub(crate) fn getuid(_: &mut Call<'_>) -> Result<u32> {
     Ok(USER)
 }
@@ -80,8 +86,9 @@ pub(crate) fn setresgid(call: &mut Call<'_>, real: u32, effective: u32, saved: u
     keep_id(call, GROUP, [real, effective, saved])
 }
 
-fn keep_id(call: &mut Call<'_>, own: u32, wanted: [u32; 3]) -> Result {
-    if wanted.iter().all(|id| [own, UNCHANGED].contains(id)) {
+/// Succeeds only if none of the `wanted` ids differs from the `current` one.
+fn keep_id(call: &mut Call<'_>, current: u32, wanted: [u32; 3]) -> Result {
+    if wanted.iter().all(|&id| id == current || id == UNCHANGED) {
         return Ok(());
     }
     Err(call.refuse(
@@ -91,11 +98,13 @@ fn keep_id(call: &mut Call<'_>, own: u32, wanted: [u32; 3]) -> Result {
     ))
 }
 
-/// The size of the sets of capabilities. For an unknown version, the header gets the newest one.
-fn size_of_sets(call: &Call<'_>, header: Pointer) -> Result<usize> {
+/// The size of the capability sets for the version in `header`. If the version is unknown, writes
+/// the newest one to the header and fails.
+fn size_of_capability_sets(call: &Call<'_>, header: Pointer) -> Result<usize> {
     const VERSION_1: u32 = 0x1998_0330;
     const VERSION_2: u32 = 0x2007_1026;
     const VERSION_3: u32 = 0x2008_0522;
+
     match call.memory.get(header)? {
         VERSION_1 => Ok(12),
         VERSION_2 | VERSION_3 => Ok(24),
@@ -104,7 +113,7 @@ fn size_of_sets(call: &Call<'_>, header: Pointer) -> Result<usize> {
 }
 
 pub(crate) fn capget(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Result {
-    match size_of_sets(call, header) {
+    match size_of_capability_sets(call, header) {
         Ok(_) | Err(EINVAL) if sets.is_null() => Ok(()),
         size => call.memory.write(sets, &vec![0; size?]),
     }
@@ -112,8 +121,12 @@ pub(crate) fn capget(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Res
 
 /// A thread has no capabilities, and may drop them all.
 pub(crate) fn capset(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Result {
-    let size = size_of_sets(call, header)?;
-    ensure([0, call.tid].contains(&call.memory.get(header + 4)?), EPERM)?;
+    const HEADER_PID: usize = 4;
+
+    let size = size_of_capability_sets(call, header)?;
+    let tid: i32 = call.memory.get(header + HEADER_PID)?;
+    ensure(tid == 0 || tid == call.tid, EPERM)?;
+
     if call.memory.bytes(sets, size)?.iter().any(|&byte| byte != 0) {
         return Err(call.refuse("a capability (a program is never root)", EPERM));
     }
@@ -121,28 +134,32 @@ pub(crate) fn capset(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Res
 }
 
 pub(crate) fn uname(call: &mut Call<'_>, names: Pointer) -> Result {
-    const FIELD: usize = 65;
-    let mut fields = Structure::zeroed(6 * FIELD);
+    const FIELD_SIZE: usize = 65;
+
     let texts =
         ["Linux", call.kernel.identity.host_name(), RELEASE, VERSION, MACHINE_NAME, "(none)"];
+    let mut fields = Structure::zeroed(texts.len() * FIELD_SIZE);
     for (index, text) in texts.into_iter().enumerate() {
-        fields.set_bytes(index * FIELD, &text.as_bytes()[..text.len().min(FIELD - 1)]);
+        let length = text.len().min(FIELD_SIZE - 1);
+        fields.set_bytes(index * FIELD_SIZE, &text.as_bytes()[..length]);
     }
+
     call.memory.write(names, &fields.0)
 }
 
 pub(crate) fn sysinfo(call: &mut Call<'_>, information: Pointer) -> Result {
-    let mut fields = Structure::zeroed(112);
-    fields.set(
-        offset_of!(libc::sysinfo, uptime),
-        call.kernel.clock.read(ClockKind::Monotonic).as_secs(),
-    );
+    /// The size of the kernel's structure. That of the C library may be larger.
+    const SIZE: usize = 112;
+
+    let uptime = call.kernel.clock.read(ClockKind::Monotonic);
+    let mut fields = Structure::zeroed(SIZE);
     fields
+        .set(offset_of!(libc::sysinfo, uptime), uptime.as_secs())
         .set(offset_of!(libc::sysinfo, totalram), MEMORY_BYTES)
-        .set(offset_of!(libc::sysinfo, freeram), FREE_MEMORY_BYTES);
-    fields
+        .set(offset_of!(libc::sysinfo, freeram), FREE_MEMORY_BYTES)
         .set(offset_of!(libc::sysinfo, procs), call.kernel.threads.len() as u16)
         .set(offset_of!(libc::sysinfo, mem_unit), 1_u32);
+
     call.memory.write(information, &fields.0)
 }
 
@@ -167,16 +184,18 @@ pub(crate) fn personality(call: &mut Call<'_>, persona: u32) -> Result<i32> {
 pub(crate) fn prctl(call: &mut Call<'_>, option: i32, argument: Pointer) -> Result<i32> {
     match option {
         libc::PR_SET_NAME => {
+            // A longer name is truncated.
             let name = call
                 .memory
                 .string(argument, NAME_MAX)
                 .or_else(|_| call.memory.bytes(argument, NAME_MAX))?;
             call.thread_mut().name = name;
         }
-        libc::PR_GET_NAME => call.memory.write(
-            argument,
-            &Structure::zeroed(NAME_MAX + 1).set_bytes(0, &call.thread().name).0,
-        )?,
+        libc::PR_GET_NAME => {
+            let mut name = Structure::zeroed(NAME_MAX + 1);
+            name.set_bytes(0, &call.thread().name);
+            call.memory.write(argument, &name.0)?;
+        }
         libc::PR_SET_PDEATHSIG => {
             ensure(argument.0 <= SIGNAL_MAX as u64, EINVAL)?;
             call.process_mut().parent_death_signal = argument.0 as i32;
@@ -185,8 +204,8 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: i32, argument: Pointer) -> Resu
         libc::PR_GET_DUMPABLE | libc::PR_GET_NO_NEW_PRIVS | libc::PR_GET_THP_DISABLE => {
             return Ok(1);
         }
-        libc::PR_GET_TIMERSLACK => return Ok(50_000),
-        libc::PR_CAPBSET_READ => ensure(argument.0 <= 40, EINVAL)?,
+        libc::PR_GET_TIMERSLACK => return Ok(TIMER_SLACK_NANOS),
+        libc::PR_CAPBSET_READ => ensure(argument.0 <= CAP_LAST_CAP, EINVAL)?,
         // These have no effect that a program without privileges could see.
         libc::PR_GET_KEEPCAPS
         | libc::PR_SET_KEEPCAPS
@@ -195,7 +214,7 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: i32, argument: Pointer) -> Resu
         | libc::PR_SET_PTRACER
         | libc::PR_SET_THP_DISABLE
         | libc::PR_SET_TIMERSLACK => {}
-        // Runtimes name their mappings if the kernel can.
+        // Runtimes try to name their mappings, and carry on if that fails.
         libc::PR_SET_VMA => return Err(EINVAL),
         _ => return Err(call.refuse(format!("option {option} of `prctl`"), EINVAL)),
     }

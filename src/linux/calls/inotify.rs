@@ -25,12 +25,14 @@ pub(crate) fn inotify_add_watch(
     ensure(mask != 0, EINVAL)?;
     let description = files::opened(call, fd)?;
     let inotify = description.downcast::<Inotify>().ok_or(EINVAL)?;
+
     let flags = if mask & libc::IN_DONT_FOLLOW == 0 { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
     let inode = files::find(call, Fd::WORKING_DIRECTORY, &path.read(call.memory)?, flags)?;
     if mask & libc::IN_ONLYDIR != 0 {
         inode.directory()?;
     }
-    inode.permit(libc::R_OK)?;
+    inode.check_access(libc::R_OK)?;
+
     inotify.watch(&inode, mask)
 }
 

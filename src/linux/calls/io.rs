@@ -15,9 +15,9 @@ pub(super) enum Direction {
     Write,
 }
 
-/// Where the bytes of a transfer are.
+/// The memory of the program that a transfer reads or fills.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place {
+pub(super) enum UserBuffers {
     /// An address and a length.
     Single(Pointer, usize),
     /// An array of `iovec`, and the number of its elements.
@@ -30,11 +30,11 @@ pub(crate) fn read(
     buffer: DataPointer<OUT>,
     count: usize,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Single(buffer.0, count), None, 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Single(buffer.0, count), None, 0)
 }
 
 pub(crate) fn write(call: &mut Call<'_>, fd: Fd, data: DataPointer, count: usize) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Single(data.0, count), None, 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), None, 0)
 }
 
 pub(crate) fn pread64(
@@ -44,7 +44,7 @@ pub(crate) fn pread64(
     count: usize,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Single(buffer.0, count), Some(offset), 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Single(buffer.0, count), Some(offset), 0)
 }
 
 pub(crate) fn pwrite64(
@@ -54,7 +54,7 @@ pub(crate) fn pwrite64(
     count: usize,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Single(data.0, count), Some(offset), 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), Some(offset), 0)
 }
 
 pub(crate) fn readv(
@@ -63,7 +63,7 @@ pub(crate) fn readv(
     vectors: VectorsPointer<OUT>,
     count: u32,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), None, 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), None, 0)
 }
 
 pub(crate) fn writev(
@@ -72,7 +72,7 @@ pub(crate) fn writev(
     vectors: VectorsPointer,
     count: u32,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), None, 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), None, 0)
 }
 
 pub(crate) fn preadv(
@@ -82,7 +82,7 @@ pub(crate) fn preadv(
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), Some(offset), 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), Some(offset), 0)
 }
 
 pub(crate) fn pwritev(
@@ -92,7 +92,7 @@ pub(crate) fn pwritev(
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), Some(offset), 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), Some(offset), 0)
 }
 
 pub(crate) fn preadv2(
@@ -105,7 +105,7 @@ pub(crate) fn preadv2(
     flags: i32,
 ) -> Result<usize> {
     let offset = (offset != -1).then_some(offset);
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), offset, flags)
+    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), offset, flags)
 }
 
 pub(crate) fn pwritev2(
@@ -118,15 +118,15 @@ pub(crate) fn pwritev2(
     flags: i32,
 ) -> Result<usize> {
     let offset = (offset != -1).then_some(offset);
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), offset, flags)
+    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), offset, flags)
 }
 
-/// `flags` are those of `preadv2`.
+/// Reads or writes a descriptor. `flags` are those of `preadv2`.
 pub(super) fn transfer(
     call: &mut Call<'_>,
     direction: Direction,
     fd: Fd,
-    place: Place,
+    user_buffers: UserBuffers,
     offset: Option<i64>,
     flags: i32,
 ) -> Result<usize> {
@@ -136,18 +136,21 @@ pub(super) fn transfer(
     ensure(offset.is_none() || description.file.is_seekable(), ESPIPE)?;
     let is_read = direction == Direction::Read;
     ensure(if is_read { description.may_read() } else { description.may_write() }, EBADF)?;
-    let buffers = match place {
-        Place::Single(at, length) => Buffers::single(call.memory, at, length),
-        Place::Vectored(array, count) => Buffers::vectored(call.memory, array, count as usize)?,
+
+    let buffers = match user_buffers {
+        UserBuffers::Single(at, length) => Buffers::single(call.memory, at, length),
+        UserBuffers::Vectored(array, count) => {
+            Buffers::vectored(call.memory, array, count as usize)?
+        }
     };
-    ensure(
-        offset.is_none_or(|offset| i64::try_from(offset + buffers.len() as u64).is_ok()),
-        EINVAL,
-    )?;
+    if let Some(offset) = offset {
+        ensure(i64::try_from(offset + buffers.len() as u64).is_ok(), EINVAL)?;
+    }
     let flags = description.flags.get() | status_flags(flags)?;
-    if matches!(place, Place::Vectored(..)) && buffers.len() == 0 {
+    if matches!(user_buffers, UserBuffers::Vectored(..)) && buffers.len() == 0 {
         return Ok(0);
     }
+
     let transfer = Transfer { buffers: &buffers, offset, flags };
     let count = if is_read {
         description.file.read(call, &transfer)
@@ -167,9 +170,17 @@ fn status_flags(flags: i32) -> Result<i32> {
         (libc::RWF_NOWAIT, libc::O_NONBLOCK),
         (libc::RWF_APPEND, libc::O_APPEND),
     ];
-    ensure(EQUIVALENTS.iter().fold(flags, |rest, (flag, _)| rest & !flag) == 0, EOPNOTSUPP)?;
-    let set = EQUIVALENTS.iter().filter(|(flag, _)| flags & flag != 0);
-    Ok(set.fold(0, |all, (_, equivalent)| all | equivalent))
+
+    let mut unknown = flags;
+    let mut status = 0;
+    for (flag, equivalent) in EQUIVALENTS {
+        if flags & flag != 0 {
+            unknown &= !flag;
+            status |= equivalent;
+        }
+    }
+    ensure(unknown == 0, EOPNOTSUPP)?;
+    Ok(status)
 }
 
 pub(crate) fn lseek(call: &mut Call<'_>, fd: Fd, offset: i64, whence: i32) -> Result<u64> {

@@ -1,4 +1,4 @@
-//! The mappings of files: mmap(2) and msync(2). Anonymous memory is the real kernel's business.
+//! The mappings of files: mmap(2) and msync(2). The real kernel handles anonymous memory.
 
 use std::ops::Range;
 
@@ -27,8 +27,9 @@ pub(crate) fn mmap(
     let is_shared = flags & libc::MAP_SHARED != 0;
     ensure(description.may_read(), EACCES)?;
     ensure(description.may_write() || !is_shared || protection & libc::PROT_WRITE == 0, EACCES)?;
-    let (inode, mapping) =
-        (files::inode_of(&description), Mapping { address, length, protection, flags, offset });
+
+    let inode = files::inode_of(&description);
+    let mapping = Mapping { address, length, protection, flags, offset };
     match inode.body {
         Body::Content(_) => {
             files::map_file(call, &inode, mapping, is_shared && description.may_write())
@@ -45,15 +46,17 @@ pub(crate) fn msync(
     length: usize,
     flags: i32,
 ) -> Result<usize> {
-    // The value of each sync is the number of mappings that are done.
+    // Each attempt syncs one mapping. The result of that sync is the number of synced mappings.
     let done = files::resume_sync(call).transpose()?.unwrap_or(0);
     ensure(flags & !(libc::MS_SYNC | libc::MS_ASYNC | libc::MS_INVALIDATE) == 0, EINVAL)?;
     ensure(flags & libc::MS_SYNC == 0 || flags & libc::MS_ASYNC == 0, EINVAL)?;
     ensure(address.0.is_multiple_of(PAGE), EINVAL)?;
+
     let end =
         address.0.checked_add(length as u64).and_then(|end| end.checked_next_multiple_of(PAGE));
     let range = address.0..end.ok_or(ENOMEM)?;
     let shared = shared_inodes(&MappedRegion::all(call.memory)?, range).ok_or(ENOMEM)?;
+
     let mapped = |(number, bytes)| Some((files::mapped_file(call, number)?, bytes));
     match shared.into_iter().filter_map(mapped).nth(done) {
         Some((inode, bytes)) if flags & libc::MS_SYNC != 0 => {
@@ -69,7 +72,8 @@ fn shared_inodes(
     regions: &[MappedRegion],
     mut range: Range<u64>,
 ) -> Option<Vec<(u64, Range<u64>)>> {
-    let (mut regions, mut shared) = (regions.iter(), Vec::new());
+    let mut regions = regions.iter();
+    let mut shared = Vec::new();
     while !range.is_empty() {
         let region = regions.find(|region| region.addresses.contains(&range.start))?;
         let Range { start, end } = region.addresses;
@@ -91,6 +95,7 @@ mod tests {
         let maps = "1000-2000 rw-s 00000000 00:01 7 /a\n2000-3000 r--s 00001000 00:01 7 /a\n\
                     3000-4000 rw-p 00000000 00:01 8 /b\n5000-6000 rw-s 00000000 00:01 9 /c\n";
         let maps = &maps.lines().filter_map(MappedRegion::parse).collect::<Vec<_>>();
+
         assert_eq!(
             shared_inodes(maps, 0x1000..0x3001),
             Some(vec![(7, 0..0x1000), (7, 0x1000..0x2000)])

@@ -41,7 +41,9 @@ pub(crate) fn openat(
     ensure(!has(libc::O_CREAT | libc::O_DIRECTORY), EINVAL)?;
     ensure(!has(libc::O_TMPFILE) || flags & libc::O_ACCMODE != libc::O_RDONLY, EINVAL)?;
     let path = path.read(call.memory)?;
+    // Fail with `EMFILE` before a file is created.
     call.process().descriptors.lowest_free(0, call.process().limits.descriptors())?;
+
     let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
     let follow = match (has(libc::O_CREAT), is_exclusive || has(libc::O_NOFOLLOW)) {
         (false, false) => Follow::Always,
@@ -49,24 +51,28 @@ pub(crate) fn openat(
         (true, false) => Follow::WithoutSlash,
         (true, true) => Follow::Never,
     };
-    let place = files::place(call, directory, &path, follow)?;
-    ensure(!(has(libc::O_CREAT) && place.has_slash), EISDIR)?;
+    let resolved = files::resolve_path(call, directory, &path, follow)?;
+    ensure(!(has(libc::O_CREAT) && resolved.has_slash), EISDIR)?;
+
     let permissions = mode & 0o7777 & !call.process().directories.umask;
-    let description = if has(libc::O_CREAT) && place.inode.is_none() {
-        let inode = names::create(call, &place, libc::S_IFREG | permissions, &[])?;
+    let description = if has(libc::O_CREAT) && resolved.inode.is_none() {
+        let inode = names::create(call, &resolved, libc::S_IFREG | permissions, &[])?;
         Description::new(OpenFile::new(call, inode), flags)
     } else if has(libc::O_TMPFILE) {
-        let directory = place.existing()?;
+        let directory = resolved.existing()?;
         directory.directory()?;
-        directory.permit(libc::W_OK | libc::X_OK)?;
+        directory.check_access(libc::W_OK | libc::X_OK)?;
         let inode = names::create_unnamed(call, directory.volume, permissions)?;
         inode.may_get_first_name.set(!has(libc::O_EXCL));
         Description::new(OpenFile::new(call, inode), flags)
     } else {
         ensure(!is_exclusive, EEXIST)?;
-        open_existing(call, place.existing()?, flags)?
+        open_existing(call, resolved.existing()?, flags)?
     };
-    if let Some(file) = description.downcast::<OpenFile>().filter(|_| !has(libc::O_PATH)) {
+
+    if !has(libc::O_PATH)
+        && let Some(file) = description.downcast::<OpenFile>()
+    {
         file.notify_opened(flags);
     }
     call.install_description(description, has(libc::O_CLOEXEC))
@@ -79,13 +85,16 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
     if flags & libc::O_PATH != 0 {
         return Ok(Description::new(OpenFile::new(call, inode), flags));
     }
-    let (access, truncates) = (flags & libc::O_ACCMODE, flags & libc::O_TRUNC != 0);
+
+    let access = flags & libc::O_ACCMODE;
+    let truncates = flags & libc::O_TRUNC != 0;
     let writes = access != libc::O_RDONLY || truncates;
     ensure(inode.kind() != libc::S_IFLNK, ELOOP)?;
     ensure(!inode.is_directory() || (!writes && flags & libc::O_CREAT == 0), EISDIR)?;
-    inode.permit(
-        if access == libc::O_WRONLY { 0 } else { libc::R_OK } | if writes { libc::W_OK } else { 0 },
-    )?;
+    let read_permission = if access == libc::O_WRONLY { 0 } else { libc::R_OK };
+    let write_permission = if writes { libc::W_OK } else { 0 };
+    inode.check_access(read_permission | write_permission)?;
+
     match (&inode.body, inode.kind()) {
         (Body::Generated(Generated::Object(object)), _) => {
             object.downcast::<PipeEnd>().ok_or(ENXIO)?.reopen(call, flags)
@@ -122,10 +131,12 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: PathPointer, flags: u32) -
     ensure(flags & !(libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING) == 0, EINVAL)?;
     let name = call.memory.string(name.0, MEMFD_NAME_MAX);
     let name = name.map_err(|error| if error == ENAMETOOLONG { EINVAL } else { error })?;
+
     let inode = names::create_unnamed(call, Volume::Memory, 0o777)?;
     if flags & libc::MFD_ALLOW_SEALING != 0 {
         inode.content()?.borrow_mut().seals = 0;
     }
+
     let mut file = OpenFile::new(call, inode);
     file.first_path = [b"/memfd:", &name[..]].concat();
     let close_on_exec = if flags & libc::MFD_CLOEXEC == 0 { 0 } else { libc::O_CLOEXEC };

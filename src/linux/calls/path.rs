@@ -9,29 +9,30 @@ use crate::call::Call;
 use crate::errno::{
     EBUSY, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, ERANGE, Result, ensure,
 };
-use crate::files::{self, Follow, Inode, OpenFile, Place, names};
+use crate::files::{self, Follow, Inode, OpenFile, ResolvedPath, names};
 use crate::memory::{PATH_MAX, Pointer, Structure};
 
-const HERE: Fd = Fd::WORKING_DIRECTORY;
+const AT_FDCWD: Fd = Fd::WORKING_DIRECTORY;
 
 /// The most bytes of entries that one call returns.
 const ENTRIES_BYTES_MAX: usize = 1 << 20;
 
-fn place(call: &Call<'_>, directory: Fd, path: PathPointer) -> Result<Place> {
-    files::place(call, directory, &path.read(call.memory)?, Follow::Never)
+/// Resolves a path, but does not follow a symbolic link at its end.
+fn resolve(call: &Call<'_>, directory: Fd, path: PathPointer) -> Result<ResolvedPath> {
+    files::resolve_path(call, directory, &path.read(call.memory)?, Follow::Never)
 }
 
 pub(crate) fn mkdir(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
-    mkdirat(call, HERE, path, mode)
+    mkdirat(call, AT_FDCWD, path, mode)
 }
 
 pub(crate) fn mkdirat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
     let mode = libc::S_IFDIR | mode & 0o1777 & !call.process().directories.umask;
-    names::create(call, &place(call, directory, path)?, mode, &[]).map(drop)
+    names::create(call, &resolve(call, directory, path)?, mode, &[]).map(drop)
 }
 
 pub(crate) fn mknod(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
-    mknodat(call, HERE, path, mode)
+    mknodat(call, AT_FDCWD, path, mode)
 }
 
 pub(crate) fn mknodat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
@@ -41,12 +42,13 @@ pub(crate) fn mknodat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mod
         libc::S_IFCHR | libc::S_IFBLK | libc::S_IFDIR => return Err(EPERM),
         _ => return Err(EINVAL),
     };
+
     let mode = kind | mode & 0o7777 & !call.process().directories.umask;
-    names::create(call, &place(call, directory, path)?, mode, &[]).map(drop)
+    names::create(call, &resolve(call, directory, path)?, mode, &[]).map(drop)
 }
 
 pub(crate) fn symlink(call: &mut Call<'_>, target: PathPointer, path: PathPointer) -> Result {
-    symlinkat(call, target, HERE, path)
+    symlinkat(call, target, AT_FDCWD, path)
 }
 
 pub(crate) fn symlinkat(
@@ -57,11 +59,11 @@ pub(crate) fn symlinkat(
 ) -> Result {
     let target = target.read(call.memory)?;
     ensure(!target.is_empty(), ENOENT)?;
-    names::create(call, &place(call, directory, path)?, libc::S_IFLNK | 0o777, &target).map(drop)
+    names::create(call, &resolve(call, directory, path)?, libc::S_IFLNK | 0o777, &target).map(drop)
 }
 
 pub(crate) fn link(call: &mut Call<'_>, old: PathPointer, new: PathPointer) -> Result {
-    linkat(call, HERE, old, HERE, new, 0)
+    linkat(call, AT_FDCWD, old, AT_FDCWD, new, 0)
 }
 
 pub(crate) fn linkat(
@@ -78,16 +80,17 @@ pub(crate) fn linkat(
     } else {
         flags
     };
+
     let inode = files::find(call, old_directory, &old.read(call.memory)?, flags)?;
-    names::link(call, &inode, &place(call, new_directory, new)?)
+    names::link(call, &inode, &resolve(call, new_directory, new)?)
 }
 
 pub(crate) fn unlink(call: &mut Call<'_>, path: PathPointer) -> Result {
-    unlinkat(call, HERE, path, 0)
+    unlinkat(call, AT_FDCWD, path, 0)
 }
 
 pub(crate) fn rmdir(call: &mut Call<'_>, path: PathPointer) -> Result {
-    unlinkat(call, HERE, path, libc::AT_REMOVEDIR)
+    unlinkat(call, AT_FDCWD, path, libc::AT_REMOVEDIR)
 }
 
 pub(crate) fn unlinkat(
@@ -97,9 +100,11 @@ pub(crate) fn unlinkat(
     flags: i32,
 ) -> Result {
     ensure(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
-    let (place, is_directory) = (place(call, directory, path)?, flags != 0);
-    match &place.name[..] {
-        _ if place.is_entry() => names::remove(call, &place, is_directory),
+    let resolved = resolve(call, directory, path)?;
+    let is_directory = flags & libc::AT_REMOVEDIR != 0;
+
+    match &resolved.name[..] {
+        _ if resolved.is_entry() => names::remove(call, &resolved, is_directory),
         _ if !is_directory => Err(EISDIR),
         b"." => Err(EINVAL),
         b".." => Err(ENOTEMPTY),
@@ -108,7 +113,7 @@ pub(crate) fn unlinkat(
 }
 
 pub(crate) fn rename(call: &mut Call<'_>, old: PathPointer, new: PathPointer) -> Result {
-    renameat2(call, HERE, old, HERE, new, 0)
+    renameat2(call, AT_FDCWD, old, AT_FDCWD, new, 0)
 }
 
 pub(crate) fn renameat(
@@ -130,7 +135,9 @@ pub(crate) fn renameat2(
     flags: u32,
 ) -> Result {
     ensure(matches!(flags, 0 | libc::RENAME_NOREPLACE | libc::RENAME_EXCHANGE), EINVAL)?;
-    names::rename(call, &place(call, old_directory, old)?, &place(call, new_directory, new)?, flags)
+    let from = resolve(call, old_directory, old)?;
+    let to = resolve(call, new_directory, new)?;
+    names::rename(call, &from, &to, flags)
 }
 
 pub(crate) fn readlink(
@@ -139,7 +146,7 @@ pub(crate) fn readlink(
     buffer: Pointer,
     size: i32,
 ) -> Result<usize> {
-    readlinkat(call, HERE, path, buffer, size)
+    readlinkat(call, AT_FDCWD, path, buffer, size)
 }
 
 pub(crate) fn readlinkat(
@@ -154,6 +161,7 @@ pub(crate) fn readlinkat(
     let inode =
         files::find(call, directory, &path, libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH)?;
     ensure(inode.kind() == libc::S_IFLNK, if path.is_empty() { ENOENT } else { EINVAL })?;
+
     let target = &inode.attributes.borrow().target;
     let count = target.len().min(size as usize);
     call.memory.write(buffer, &target[..count])?;
@@ -161,37 +169,62 @@ pub(crate) fn readlinkat(
 }
 
 pub(crate) fn getdents64(call: &mut Call<'_>, fd: Fd, buffer: Pointer, size: u32) -> Result<usize> {
-    read_entries(call, fd, buffer, size, false)
+    read_entries(call, fd, buffer, size, DirentLayout::Dirent64)
 }
 
 pub(crate) fn getdents(call: &mut Call<'_>, fd: Fd, buffer: Pointer, size: u32) -> Result<usize> {
-    read_entries(call, fd, buffer, size, true)
+    read_entries(call, fd, buffer, size, DirentLayout::Legacy)
 }
 
-/// The legacy layout has the type in the last byte of an entry, and not before the name.
+#[derive(Clone, Copy)]
+enum DirentLayout {
+    /// `struct linux_dirent64`: the type of the file comes before the name.
+    Dirent64,
+    /// `struct linux_dirent`: the type of the file is the last byte of the entry.
+    Legacy,
+}
+
 fn read_entries(
     call: &mut Call<'_>,
     fd: Fd,
     buffer: Pointer,
     size: u32,
-    is_legacy: bool,
+    layout: DirentLayout,
 ) -> Result<usize> {
+    // Both layouts begin with these fields.
+    const D_INO: usize = 0;
+    const D_OFF: usize = 8;
+    const D_RECLEN: usize = 16;
+    const HEADER_SIZE: usize = 18;
+
     let description = files::opened(call, fd)?;
     let file = description.downcast::<OpenFile>().ok_or(ENOTDIR)?;
-    let (mut bytes, mut position) = (Vec::new(), file.position.get());
+
+    let mut bytes = Vec::new();
+    let mut position = file.position.get();
     for entry in file.entries(call)?.iter().skip(position as usize) {
-        let length = (20 + entry.name.len()).next_multiple_of(8);
+        // The final zero of the name and the type take one byte each.
+        let length = (HEADER_SIZE + entry.name.len() + 2).next_multiple_of(8);
         if bytes.len() + length > ENTRIES_BYTES_MAX.min(size as usize) {
             ensure(!bytes.is_empty(), EINVAL)?;
             break;
         }
         position += 1;
-        let (kind_at, name_at) = if is_legacy { (length - 1, 18) } else { (18, 19) };
+
         let mut record = Structure::zeroed(length);
-        record.set(0, entry.number).set(8, position).set(16, length as u16);
-        record.set(kind_at, (entry.kind >> 12) as u8).set_bytes(name_at, &entry.name);
+        record.set(D_INO, entry.number).set(D_OFF, position).set(D_RECLEN, length as u16);
+        let d_type = (entry.kind >> 12) as u8;
+        match layout {
+            DirentLayout::Dirent64 => {
+                record.set(HEADER_SIZE, d_type).set_bytes(HEADER_SIZE + 1, &entry.name)
+            }
+            DirentLayout::Legacy => {
+                record.set(length - 1, d_type).set_bytes(HEADER_SIZE, &entry.name)
+            }
+        };
         bytes.extend(record.0);
     }
+
     call.memory.write(buffer, &bytes)?;
     file.position.set(position);
     Ok(bytes.len())
@@ -202,22 +235,23 @@ pub(crate) fn getcwd(call: &mut Call<'_>, buffer: Pointer, size: usize) -> Resul
     path.push(0);
     ensure(path.len() <= PATH_MAX, ENAMETOOLONG)?;
     ensure(path.len() <= size, ERANGE)?;
+
     call.memory.write(buffer, &path)?;
     Ok(path.len())
 }
 
 pub(crate) fn chdir(call: &mut Call<'_>, path: PathPointer) -> Result {
-    enter(call, files::find(call, HERE, &path.read(call.memory)?, 0)?)
+    set_working_directory(call, files::find(call, AT_FDCWD, &path.read(call.memory)?, 0)?)
 }
 
 pub(crate) fn fchdir(call: &mut Call<'_>, fd: Fd) -> Result {
     let inode = files::inode_of(&call.description(fd)?);
-    enter(call, inode)
+    set_working_directory(call, inode)
 }
 
-fn enter(call: &mut Call<'_>, directory: Rc<Inode>) -> Result {
+fn set_working_directory(call: &mut Call<'_>, directory: Rc<Inode>) -> Result {
     directory.directory()?;
-    directory.permit(libc::X_OK)?;
+    directory.check_access(libc::X_OK)?;
     call.process_mut().directories.working = directory;
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! `poll` and `select`, which wait for events of several descriptors.
 
+use std::mem::offset_of;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,39 +23,47 @@ const SELECTED: [Events; 3] = [
     libc::POLLPRI,
 ];
 
+const TV_SEC: usize = offset_of!(libc::timeval, tv_sec);
+const TV_USEC: usize = offset_of!(libc::timeval, tv_usec);
+
 /// A timeout in milliseconds. A negative one never ends.
 pub(crate) fn milliseconds(timeout: i32) -> Option<Duration> {
     u64::try_from(timeout).ok().map(Duration::from_millis)
 }
 
-/// The descriptions that a call has found not to be ready.
+/// The descriptions that a call has checked. If none is ready, the call waits for them.
 #[derive(Debug, Default)]
 struct Watched(Vec<Rc<Description>>);
 
 impl Watched {
-    /// The events of a descriptor; `None` if it is not open.
+    /// Adds a descriptor, and returns its events. `None` if it is not open, or only with `O_PATH`.
     fn events(&mut self, call: &Call<'_>, fd: Fd) -> Option<Events> {
-        let description =
-            call.process().descriptors.get(fd).ok().filter(|it| !it.is_path_only())?;
+        let description = call.process().descriptors.get(fd).ok()?;
+        if description.is_path_only() {
+            return None;
+        }
+
         self.0.push(Rc::clone(description));
         Some(description.file.events(call))
     }
 
-    /// Returns if the call is over, and blocks otherwise.
+    /// Blocks, unless a descriptor is ready or the deadline has passed.
     fn wait(self, call: &mut Call<'_>, ready: usize, deadline: Option<LocalTime>) -> Result {
-        if ready > 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
-            // The call's own mask may have let a signal in.
-            let has_mask = call.thread().saved_mask.is_some();
-            return ensure(ready > 0 || !has_mask || !call.kernel.is_interrupted(call.tid), EINTR);
+        if ready > 0 {
+            return Ok(());
         }
-        let queues: Vec<_> = self.0.iter().filter_map(|it| it.file.queues()).collect();
+        if deadline.is_some_and(|deadline| deadline <= call.now()) {
+            // The call's own mask may have unblocked a pending signal.
+            let has_mask = call.thread().saved_mask.is_some();
+            return ensure(!has_mask || !call.kernel.is_interrupted(call.tid), EINTR);
+        }
+
+        let queues: Vec<_> =
+            self.0.iter().filter_map(|description| description.file.queues()).collect();
         // As in Linux, the files stay open if another thread closes their descriptors.
         call.progress.state = Some(Box::new(self));
-        Err(call.block(
-            queues.iter().flat_map(|it| [&it.readable, &it.writable]),
-            deadline,
-            OnSignal::Fail,
-        ))
+        let queues = queues.iter().flat_map(|file| [&file.readable, &file.writable]);
+        Err(call.block(queues, deadline, OnSignal::Fail))
     }
 }
 
@@ -89,25 +98,35 @@ fn poll_until(
     deadline: Option<LocalTime>,
 ) -> Result<usize> {
     const SIZE: usize = size_of::<libc::pollfd>();
+    const EVENTS: usize = offset_of!(libc::pollfd, events);
+    const REVENTS: usize = offset_of!(libc::pollfd, revents);
+
     ensure(count <= call.process().limits.descriptors(), EINVAL)?;
     let mut entries = call.memory.structure(array, count * SIZE)?;
-    let (mut watched, mut ready, mut has_changed) = (Watched::default(), 0, false);
+
+    let mut watched = Watched::default();
+    let mut ready = 0;
+    let mut has_changed = false;
     for at in (0..count * SIZE).step_by(SIZE) {
-        let (fd, wanted): (i32, Events) = (entries.get(at), entries.get(at + 4));
+        let fd: i32 = entries.get(at);
+        let wanted: Events = entries.get(at + EVENTS);
         let events = match fd {
             ..0 => 0,
             _ => watched
                 .events(call, Fd(fd))
                 .map_or(libc::POLLNVAL, |events| events & (wanted | ALWAYS)),
         };
-        has_changed |= entries.get::<Events>(at + 6) != events;
-        entries.set(at + 6, events);
+
+        has_changed |= entries.get::<Events>(at + REVENTS) != events;
+        entries.set(at + REVENTS, events);
         ready += usize::from(events != 0);
     }
+
     if has_changed {
         call.memory.write(array, &entries.0)?;
     }
-    watched.wait(call, ready, deadline).map(|()| ready)
+    watched.wait(call, ready, deadline)?;
+    Ok(ready)
 }
 
 pub(crate) fn select(
@@ -121,11 +140,14 @@ pub(crate) fn select(
     let mut deadline = None;
     if !timeout.is_null() {
         // Unlike other calls, this one accepts more than a second's worth of microseconds.
-        let mut time = call.memory.structure(timeout, 16)?;
-        let (seconds, micros): (i64, i64) = (time.get(0), time.get(8));
-        time.set(0, seconds.saturating_add(micros / 1_000_000)).set(8, micros % 1_000_000);
+        let mut time = call.memory.structure(timeout, size_of::<libc::timeval>())?;
+        let seconds: i64 = time.get(TV_SEC);
+        let micros: i64 = time.get(TV_USEC);
+        time.set(TV_SEC, seconds.saturating_add(micros / 1_000_000));
+        time.set(TV_USEC, micros % 1_000_000);
         deadline = Some(call.deadline(time.timeval(0)?));
     }
+
     let result = select_until(call, count, [readable, writable, exceptional], deadline);
     store_remaining(call, result, timeout, deadline, Structure::set_timeval)
 }
@@ -145,6 +167,7 @@ pub(crate) fn pselect6(
         let mask = call.memory.structure(mask, 16)?;
         call.mask_signals_during_call(Pointer(mask.get(0)), mask.get(8))?;
     }
+
     let result = select_until(call, count, [readable, writable, exceptional], deadline);
     store_remaining(call, result, timeout, deadline, Structure::set_timespec)
 }
@@ -159,7 +182,10 @@ fn select_until(
     let last = call.process().descriptors.iter().last().map_or(0, |(fd, _)| fd.0 as usize);
     let table_size = (last + 1).next_power_of_two().max(libc::FD_SETSIZE);
     let count = usize::try_from(count).or(Err(EINVAL))?.min(table_size);
-    let (mut watched, mut ready, mut results) = (Watched::default(), 0, Vec::new());
+
+    let mut watched = Watched::default();
+    let mut ready = 0;
+    let mut results = Vec::new();
     for (at, wanted) in sets.into_iter().zip(SELECTED).filter(|(at, _)| !at.is_null()) {
         let set = call.memory.bytes(at, count.div_ceil(64) * 8)?;
         let mut result = vec![0_u8; set.len()];
@@ -171,12 +197,16 @@ fn select_until(
         }
         results.push((at, result));
     }
+
     watched.wait(call, ready, deadline)?;
-    results.iter().try_for_each(|(at, result)| call.memory.write(*at, result)).map(|()| ready)
+    for (at, result) in &results {
+        call.memory.write(*at, result)?;
+    }
+    Ok(ready)
 }
 
-/// Replaces the program's timeout with the rest of it, if the call is over. As in Linux, the
-/// timeout may be read-only.
+/// Replaces the program's timeout with the remaining time, if the call is over. As in Linux, it is
+/// no error if the timeout is in read-only memory.
 fn store_remaining(
     call: &Call<'_>,
     result: Result<usize>,
@@ -184,9 +214,13 @@ fn store_remaining(
     deadline: Option<LocalTime>,
     encode: fn(&mut Structure, usize, Duration) -> &mut Structure,
 ) -> Result<usize> {
-    if let Some(deadline) = deadline.filter(|_| result != Err(BLOCKED)) {
+    if result != Err(BLOCKED)
+        && let Some(deadline) = deadline
+    {
         let remaining = deadline.max(call.now()).since(call.now());
-        _ = call.memory.write(timeout, &encode(&mut Structure::zeroed(16), 0, remaining).0);
+        let mut time = Structure::zeroed(size_of::<libc::timespec>());
+        encode(&mut time, 0, remaining);
+        _ = call.memory.write(timeout, &time.0);
     }
     result
 }

@@ -45,11 +45,15 @@ pub(crate) fn clone(
     fourth: Pointer,
     fifth: Pointer,
 ) -> Result<Pid> {
+    // The parent of a `vfork` has been woken.
     if let Some(&child) = call.progress.state.as_ref().and_then(|state| state.downcast_ref()) {
         return wait_for_exec(call, child);
     }
+
+    // The order of the last two arguments depends on the architecture.
     let (child_tid, tls) =
         if cfg!(target_arch = "x86_64") { (fourth, fifth) } else { (fifth, fourth) };
+
     let has = |flag: i32| flags & flag != 0;
     if has(!(SHARED_BY_THREADS | OTHER_FLAGS)) {
         return Err(call.refuse("`clone` with namespaces or tracing", EPERM));
@@ -60,17 +64,20 @@ pub(crate) fn clone(
     let is_thread = has(libc::CLONE_THREAD);
     ensure(!is_thread || has(libc::CLONE_VM) && !has(libc::CLONE_PIDFD), EINVAL)?;
     ensure(flags & libc::CSIGNAL <= SIGNAL_MAX, EINVAL)?;
+
     let zombies = call.kernel.processes.values().filter(|process| process.end.is_some()).count();
-    if call.kernel.threads.len() + zombies >= TASKS_MAX {
+    let tasks = call.kernel.threads.len() + zombies;
+    if tasks >= TASKS_MAX {
         return Err(call.refuse(format!("more than {TASKS_MAX} threads and processes"), EAGAIN));
     }
-    let tasks = (call.kernel.threads.len() + zombies) as u64;
-    ensure(tasks < call.process().limits.soft(libc::RLIMIT_NPROC), EAGAIN)?;
+    ensure((tasks as u64) < call.process().limits.soft(libc::RLIMIT_NPROC), EAGAIN)?;
 
     let (tracer, parent) = call.transport();
     let tracee = tracer.clone(parent, flags, stack, tls.0)?;
     call.kernel.last_pid += 1;
-    let (id, memory) = (call.kernel.last_pid, tracee.memory());
+    let id = call.kernel.last_pid;
+    let memory = tracee.memory();
+
     if !is_thread {
         let mut child = call.process().fork(id, memory, call.now());
         child.exit_signal = flags & libc::CSIGNAL;
@@ -79,8 +86,10 @@ pub(crate) fn clone(
         }
         call.kernel.processes.insert(id, child);
     }
+
     let mut thread = Thread::new(id, if is_thread { call.pid } else { id }, tracee);
-    (thread.mask, thread.name) = (call.thread().mask, call.thread().name.clone());
+    thread.mask = call.thread().mask;
+    thread.name.clone_from(&call.thread().name);
     if has(libc::CLONE_CHILD_CLEARTID) {
         thread.exit_futex = child_tid;
     }
@@ -96,19 +105,17 @@ pub(crate) fn clone(
         let fd = super::wait::pidfd_open(call, id, 0).map_or(-1, |fd| fd.0);
         let _ = call.memory.set(parent_tid, fd);
     }
+
     if has(libc::CLONE_VFORK) && !is_thread { wait_for_exec(call, id) } else { Ok(id) }
 }
 
 /// Blocks the parent of a `vfork` while the child uses its memory.
 fn wait_for_exec(call: &mut Call<'_>, child: Pid) -> Result<Pid> {
-    if call
-        .kernel
-        .processes
-        .get(&child)
-        .is_none_or(|child| child.has_executed || child.end.is_some())
-    {
+    let process = call.kernel.processes.get(&child);
+    if process.is_none_or(|process| process.has_executed || process.end.is_some()) {
         return Ok(child);
     }
+
     call.progress.state = Some(Box::new(child));
     let changes = call.kernel.process_changes.clone();
     Err(call.block([&changes], None, OnSignal::Wait))
@@ -151,17 +158,23 @@ pub(crate) fn getpgid(call: &mut Call<'_>, pid: Pid) -> Result<Pid> {
 
 pub(crate) fn setpgid(call: &mut Call<'_>, pid: Pid, group: Pid) -> Result {
     ensure(group >= 0, EINVAL)?;
-    let (process, session) = (find(call, pid)?, call.process().session);
-    let (pid, group) = (process.id, if group == 0 { process.id } else { group });
+    let process = find(call, pid)?;
+    let session = call.process().session;
+    let pid = process.id;
+    let group = if group == 0 { pid } else { group };
+
     if pid != call.pid {
         ensure(process.parent == call.pid, ESRCH)?;
         ensure(process.session == session, EPERM)?;
         ensure(!process.has_executed, EACCES)?;
     }
+
+    // A session leader cannot change its group, and a group cannot span sessions.
     ensure(process.session != pid, EPERM)?;
     let members =
         call.kernel.processes_where(|other| other.group == group && other.session == session);
     ensure(group == pid || !members.is_empty(), EPERM)?;
+
     call.kernel.process_mut(pid).group = group;
     Ok(())
 }
@@ -173,12 +186,14 @@ pub(crate) fn getsid(call: &mut Call<'_>, pid: Pid) -> Result<Pid> {
 pub(crate) fn setsid(call: &mut Call<'_>) -> Result<Pid> {
     let pid = call.pid;
     ensure(call.kernel.processes_where(|process| process.group == pid).is_empty(), EPERM)?;
+
     let process = call.process_mut();
-    (process.session, process.group) = (pid, pid);
+    process.session = pid;
+    process.group = pid;
     Ok(pid)
 }
 
-/// The process with this id or this thread; the caller's for 0.
+/// The process that has this id, or a thread with this id. 0 means the caller's process.
 pub(crate) fn find<'a>(call: &'a Call<'_>, id: Pid) -> Result<&'a Process> {
     let id = if id == 0 {
         call.pid

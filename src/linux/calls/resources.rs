@@ -1,5 +1,6 @@
-//! The limits of a process, what it has used, and its share of the one processor.
+//! The limits of a process, its resource usage, and its share of the one processor.
 
+use std::mem::offset_of;
 use std::time::Duration;
 
 use nix::libc;
@@ -29,6 +30,9 @@ pub(crate) const TICK: Duration = Duration::from_millis(10);
 /// The size that `getrusage` reports for every process, in KiB. The real one differs between runs.
 pub(crate) const RESIDENT_KIB: u64 = 16 << 10;
 
+/// The highest nice value, which is the lowest priority.
+const NICE_MAX: i32 = 19;
+
 /// The soft and the hard limit of each resource.
 #[derive(Clone, Debug)]
 pub(crate) struct Limits(pub [(u64, u64); 16]);
@@ -54,7 +58,8 @@ impl Default for Limits {
 
 impl Limits {
     pub const fn soft(&self, resource: ResourceId) -> u64 {
-        self.0[resource as usize].0
+        let (soft, _) = self.0[resource as usize];
+        soft
     }
 
     /// Each descriptor is below this number.
@@ -78,33 +83,43 @@ pub(crate) fn prlimit64(
     new: Pointer,
     old: Pointer,
 ) -> Result {
+    const SIZE: usize = size_of::<libc::rlimit>();
+    const SOFT: usize = offset_of!(libc::rlimit, rlim_cur);
+    const HARD: usize = offset_of!(libc::rlimit, rlim_max);
+
     let process = find(call, pid)?;
-    let (pid, &(old_soft, old_hard)) =
-        (process.id, process.limits.0.get(resource as usize).ok_or(EINVAL)?);
+    let pid = process.id;
+    let &(old_soft, old_hard) = process.limits.0.get(resource as usize).ok_or(EINVAL)?;
+
     if !new.is_null() {
-        let new = call.memory.structure(new, 16)?;
-        let (soft, hard) = (new.get(0), new.get(8));
+        let new = call.memory.structure(new, SIZE)?;
+        let soft = new.get(SOFT);
+        let hard = new.get(HARD);
         ensure(soft <= hard, EINVAL)?;
         ensure(hard <= old_hard, EPERM)?;
+
         let process = call.kernel.process_mut(pid);
         process.limits.0[resource as usize] = (soft, hard);
-        // The real kernel manages the memory, so it must know these.
-        let real = [Resource::Stack, Resource::Data, Resource::As]
-            .into_iter()
-            .find(|it| *it as u32 == resource);
-        if let Some(real) = real.filter(|_| process.end.is_none()) {
+
+        // The real kernel manages the memory, so it must know these limits.
+        let memory_limits = [Resource::Stack, Resource::Data, Resource::As];
+        if process.end.is_none()
+            && let Some(real) = memory_limits.into_iter().find(|&real| real as u32 == resource)
+        {
             set_limit(process.memory, real, soft);
         }
     }
-    old.optional().map_or(Ok(()), |at| {
-        call.memory.write(at, &Structure::zeroed(16).set(0, old_soft).set(8, old_hard).0)
-    })
+
+    let Some(at) = old.optional() else { return Ok(()) };
+    call.memory.write(at, &Structure::zeroed(SIZE).set(SOFT, old_soft).set(HARD, old_hard).0)
 }
 
 /// A `struct rusage` with this processor time.
 pub(crate) fn usage(time: Duration) -> Structure {
     let mut usage = Structure::zeroed(size_of::<libc::rusage>());
-    usage.set_timeval(0, time).set(32, RESIDENT_KIB);
+    usage
+        .set_timeval(offset_of!(libc::rusage, ru_utime), time)
+        .set(offset_of!(libc::rusage, ru_maxrss), RESIDENT_KIB);
     usage
 }
 
@@ -120,9 +135,14 @@ pub(crate) fn getrusage(call: &mut Call<'_>, who: i32, usage_at: Pointer) -> Res
 
 pub(crate) fn times(call: &mut Call<'_>, times_at: Pointer) -> Result<u64> {
     let ticks = |time: Duration| (time.as_nanos() / TICK.as_nanos()) as u64;
-    let mut times = Structure::zeroed(32);
-    times.set(0, ticks(call.process().processor_time)).set(16, ticks(call.process().children_time));
-    times_at.optional().map_or(Ok(()), |at| call.memory.write(at, &times.0))?;
+
+    if let Some(at) = times_at.optional() {
+        let mut times = Structure::zeroed(size_of::<libc::tms>());
+        times
+            .set(offset_of!(libc::tms, tms_utime), ticks(call.process().processor_time))
+            .set(offset_of!(libc::tms, tms_cutime), ticks(call.process().children_time));
+        call.memory.write(at, &times.0)?;
+    }
     Ok(ticks(call.kernel.clock.read(ClockKind::Monotonic)))
 }
 
@@ -132,29 +152,37 @@ pub(crate) fn sched_yield(call: &mut Call<'_>) -> Result {
 }
 
 /// The processes that `getpriority` or `setpriority` is about.
-fn prioritised(call: &Call<'_>, which: u32, who: i32) -> Result<Vec<Pid>> {
+fn selected_processes(call: &Call<'_>, which: u32, who: i32) -> Result<Vec<Pid>> {
+    // The types of these constants depend on the C library.
+    const PRIO_PROCESS: u32 = 0;
+    const PRIO_PGRP: u32 = 1;
+    const PRIO_USER: u32 = 2;
+
     let group = if who == 0 { call.process().group } else { who };
     let processes = match which {
-        0 => vec![find(call, who)?.id],
-        1 => call.kernel.processes_where(|process| process.group == group),
-        2 => call.kernel.processes_where(|_| [0, USER].contains(&(who as u32))),
+        PRIO_PROCESS => vec![find(call, who)?.id],
+        PRIO_PGRP => call.kernel.processes_where(|process| process.group == group),
+        PRIO_USER => call.kernel.processes_where(|_| who == 0 || who as u32 == USER),
         _ => return Err(EINVAL),
     };
-    ensure(!processes.is_empty(), ESRCH).map(|()| processes)
+    ensure(!processes.is_empty(), ESRCH)?;
+    Ok(processes)
 }
 
+/// Returns 20 minus the lowest nice value, so that the result cannot look like an error.
 pub(crate) fn getpriority(call: &mut Call<'_>, which: u32, who: i32) -> Result<i32> {
-    let values =
-        prioritised(call, which, who)?.into_iter().map(|pid| call.kernel.process(pid).nice);
-    Ok(20 - values.min().expect("there is one"))
+    let processes = selected_processes(call, which, who)?;
+    let nice_values = processes.into_iter().map(|pid| call.kernel.process(pid).nice);
+    Ok(20 - nice_values.min().expect("there is one"))
 }
 
 /// The value is only remembered: the scheduler has its own priorities.
 pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: i32, nice: i32) -> Result {
-    for pid in prioritised(call, which, who)? {
+    let nice = nice.min(NICE_MAX);
+    for pid in selected_processes(call, which, who)? {
         let process = call.kernel.process_mut(pid);
-        ensure(nice.min(19) >= process.nice, EACCES)?;
-        process.nice = nice.min(19);
+        ensure(nice >= process.nice, EACCES)?;
+        process.nice = nice;
     }
     Ok(())
 }
@@ -173,19 +201,24 @@ pub(crate) fn sched_getaffinity(
 ) -> Result<usize> {
     ensure(size >= 8 && size.is_multiple_of(8), EINVAL)?;
     find(call, tid)?;
-    call.memory.set(set, 1_u64).map(|()| 8)
+
+    // The set is one word, with only processor 0.
+    call.memory.set(set, 1_u64)?;
+    Ok(size_of::<u64>())
 }
 
 pub(crate) fn sched_setaffinity(call: &mut Call<'_>, tid: Pid, size: u32, set: Pointer) -> Result {
     find(call, tid)?;
-    ensure(size > 0 && call.memory.get::<u8>(set)? & 1 == 1, EINVAL)
+    ensure(size > 0, EINVAL)?;
+    let has_first_processor = call.memory.get::<u8>(set)? & 1 == 1;
+    ensure(has_first_processor, EINVAL)
 }
 
 pub(crate) fn getcpu(call: &mut Call<'_>, processor: Pointer, node: Pointer) -> Result {
-    [processor, node]
-        .into_iter()
-        .filter_map(Pointer::optional)
-        .try_for_each(|at| call.memory.set(at, 0_u32))
+    for at in [processor, node].into_iter().filter_map(Pointer::optional) {
+        call.memory.set(at, 0_u32)?;
+    }
+    Ok(())
 }
 
 pub(crate) fn sched_getscheduler(call: &mut Call<'_>, tid: Pid) -> Result<i32> {
@@ -203,6 +236,8 @@ pub(crate) fn sched_setscheduler(
     let policy = policy & !libc::SCHED_RESET_ON_FORK;
     let priorities = sched_get_priority_min(call, policy)?..=sched_get_priority_max(call, policy)?;
     ensure(priorities.contains(&call.memory.get(parameters)?), EINVAL)?;
+
+    // Only the real-time policies exclude priority 0, and they need privileges.
     ensure(priorities.contains(&0), EPERM)
 }
 
@@ -232,8 +267,8 @@ pub(crate) fn sched_rr_get_interval(call: &mut Call<'_>, tid: Pid, interval: Poi
     call.memory.set_timespec(interval, Duration::ZERO)
 }
 
-/// For the calls that only advise the kernel where to keep memory. The real ones depend on the
-/// limits of elara's user.
+/// Ignores a call that only advises the kernel where to keep memory. The result of the real call
+/// would depend on the limits of elara's user.
 pub(crate) fn keep_in_memory(_: &mut Call<'_>) -> Result {
     Ok(())
 }
@@ -245,8 +280,10 @@ pub(crate) fn mincore(
     length: usize,
     vector: Pointer,
 ) -> Result {
+    const LENGTH_MAX: usize = 64 << 30;
+
     ensure(address.0.is_multiple_of(PAGE), EINVAL)?;
-    ensure(length <= 1 << 36, ENOMEM)?;
+    ensure(length <= LENGTH_MAX, ENOMEM)?;
     ensure(length == 0 || call.memory.get::<u8>(address).is_ok(), ENOMEM)?;
     call.memory.write(vector, &vec![1; length.div_ceil(PAGE as usize)])
 }

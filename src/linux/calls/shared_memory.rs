@@ -2,7 +2,7 @@
 //!
 //! A segment is a real file in memory, which the programs really map. The real kernel copies and
 //! removes these mappings at `fork`, `execve`, `munmap` and the end of a process. So the
-//! attachments are not recorded here, but counted when somebody asks.
+//! attachments are not recorded here, but counted on demand.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,10 +25,10 @@ use crate::transport::Mapping;
 /// Each segment takes one of elara's real descriptors.
 const SEGMENTS_MAX: usize = 128;
 
-/// The name of a segment's real file is this, and its id.
+/// The name of a segment's real file is this prefix, followed by its id.
 const NAME: &str = "SYSV";
 
-/// The bit in the mode of a segment that ends with its last attachment.
+/// The mode bit of a removed segment, which is destroyed when its last attachment ends.
 const SHM_DEST: u16 = 0o1000;
 const SHM_EXEC: i32 = 0o100_000;
 
@@ -42,10 +42,10 @@ struct Segment {
     size: u64,
     creator: Pid,
     last_user: Pid,
-    /// In seconds since 1970.
-    attached: u64,
-    detached: u64,
-    changed: u64,
+    /// The three times are in seconds since 1970.
+    attached_at: u64,
+    detached_at: u64,
+    changed_at: u64,
 }
 
 /// The segments of a node, by id.
@@ -68,6 +68,7 @@ impl Attachment {
     fn parse(line: &str) -> Option<Self> {
         let fields: Vec<_> = line.split_ascii_whitespace().collect();
         let id = fields.get(5)?.strip_prefix("/memfd:")?.strip_prefix(NAME)?.parse().ok()?;
+
         let number = |text| u64::from_str_radix(text, 16).ok();
         let (start, end) = fields[0].split_once('-')?;
         Some(Self { id, addresses: number(start)?..number(end)?, offset: number(fields[2])? })
@@ -81,14 +82,18 @@ impl Attachment {
 
 fn count_attachments(call: &Call<'_>, id: i32) -> usize {
     let living = call.kernel.processes.values().filter(|process| process.end.is_none());
-    living.flat_map(|process| Attachment::all_in(process.memory)).filter(|it| it.id == id).count()
+    let attachments = living.flat_map(|process| Attachment::all_in(process.memory));
+    attachments.filter(|attachment| attachment.id == id).count()
 }
 
 /// Destroys the removed segments that nobody has attached any more.
-fn collect_removed(call: &mut Call<'_>) {
-    let removed = call.kernel.segments.by_id.iter().filter(|(_, it)| it.mode & SHM_DEST != 0);
-    let unused: Vec<_> =
-        removed.map(|(id, _)| *id).filter(|id| count_attachments(call, *id) == 0).collect();
+fn destroy_removed(call: &mut Call<'_>) {
+    let mut unused = Vec::new();
+    for (&id, segment) in &call.kernel.segments.by_id {
+        if segment.mode & SHM_DEST != 0 && count_attachments(call, id) == 0 {
+            unused.push(id);
+        }
+    }
     call.kernel.segments.by_id.retain(|id, _| !unused.contains(id));
 }
 
@@ -96,16 +101,18 @@ fn segment<'a>(call: &'a mut Call<'_>, id: i32) -> Result<&'a mut Segment> {
     call.kernel.segments.by_id.get_mut(&id).ok_or(EINVAL)
 }
 
-fn seconds(call: &Call<'_>) -> u64 {
+fn wall_seconds(call: &Call<'_>) -> u64 {
     call.kernel.clock.read(ClockKind::Wall).as_secs()
 }
 
 pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i32) -> Result<i32> {
-    collect_removed(call);
-    let (creator, changed, mode) = (call.pid, seconds(call), flags as u16 & 0o777);
+    destroy_removed(call);
+    let now = wall_seconds(call);
+    let mode = flags as u16 & 0o777;
     let segments = &mut call.kernel.segments;
+
     if key != libc::IPC_PRIVATE {
-        if let Some((id, segment)) = segments.by_id.iter().find(|(_, it)| it.key == key) {
+        if let Some((id, segment)) = segments.by_id.iter().find(|(_, segment)| segment.key == key) {
             ensure(flags & libc::IPC_CREAT == 0 || flags & libc::IPC_EXCL == 0, EEXIST)?;
             ensure(size <= segment.size, EINVAL)?;
             ensure(mode & 0o700 & !segment.mode == 0, EACCES)?;
@@ -113,10 +120,12 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i3
         }
         ensure(flags & libc::IPC_CREAT != 0, ENOENT)?;
     }
+
     ensure(size > 0, EINVAL)?;
-    let used: u64 = segments.by_id.values().map(|it| it.size).sum();
+    let used: u64 = segments.by_id.values().map(|segment| segment.size).sum();
     ensure(flags & libc::SHM_HUGETLB == 0 && size <= MEMORY_BYTES - used, ENOMEM)?;
     ensure(segments.by_id.len() < SEGMENTS_MAX && segments.next_id < i32::MAX, ENOSPC)?;
+
     let id = segments.next_id;
     let content = File::from(memfd_create(format!("{NAME}{id}").as_str(), MFdFlags::MFD_CLOEXEC)?);
     content.set_len(size)?;
@@ -125,11 +134,11 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i3
         key,
         mode,
         size,
-        creator,
+        creator: call.pid,
         last_user: 0,
-        attached: 0,
-        detached: 0,
-        changed,
+        attached_at: 0,
+        detached_at: 0,
+        changed_at: now,
     };
     assert!(segments.by_id.insert(id, segment).is_none(), "an id is used once");
     segments.next_id += 1;
@@ -137,7 +146,7 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i3
 }
 
 pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) -> Result<Pointer> {
-    collect_removed(call);
+    destroy_removed(call);
     ensure(address.0.is_multiple_of(PAGE) || flags & libc::SHM_RND != 0, EINVAL)?;
     let address = Pointer(address.0 / PAGE * PAGE);
     let placement = match (address.is_null(), flags & libc::SHM_REMAP != 0) {
@@ -146,15 +155,20 @@ pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) 
         (false, true) => libc::MAP_FIXED,
         (false, false) => libc::MAP_FIXED_NOREPLACE,
     };
-    let (mut protection, mut needed) = (libc::PROT_READ, 0o400);
+
+    let mut protection = libc::PROT_READ;
+    let mut needed_mode = 0o400;
     if flags & libc::SHM_RDONLY == 0 {
-        (protection, needed) = (protection | libc::PROT_WRITE, needed | 0o200);
+        protection |= libc::PROT_WRITE;
+        needed_mode |= 0o200;
     }
     if flags & SHM_EXEC != 0 {
-        (protection, needed) = (protection | libc::PROT_EXEC, needed | 0o100);
+        protection |= libc::PROT_EXEC;
+        needed_mode |= 0o100;
     }
     let Segment { content, mode, size, .. } = segment(call, id)?;
-    ensure(needed & !*mode == 0, EACCES)?;
+    ensure(needed_mode & !*mode == 0, EACCES)?;
+
     let mapping = Mapping {
         address,
         length: *size as usize,
@@ -166,9 +180,12 @@ pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) 
     let address = call
         .map(content.as_fd(), mapping)
         .map_err(|error| if error == EEXIST { EINVAL } else { error })?;
-    let user = (call.pid, seconds(call));
+
+    let pid = call.pid;
+    let now = wall_seconds(call);
     let segment = segment(call, id)?;
-    (segment.last_user, segment.attached) = user;
+    segment.last_user = pid;
+    segment.attached_at = now;
     Ok(address)
 }
 
@@ -180,16 +197,22 @@ pub(crate) fn shmdt(call: &mut Call<'_>, address: Pointer) -> Result {
     for Attachment { addresses, .. } in parts.iter().filter(|part| part.id == id) {
         call.unmap(Pointer(addresses.start), (addresses.end - addresses.start) as usize)?;
     }
-    let user = (call.pid, seconds(call));
+
+    let pid = call.pid;
+    let now = wall_seconds(call);
     let segment = segment(call, id)?;
-    (segment.last_user, segment.detached) = user;
-    collect_removed(call);
+    segment.last_user = pid;
+    segment.detached_at = now;
+
+    destroy_removed(call);
     Ok(())
 }
 
 pub(crate) fn shmctl(call: &mut Call<'_>, id: i32, command: i32, buffer: Pointer) -> Result {
-    collect_removed(call);
-    let (memory, now) = (call.memory, seconds(call));
+    destroy_removed(call);
+    let memory = call.memory;
+    let now = wall_seconds(call);
+
     match command {
         libc::IPC_STAT => {
             let attachments = count_attachments(call, id);
@@ -200,13 +223,15 @@ pub(crate) fn shmctl(call: &mut Call<'_>, id: i32, command: i32, buffer: Pointer
         libc::IPC_SET => {
             let mode: u16 = memory.get(buffer + MODE)?;
             let segment = segment(call, id)?;
-            (segment.mode, segment.changed) = (segment.mode & !0o777 | mode & 0o777, now);
+            segment.mode = segment.mode & !0o777 | mode & 0o777;
+            segment.changed_at = now;
             Ok(())
         }
         libc::IPC_RMID => {
             let segment = segment(call, id)?;
-            (segment.mode, segment.key) = (segment.mode | SHM_DEST, libc::IPC_PRIVATE);
-            collect_removed(call);
+            segment.mode |= SHM_DEST;
+            segment.key = libc::IPC_PRIVATE;
+            destroy_removed(call);
             Ok(())
         }
         // A node has no swap space.
@@ -226,9 +251,9 @@ impl Segment {
             .set(offset_of!(ipc_perm, cgid), GROUP)
             .set(MODE, self.mode)
             .set(offset_of!(shmid_ds, shm_segsz), self.size)
-            .set(offset_of!(shmid_ds, shm_atime), self.attached)
-            .set(offset_of!(shmid_ds, shm_dtime), self.detached)
-            .set(offset_of!(shmid_ds, shm_ctime), self.changed)
+            .set(offset_of!(shmid_ds, shm_atime), self.attached_at)
+            .set(offset_of!(shmid_ds, shm_dtime), self.detached_at)
+            .set(offset_of!(shmid_ds, shm_ctime), self.changed_at)
             .set(offset_of!(shmid_ds, shm_cpid), self.creator)
             .set(offset_of!(shmid_ds, shm_lpid), self.last_user)
             .set(offset_of!(shmid_ds, shm_nattch), attachments);

@@ -1,8 +1,9 @@
 //! Sending signals, and choosing what they do.
 
 use std::cell::Cell;
+use std::mem::offset_of;
 
-use nix::libc;
+use nix::libc::{self, signalfd_siginfo};
 
 use crate::arguments::Fd;
 use crate::call::{Call, OnSignal};
@@ -16,6 +17,13 @@ use crate::signals::{
 };
 use crate::wait_queue::WaitQueue;
 
+/// The layout of the kernel's `struct sigaction`, which differs from the C library's.
+const SIGACTION_SIZE: usize = 32;
+const SA_HANDLER: usize = 0;
+const SA_FLAGS: usize = 8;
+const SA_RESTORER: usize = 16;
+const SA_MASK: usize = 24;
+
 pub(crate) fn rt_sigaction(
     call: &mut Call<'_>,
     signal: i32,
@@ -25,26 +33,28 @@ pub(crate) fn rt_sigaction(
 ) -> Result {
     ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
     ensure((1..=SIGNAL_MAX).contains(&signal), EINVAL)?;
+
     let previous = call.process().actions.get(signal);
     if !new.is_null() {
-        let new = call.memory.structure(new, 32)?;
+        let new = call.memory.structure(new, SIGACTION_SIZE)?;
         ensure(!UNCATCHABLE.contains(signal), EINVAL)?;
-        let (handler, restorer) = (Pointer(new.get(0)), Pointer(new.get(16)));
         let action = Action {
-            handler,
-            flags: new.get::<u32>(8).into(),
-            restorer,
-            mask: SignalSet(new.get(24)).blockable(),
+            handler: Pointer(new.get(SA_HANDLER)),
+            flags: new.get::<u32>(SA_FLAGS).into(),
+            restorer: Pointer(new.get(SA_RESTORER)),
+            mask: SignalSet(new.get(SA_MASK)).blockable(),
         };
         call.kernel.set_action(call.pid, signal, action);
     }
-    let mut fields = Structure::zeroed(32);
+
+    let Some(at) = old.optional() else { return Ok(()) };
+    let mut fields = Structure::zeroed(SIGACTION_SIZE);
     fields
-        .set(0, previous.handler.0)
-        .set(8, previous.flags)
-        .set(16, previous.restorer.0)
-        .set(24, previous.mask.0);
-    old.optional().map_or(Ok(()), |at| call.memory.write(at, &fields.0))
+        .set(SA_HANDLER, previous.handler.0)
+        .set(SA_FLAGS, previous.flags)
+        .set(SA_RESTORER, previous.restorer.0)
+        .set(SA_MASK, previous.mask.0);
+    call.memory.write(at, &fields.0)
 }
 
 pub(crate) fn rt_sigprocmask(
@@ -55,6 +65,7 @@ pub(crate) fn rt_sigprocmask(
     set_size: usize,
 ) -> Result {
     ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
+
     let previous = call.thread().mask.0;
     if !set.is_null() {
         let set = call.signal_set(set, set_size)?.0;
@@ -66,6 +77,7 @@ pub(crate) fn rt_sigprocmask(
         };
         call.kernel.set_mask(call.tid, SignalSet(mask));
     }
+
     old.optional().map_or(Ok(()), |at| call.memory.set(at, previous))
 }
 
@@ -106,10 +118,15 @@ pub(crate) fn rt_sigtimedwait(
 ) -> Result<i32> {
     let set = call.signal_set(set, set_size)?.blockable();
     let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
+
     if let Some(taken) = call.kernel.take_signal(call.tid, set) {
-        information.optional().map_or(Ok(()), |at| call.memory.write(at, &taken.0.0))?;
+        if let Some(at) = information.optional() {
+            let SignalInformation(fields) = &taken;
+            call.memory.write(at, &fields.0)?;
+        }
         return Ok(taken.signal());
     }
+
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), EAGAIN)?;
     let arrivals = call.kernel.signal_arrivals.clone();
     Err(call.block([&arrivals], deadline, OnSignal::Fail))
@@ -117,7 +134,9 @@ pub(crate) fn rt_sigtimedwait(
 
 pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
     ensure(pid != INIT, EPERM)?;
-    let (caller, own_group) = (call.pid, call.process().group);
+
+    let caller = call.pid;
+    let own_group = call.process().group;
     let receivers = match pid {
         1.. => vec![process::find(call, pid)?.id],
         0 => call.kernel.processes_where(|process| process.group == own_group),
@@ -125,7 +144,8 @@ pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
         _ => call.kernel.processes_where(|process| -process.group == pid),
     };
     ensure(!receivers.is_empty(), ESRCH)?;
-    if let Some(information) = describe(call, signal, libc::SI_USER, Pointer::NULL)? {
+
+    if let Some(information) = signal_information(call, signal, libc::SI_USER, Pointer::NULL)? {
         for pid in receivers {
             call.kernel.signal_process(pid, information.clone());
         }
@@ -141,7 +161,7 @@ pub(crate) fn rt_sigqueueinfo(
 ) -> Result {
     ensure(pid > 0, ESRCH)?;
     let pid = process::find(call, pid)?.id;
-    if let Some(information) = describe(call, signal, libc::SI_USER, information)? {
+    if let Some(information) = signal_information(call, signal, libc::SI_USER, information)? {
         call.kernel.signal_process(pid, information);
     }
     Ok(())
@@ -178,25 +198,29 @@ pub(crate) fn rt_tgsigqueueinfo(
 ) -> Result {
     ensure(pid > 0 && tid > 0, EINVAL)?;
     ensure(call.kernel.threads.get(&tid).is_some_and(|thread| thread.process == pid), ESRCH)?;
-    if let Some(information) = describe(call, signal, libc::SI_TKILL, information)? {
+    if let Some(information) = signal_information(call, signal, libc::SI_TKILL, information)? {
         call.kernel.signal_thread(tid, information);
     }
     Ok(())
 }
 
-/// The information of a signal from the caller: its own, or else that for `code`. `None` for signal
-/// 0, which is not sent.
-fn describe(
+/// The `siginfo_t` of a signal that the caller sends: the one at `supplied`, or a default one with
+/// `code` if that is null. `None` for signal 0, which is not sent.
+fn signal_information(
     call: &Call<'_>,
     signal: i32,
     code: i32,
-    own: Pointer,
+    supplied: Pointer,
 ) -> Result<Option<SignalInformation>> {
     ensure((0..=SIGNAL_MAX).contains(&signal), EINVAL)?;
-    if signal == 0 || own.is_null() {
-        return Ok((signal != 0).then(|| SignalInformation::from_process(signal, code, call.pid)));
+    if signal == 0 {
+        return Ok(None);
     }
-    let mut fields = call.memory.structure(own, INFORMATION_SIZE)?;
+    if supplied.is_null() {
+        return Ok(Some(SignalInformation::from_process(signal, code, call.pid)));
+    }
+
+    let mut fields = call.memory.structure(supplied, INFORMATION_SIZE)?;
     fields.set(0, signal);
     Ok(Some(SignalInformation(fields)))
 }
@@ -221,6 +245,7 @@ pub(crate) fn signalfd4(
 ) -> Result<Fd> {
     let signals = call.signal_set(set, set_size)?.blockable();
     ensure(flags & !(libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) == 0, EINVAL)?;
+
     if fd == Fd(-1) {
         let file = SignalFile {
             signals: Cell::new(signals),
@@ -228,6 +253,7 @@ pub(crate) fn signalfd4(
         };
         return call.install(file, flags | libc::O_RDWR);
     }
+
     call.description(fd)?.downcast::<SignalFile>().ok_or(EINVAL)?.signals.set(signals);
     call.kernel.signal_arrivals.wake();
     Ok(fd)
@@ -239,10 +265,15 @@ impl File for SignalFile {
     }
 
     fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
-        let room = transfer.buffers.len() / INFORMATION_SIZE;
-        ensure(room > 0, EINVAL)?;
-        let taken = std::iter::from_fn(|| call.kernel.take_signal(call.tid, self.signals.get()));
-        let records: Vec<u8> = taken.take(room).flat_map(|it| record(&it.0).0).collect();
+        let capacity = transfer.buffers.len() / INFORMATION_SIZE;
+        ensure(capacity > 0, EINVAL)?;
+
+        let mut records = Vec::new();
+        for _ in 0..capacity {
+            let Some(taken) = call.kernel.take_signal(call.tid, self.signals.get()) else { break };
+            records.extend(signalfd_record(&taken.0).0);
+        }
+
         if records.is_empty() {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.arrivals], None, OnSignal::Restart));
@@ -260,19 +291,30 @@ impl File for SignalFile {
 }
 
 /// Converts a `siginfo_t` to a `signalfd_siginfo`.
-fn record(information: &Structure) -> Structure {
+fn signalfd_record(information: &Structure) -> Structure {
+    // Both begin with the number of the signal, an errno and a code.
     let mut record = Structure::zeroed(INFORMATION_SIZE);
     record.set_bytes(0, &information.0[..12]);
-    let (signal, code): (i32, i32) = (information.get(0), information.get(8));
-    let (first, second, value): (u32, u32, u64) =
-        (information.get(16), information.get(20), information.get(24));
-    match code {
-        libc::SI_TIMER => record.set(24, first).set(32, second),
-        _ => record.set(12, first).set(16, second),
-    };
-    match code {
-        1.. if signal == libc::SIGCHLD => record.set(40, value as u32),
-        _ => record.set(44, value as u32).set(48, value),
-    };
+    let signal: i32 = information.get(0);
+    let code: i32 = information.get(8);
+
+    // The rest of a `siginfo_t` is a union, whose meaning depends on the code.
+    let pid_or_timer: u32 = information.get(16);
+    let uid_or_overrun: u32 = information.get(20);
+    if code == libc::SI_TIMER {
+        record.set(offset_of!(signalfd_siginfo, ssi_tid), pid_or_timer);
+        record.set(offset_of!(signalfd_siginfo, ssi_overrun), uid_or_overrun);
+    } else {
+        record.set(offset_of!(signalfd_siginfo, ssi_pid), pid_or_timer);
+        record.set(offset_of!(signalfd_siginfo, ssi_uid), uid_or_overrun);
+    }
+
+    let value: u64 = information.get(24);
+    if code > 0 && signal == libc::SIGCHLD {
+        record.set(offset_of!(signalfd_siginfo, ssi_status), value as u32);
+    } else {
+        record.set(offset_of!(signalfd_siginfo, ssi_int), value as u32);
+        record.set(offset_of!(signalfd_siginfo, ssi_ptr), value);
+    }
     record
 }

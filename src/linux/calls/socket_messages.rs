@@ -24,8 +24,11 @@ const FLAGS: usize = 48;
 pub(crate) const HEADER_SIZE: usize = 56;
 pub(crate) const ENTRY_SIZE: usize = 64;
 
-/// The size of `struct cmsghdr`. Each one begins at a multiple of 8.
+/// The layout of `struct cmsghdr`, which precedes each item of ancillary data.
 const ITEM_HEADER_SIZE: usize = 16;
+const ITEM_LEVEL: usize = 8;
+const ITEM_TYPE: usize = 12;
+const ITEM_ALIGNMENT: usize = 8;
 
 /// `net.core.optmem_max`
 const CONTROL_MAX: usize = 20_480;
@@ -57,7 +60,9 @@ pub(crate) fn recvfrom(
     address_length: Pointer,
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    let (buffers, flags) = (Buffers::single(call.memory, buffer.0, length), socket.flags(flags));
+    let buffers = Buffers::single(call.memory, buffer.0, length);
+    let flags = socket.flags(flags);
+
     let received = Socket::alone(call, |call, done| socket.receive(call, &buffers, flags, done))?;
     if !address.is_null() {
         write_address(call.memory, &received.envelope.from, address, address_length)?;
@@ -97,7 +102,10 @@ pub(crate) fn sendmmsg(
         let length = transfer_entry(call, entry, |call, done| {
             send_message(call, &socket, entry, flags, done)
         })?;
-        if length < buffers_of(call.memory, &call.memory.structure(entry, HEADER_SIZE)?)?.len() {
+
+        // The batch ends with a message that was sent only in part.
+        let header = call.memory.structure(entry, HEADER_SIZE)?;
+        if length < buffers_of(call.memory, &header)?.len() {
             break;
         }
     }
@@ -114,15 +122,18 @@ pub(crate) fn recvmmsg(
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
     let timeout = call.memory.timeout(timeout)?;
-    // The deadline of the call belongs to the socket's own timeout.
+
+    // `Call::deadline` is in use for the socket's own timeout.
     let now = call.now();
     let deadline = timeout.map(|timeout| *batch(call).start.get_or_insert(now) + timeout);
+
     for entry in remaining(call, entries.0, count) {
         let has_enough = flags & libc::MSG_WAITFORONE != 0 && call.progress.transferred > 0;
         let flags = if has_enough { flags | libc::MSG_DONTWAIT } else { flags };
         transfer_entry(call, entry, |call, done| {
             receive_message(call, &socket, entry, flags, done)
         })?;
+
         // As in Linux, the timeout is checked only after a message.
         if deadline.is_some_and(|deadline| deadline <= now) {
             break;
@@ -135,7 +146,7 @@ pub(crate) fn recvmmsg(
 /// error returns their number.
 #[derive(Default)]
 struct Batch {
-    /// The number of bytes of the present message that are transferred.
+    /// The number of bytes of the current message that have been transferred.
     done: usize,
     start: Option<LocalTime>,
 }
@@ -155,6 +166,7 @@ fn remaining(
     (call.progress.transferred..count).map(move |index| entries + index * ENTRY_SIZE)
 }
 
+/// Transfers the message of one `mmsghdr`, or the rest of it, and stores its length in the entry.
 fn transfer_entry(
     call: &mut Call<'_>,
     entry: Pointer,
@@ -163,13 +175,17 @@ fn transfer_entry(
     let mut done = batch(call).done;
     let result = transfer(call, &mut done);
     batch(call).done = if result.is_ok() { 0 } else { done };
+
     call.memory.set(entry + HEADER_SIZE, result? as u32)?;
     call.progress.transferred += 1;
     result
 }
 
 fn destination(memory: Memory, address: Pointer, length: u32) -> Result<Option<Vec<u8>>> {
-    address.optional().filter(|_| length > 0).map(|at| read_address(memory, at, length)).transpose()
+    if address.is_null() || length == 0 {
+        return Ok(None);
+    }
+    read_address(memory, address, length).map(Some)
 }
 
 fn buffers_of(memory: Memory, header: &Structure) -> Result<Buffers> {
@@ -184,18 +200,18 @@ fn send_message(
     flags: i32,
     done: &mut usize,
 ) -> Result<usize> {
-    let (memory, header) = (call.memory, call.memory.structure(at, HEADER_SIZE)?);
+    let memory = call.memory;
+    let header = memory.structure(at, HEADER_SIZE)?;
     let name_length = header.get::<u32>(NAME_LENGTH).min(ADDRESS_MAX as u32);
     let to = destination(memory, Pointer(header.get(NAME)), name_length)?;
     let buffers = buffers_of(memory, &header)?;
-    ensure(header.get::<usize>(CONTROL_LENGTH) <= CONTROL_MAX, ENOBUFS)?;
-    let control =
-        decode_control(&memory.bytes(Pointer(header.get(CONTROL)), header.get(CONTROL_LENGTH))?)?;
-    socket.send(
-        call,
-        &Outgoing { buffers: &buffers, to, control, flags: socket.flags(flags) },
-        done,
-    )
+
+    let control_length: usize = header.get(CONTROL_LENGTH);
+    ensure(control_length <= CONTROL_MAX, ENOBUFS)?;
+    let control = decode_control(&memory.bytes(Pointer(header.get(CONTROL)), control_length)?)?;
+
+    let message = Outgoing { buffers: &buffers, to, control, flags: socket.flags(flags) };
+    socket.send(call, &message, done)
 }
 
 fn receive_message(
@@ -205,32 +221,46 @@ fn receive_message(
     flags: i32,
     done: &mut usize,
 ) -> Result<usize> {
-    let (memory, header) = (call.memory, call.memory.structure(at, HEADER_SIZE)?);
+    let memory = call.memory;
+    let header = memory.structure(at, HEADER_SIZE)?;
     let buffers = buffers_of(memory, &header)?;
     let Received { count, is_truncated, envelope } =
         socket.receive(call, &buffers, socket.flags(flags), done)?;
+
     if let Some(name) = Pointer(header.get(NAME)).optional() {
         write_address(memory, &envelope.from, name, at + NAME_LENGTH)?;
     }
+
     let buffer = Pointer(header.get(CONTROL));
     let room = if buffer.is_null() { 0 } else { header.get(CONTROL_LENGTH) };
     let mut control = ControlBuffer { bytes: Vec::new(), room, is_truncated: false };
-    envelope.control.iter().for_each(|item| control.push(item));
-    // The descriptions that get no descriptor are closed.
-    let (offered, close_on_exec) = (envelope.rights.len(), flags & libc::MSG_CMSG_CLOEXEC != 0);
-    let fitting = envelope.rights.into_iter().take(control.data_room() / 4);
-    let installed = fitting.map_while(|it| call.install_description(it, close_on_exec).ok());
-    let data: Vec<u8> = installed.flat_map(|fd| fd.0.to_le_bytes()).collect();
-    control.is_truncated |= data.len() / 4 < offered;
+    for item in &envelope.control {
+        control.push(item);
+    }
+
+    // Install the passed descriptors that fit. The others are closed.
+    let offered = envelope.rights.len();
+    let close_on_exec = flags & libc::MSG_CMSG_CLOEXEC != 0;
+    let mut data = Vec::new();
+    for description in envelope.rights.into_iter().take(control.data_room() / i32::SIZE) {
+        let Ok(Fd(number)) = call.install_description(description, close_on_exec) else { break };
+        data.extend(number.to_le_bytes());
+    }
+    control.is_truncated |= data.len() / i32::SIZE < offered;
     if !data.is_empty() {
         control.push(&Control { level: libc::SOL_SOCKET, kind: libc::SCM_RIGHTS, data });
     }
     memory.write(buffer, &control.bytes)?;
     memory.set(at + CONTROL_LENGTH, control.bytes.len())?;
-    let flag = |condition, flag| if condition { flag } else { 0 };
-    let truncations =
-        flag(is_truncated, libc::MSG_TRUNC) | flag(control.is_truncated, libc::MSG_CTRUNC);
-    memory.set(at + FLAGS, truncations | flags & libc::MSG_CMSG_CLOEXEC)?;
+
+    let mut result_flags = flags & libc::MSG_CMSG_CLOEXEC;
+    if is_truncated {
+        result_flags |= libc::MSG_TRUNC;
+    }
+    if control.is_truncated {
+        result_flags |= libc::MSG_CTRUNC;
+    }
+    memory.set(at + FLAGS, result_flags)?;
     Ok(count)
 }
 
@@ -240,11 +270,11 @@ fn decode_control(mut bytes: &[u8]) -> Result<Vec<Control>> {
         let length = usize::decode(bytes);
         let data = bytes.get(ITEM_HEADER_SIZE..length).ok_or(EINVAL)?.to_vec();
         items.push(Control {
-            level: i32::decode(&bytes[8..]),
-            kind: i32::decode(&bytes[12..]),
+            level: i32::decode(&bytes[ITEM_LEVEL..]),
+            kind: i32::decode(&bytes[ITEM_TYPE..]),
             data,
         });
-        bytes = bytes.get(length.next_multiple_of(8)..).unwrap_or_default();
+        bytes = bytes.get(length.next_multiple_of(ITEM_ALIGNMENT)..).unwrap_or_default();
     }
     Ok(items)
 }
@@ -257,7 +287,7 @@ struct ControlBuffer {
 }
 
 impl ControlBuffer {
-    /// The number of bytes that the next item can have.
+    /// The number of bytes of data that fit into the next item.
     const fn data_room(&self) -> usize {
         (self.room - self.bytes.len()).saturating_sub(ITEM_HEADER_SIZE)
     }
@@ -266,11 +296,13 @@ impl ControlBuffer {
     fn push(&mut self, item: &Control) {
         let data = &item.data[..item.data.len().min(self.data_room())];
         self.is_truncated |= data.len() < item.data.len();
+
         if self.room - self.bytes.len() >= ITEM_HEADER_SIZE {
             self.bytes.extend((ITEM_HEADER_SIZE + data.len()).to_le_bytes());
             self.bytes.extend([item.level, item.kind].map(i32::to_le_bytes).concat());
             self.bytes.extend(data);
-            self.bytes.resize(self.bytes.len().next_multiple_of(8).min(self.room), 0);
+            let padded = self.bytes.len().next_multiple_of(ITEM_ALIGNMENT);
+            self.bytes.resize(padded.min(self.room), 0);
         }
         assert!(self.bytes.len() <= self.room, "the data stays within the program's buffer");
     }

@@ -76,9 +76,9 @@ fn install(call: &mut Call<'_>, protocol: Box<dyn Protocol>, flags: i32) -> Resu
     call.install(Socket { protocol }, libc::O_RDWR | flags & FLAGS)
 }
 
-pub(crate) fn socket(call: &mut Call<'_>, domain: i32, style: i32, protocol: i32) -> Result<Fd> {
-    match call.kernel.network.open(domain, style & !FLAGS, protocol) {
-        Ok(protocol) => install(call, protocol, style),
+pub(crate) fn socket(call: &mut Call<'_>, domain: i32, kind: i32, protocol: i32) -> Result<Fd> {
+    match call.kernel.network.open(domain, kind & !FLAGS, protocol) {
+        Ok(protocol) => install(call, protocol, kind),
         Err(EAFNOSUPPORT) => {
             Err(call.refuse(format!("a socket of the family {domain}"), EAFNOSUPPORT))
         }
@@ -90,19 +90,22 @@ pub(crate) fn socket(call: &mut Call<'_>, domain: i32, style: i32, protocol: i32
 pub(crate) fn socketpair(
     call: &mut Call<'_>,
     domain: i32,
-    style: i32,
+    kind: i32,
     protocol: i32,
     pair: Pointer,
 ) -> Result {
     let [first, second] =
-        call.kernel.network.open_pair((domain, style & !FLAGS, protocol), call.pid)?;
+        call.kernel.network.open_pair((domain, kind & !FLAGS, protocol), call.pid)?;
+
     // Nothing may fail after the first socket has its descriptor.
-    let (descriptors, limit) = (&call.process().descriptors, call.process().limits.descriptors());
+    let descriptors = &call.process().descriptors;
+    let limit = call.process().limits.descriptors();
     let lower = descriptors.lowest_free(0, limit)?;
     let higher = descriptors.lowest_free(lower.0 as usize + 1, limit)?;
     call.memory.write(pair, &[lower.0, higher.0].map(i32::to_le_bytes).concat())?;
-    let installed = (install(call, first, style)?, install(call, second, style)?);
-    assert!(installed == (lower, higher), "the lowest free descriptors are taken");
+
+    let installed = [install(call, first, kind)?, install(call, second, kind)?];
+    assert!(installed == [lower, higher], "the lowest free descriptors are taken");
     Ok(())
 }
 
@@ -131,6 +134,7 @@ pub(crate) fn accept4(
     ensure(flags & !FLAGS == 0, EINVAL)?;
     // Without a free descriptor, the connection stays in the backlog.
     call.process().descriptors.lowest_free(0, call.process().limits.descriptors())?;
+
     let (protocol, peer) = socket.accept(call, socket.flags(0))?;
     if !address.is_null() {
         write_address(call.memory, &peer, address, length)?;
@@ -147,7 +151,10 @@ pub(crate) fn connect(call: &mut Call<'_>, fd: Fd, address: Pointer, length: u32
 pub(crate) fn shutdown(call: &mut Call<'_>, fd: Fd, how: i32) -> Result {
     let socket = OpenSocket::of(call, fd)?;
     ensure(matches!(how, libc::SHUT_RD | libc::SHUT_WR | libc::SHUT_RDWR), EINVAL)?;
-    socket.protocol.shut_down(how != libc::SHUT_WR, how != libc::SHUT_RD)
+
+    let ends_reading = how != libc::SHUT_WR;
+    let ends_writing = how != libc::SHUT_RD;
+    socket.protocol.shut_down(ends_reading, ends_writing)
 }
 
 pub(crate) fn getsockname(
@@ -156,8 +163,8 @@ pub(crate) fn getsockname(
     address: Pointer,
     length: Pointer,
 ) -> Result {
-    let own = OpenSocket::of(call, fd)?.protocol.local_address();
-    write_address(call.memory, &own, address, length)
+    let local = OpenSocket::of(call, fd)?.protocol.local_address();
+    write_address(call.memory, &local, address, length)
 }
 
 pub(crate) fn getpeername(

@@ -30,19 +30,28 @@ const SPLICE_FLAGS: u32 =
 #[derive(Debug)]
 struct End {
     description: Rc<Description>,
-    /// The offset that the program has passed, with its address. Without it, a file's own position
-    /// counts.
-    offset: Option<(u64, Pointer)>,
+    /// If the program has passed no offset, the call uses the file's own position.
+    offset: Option<ExplicitOffset>,
+}
+
+/// An offset that the program has passed by pointer. The call advances it.
+#[derive(Clone, Copy, Debug)]
+struct ExplicitOffset {
+    value: u64,
+    address: Pointer,
 }
 
 impl End {
     fn new(call: &mut Call<'_>, fd: Fd, offset_at: Pointer) -> Result<Self> {
         let description = call.description(fd)?;
-        let Some(at) = offset_at.optional() else { return Ok(Self { description, offset: None }) };
+        let Some(address) = offset_at.optional() else {
+            return Ok(Self { description, offset: None });
+        };
+
         ensure(description.file.is_seekable(), ESPIPE)?;
-        let offset = u64::try_from(call.memory.get::<i64>(at)?).or(Err(EINVAL))?;
-        ensure(i64::try_from(offset + CHUNK_FILE_MAX as u64).is_ok(), EINVAL)?;
-        Ok(Self { description, offset: Some((offset, at)) })
+        let value = u64::try_from(call.memory.get::<i64>(address)?).or(Err(EINVAL))?;
+        ensure(i64::try_from(value + CHUNK_FILE_MAX as u64).is_ok(), EINVAL)?;
+        Ok(Self { description, offset: Some(ExplicitOffset { value, address }) })
     }
 
     fn pipe(&self) -> Option<&Rc<Pipe>> {
@@ -54,39 +63,43 @@ impl End {
     }
 
     fn position(&self, call: &mut Call<'_>) -> Result<u64> {
-        self.offset.map_or_else(
-            || self.description.file.seek(call, 0, libc::SEEK_CUR),
-            |(offset, _)| Ok(offset),
-        )
+        match self.offset {
+            Some(offset) => Ok(offset.value),
+            None => self.description.file.seek(call, 0, libc::SEEK_CUR),
+        }
     }
 
     /// The position of the next byte, unless it is a stream.
     fn start(&self, call: &mut Call<'_>) -> Result<Option<u64>> {
-        self.description.file.is_seekable().then(|| self.position(call)).transpose()
+        if self.description.file.is_seekable() { self.position(call).map(Some) } else { Ok(None) }
     }
 
-    /// The next bytes. Only a pipe and a file with a position keep them.
+    /// Returns the next bytes. They stay in a pipe or a seekable file, but other sources lose them.
     fn peek(&self, call: &mut Call<'_>, count: usize, is_non_blocking: bool) -> Result<Vec<u8>> {
         if let Some(pipe) = self.pipe() {
             return pipe.peek(call, count, is_non_blocking);
         }
+
         let file = &self.description.file;
         let offset = self.start(call)?;
         let buffers = Buffers::Kernel(RefCell::new(vec![0; count]));
         let transfer = Transfer { buffers: &buffers, offset, flags: self.description.flags.get() };
+
         // The progress of the call is that of its writes, and a socket would add its own.
         let written = std::mem::take(&mut call.progress.transferred);
         let count = file.read(call, &transfer);
         call.progress.transferred = written.min(count.unwrap_or(written));
-        let count = count?;
-        buffers.gather(0, count)
+
+        buffers.gather(0, count?)
     }
 
     /// Takes bytes that `peek` has returned.
     fn consume(&self, call: &mut Call<'_>, start: Option<u64>, count: usize) -> Result {
         if let Some(pipe) = self.pipe() {
             pipe.consume(count);
-        } else if let Some(start) = start.filter(|_| self.offset.is_none()) {
+        } else if self.offset.is_none()
+            && let Some(start) = start
+        {
             // The destination may share this position, and has then moved it already.
             self.description.file.seek(call, (start + count as u64) as i64, libc::SEEK_SET)?;
         }
@@ -95,13 +108,15 @@ impl End {
 
     /// Writes some of the bytes. It blocks only if a stream has accepted none.
     fn write(&self, call: &mut Call<'_>, bytes: Vec<u8>, is_non_blocking: bool) -> Result<usize> {
-        let (file, buffers) = (&self.description.file, Buffers::Kernel(RefCell::new(bytes)));
-        let offset = self.offset.map(|(offset, _)| offset);
+        let file = &self.description.file;
+        let buffers = Buffers::Kernel(RefCell::new(bytes));
+        let offset = self.offset.map(|offset| offset.value);
         let transfer = Transfer {
             buffers: &buffers,
             offset,
             flags: self.description.flags.get() & !libc::O_SYNC | libc::O_NONBLOCK,
         };
+
         match (file.write(call, &transfer), file.queues()) {
             (Ok(count), _) => self.advance_offset(call, count).map(|()| count),
             (Err(EAGAIN), _) if call.progress.transferred > 0 => Ok(call.progress.transferred),
@@ -116,19 +131,21 @@ impl End {
     /// the source may change during the wait.
     fn sync(&self, call: &mut Call<'_>, count: usize) -> Result<usize> {
         let inode = files::inode_of(&self.description);
-        if count == 0
-            || self.description.flags.get() & libc::O_DSYNC == 0
-            || inode.kind() != libc::S_IFREG
-        {
+        let is_synchronous = self.description.flags.get() & libc::O_DSYNC != 0;
+        if count == 0 || !is_synchronous || inode.kind() != libc::S_IFREG {
             return Ok(count);
         }
-        let end = self.position(call)? + self.offset.map_or(0, |_| count as u64);
+
+        // The write has moved the file's position, but not our copy of an explicit offset.
+        let position = self.position(call)?;
+        let end = if self.offset.is_some() { position + count as u64 } else { position };
         let scope = files::sync_after_write(self.description.flags.get(), end - count as u64..end);
         files::sync_file(call, &inode, scope, count)
     }
 
     fn advance_offset(&self, call: &Call<'_>, count: usize) -> Result {
-        self.offset.map_or(Ok(()), |(offset, at)| call.memory.set(at, offset + count as u64))
+        let Some(offset) = self.offset else { return Ok(()) };
+        call.memory.set(offset.address, offset.value + count as u64)
     }
 }
 
@@ -137,10 +154,16 @@ impl End {
 fn copy(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {
     ensure(from.description.may_read() && to.description.may_write(), EBADF)?;
     ensure(!to.is_appending(), EINVAL)?;
-    ensure(!from.pipe().zip(to.pipe()).is_some_and(|(from, to)| Rc::ptr_eq(from, to)), EINVAL)?;
+    if let Some(source) = from.pipe()
+        && let Some(destination) = to.pipe()
+    {
+        ensure(!Rc::ptr_eq(source, destination), EINVAL)?;
+    }
+
     if count == 0 {
         return Ok(0);
     }
+
     let is_non_blocking = |end: &End| {
         end.description.is_non_blocking()
             || (end.pipe().is_some() && flags & libc::SPLICE_F_NONBLOCK != 0)
@@ -151,10 +174,12 @@ fn copy(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> 
         None if to.description.file.is_seekable() => CHUNK_FILE_MAX,
         None => CHUNK_STREAM_MAX,
     };
+
     let bytes = from.peek(call, count.min(count_max), is_non_blocking(from))?;
     if bytes.is_empty() { Ok(0) } else { to.write(call, bytes, is_non_blocking(to)) }
 }
 
+/// Moves the source's next bytes to the destination, and returns their number.
 fn transfer(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {
     let start = from.start(call)?;
     let count = copy(call, from, to, count, flags)?;
@@ -172,7 +197,9 @@ pub(crate) fn sendfile(
     if let Some(result) = files::resume_sync(call) {
         return result;
     }
-    let (from, to) = (End::new(call, from, offset)?, End::new(call, to, Pointer::NULL)?);
+
+    let from = End::new(call, from, offset)?;
+    let to = End::new(call, to, Pointer::NULL)?;
     ensure(from.description.may_read() && to.description.may_write(), EBADF)?;
     ensure(
         from.description.file.is_seekable() || (from.pipe().is_none() && to.pipe().is_some()),
@@ -180,9 +207,11 @@ pub(crate) fn sendfile(
     )?;
     let status = from.description.file.status(call)?;
     ensure(status.mode & libc::S_IFMT != libc::S_IFDIR, EINVAL)?;
+
     // Programs ask for gigabytes to copy a small file. Those of `/proc` have no size.
     let count =
         if status.size > 0 { count.min(status.size as usize) } else { count.min(CHUNK_STREAM_MAX) };
+
     transfer(call, &from, &to, count, 0)
 }
 
@@ -198,18 +227,27 @@ pub(crate) fn copy_file_range(
     if let Some(result) = files::resume_sync(call) {
         return result;
     }
-    let (source, target) = (call.description(from)?, call.description(to)?);
+
+    let source = call.description(from)?;
+    let target = call.description(to)?;
     ensure(flags == 0, EINVAL)?;
-    let (source, target) = (source.file.status(call)?, target.file.status(call)?);
+    let source = source.file.status(call)?;
+    let target = target.file.status(call)?;
     let types = [source.mode & libc::S_IFMT, target.mode & libc::S_IFMT];
     ensure(!types.contains(&libc::S_IFDIR), EISDIR)?;
     ensure(types == [libc::S_IFREG; 2], EINVAL)?;
-    let (from, to) = (End::new(call, from, from_offset)?, End::new(call, to, to_offset)?);
+
+    let from = End::new(call, from, from_offset)?;
+    let to = End::new(call, to, to_offset)?;
     ensure(from.description.may_read() && to.description.may_write() && !to.is_appending(), EBADF)?;
-    let (start, destination) = (from.position(call)?, to.position(call)?);
-    let count = source.size.saturating_sub(start).min(count as u64);
-    let is_same_file = (source.device, source.inode) == (target.device, target.inode);
-    ensure(!is_same_file || start.abs_diff(destination) >= count, EINVAL)?;
+
+    let source_start = from.position(call)?;
+    let target_start = to.position(call)?;
+    let count = source.size.saturating_sub(source_start).min(count as u64);
+    let is_same_file = source.device == target.device && source.inode == target.inode;
+    let overlaps = is_same_file && source_start.abs_diff(target_start) < count;
+    ensure(!overlaps, EINVAL)?;
+
     transfer(call, &from, &to, count as usize, 0)
 }
 
@@ -225,8 +263,10 @@ pub(crate) fn splice(
     if let Some(result) = files::resume_sync(call) {
         return result;
     }
+
     ensure(flags & !SPLICE_FLAGS == 0, EINVAL)?;
-    let (from, to) = (End::new(call, from, from_offset)?, End::new(call, to, to_offset)?);
+    let from = End::new(call, from, from_offset)?;
+    let to = End::new(call, to, to_offset)?;
     ensure(from.pipe().is_some() || to.pipe().is_some(), EINVAL)?;
     transfer(call, &from, &to, count, flags)
 }
@@ -239,7 +279,8 @@ pub(crate) fn tee(
     flags: u32,
 ) -> Result<usize> {
     ensure(flags & !SPLICE_FLAGS == 0, EINVAL)?;
-    let (from, to) = (End::new(call, from, Pointer::NULL)?, End::new(call, to, Pointer::NULL)?);
+    let from = End::new(call, from, Pointer::NULL)?;
+    let to = End::new(call, to, Pointer::NULL)?;
     ensure(from.pipe().is_some() && to.pipe().is_some(), EINVAL)?;
     copy(call, &from, &to, count, flags)
 }

@@ -11,11 +11,14 @@ use crate::errno::{EINVAL, Result, ensure};
 use crate::files::{self, BLOCK_SIZE, Inode, MEMORY_VOLUME_BYTES, NAME_MAX, Volume};
 use crate::memory::{Pointer, Structure};
 
-const HERE: Fd = Fd::WORKING_DIRECTORY;
+const AT_FDCWD: Fd = Fd::WORKING_DIRECTORY;
 
-/// The flags of `newfstatat` and `statx`. The last two bits only concern remote file systems.
+/// The flags of `statx` that only concern remote file systems.
+const AT_STATX_SYNC_TYPE: i32 = 0x6000;
+
+/// The flags of `newfstatat` and `statx`.
 const STATUS_FLAGS: i32 =
-    libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_NO_AUTOMOUNT | 0x6000;
+    libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH | libc::AT_NO_AUTOMOUNT | AT_STATX_SYNC_TYPE;
 
 /// The size that a disk without a capacity reports, in bytes.
 const DISK_BYTES: u64 = 1 << 40;
@@ -29,16 +32,16 @@ fn status_at(call: &mut Call<'_>, directory: Fd, path: PathPointer, flags: i32) 
 }
 
 pub(crate) fn stat(call: &mut Call<'_>, path: PathPointer, buffer: Pointer) -> Result {
-    newfstatat(call, HERE, path, buffer, 0)
+    newfstatat(call, AT_FDCWD, path, buffer, 0)
 }
 
 pub(crate) fn lstat(call: &mut Call<'_>, path: PathPointer, buffer: Pointer) -> Result {
-    newfstatat(call, HERE, path, buffer, libc::AT_SYMLINK_NOFOLLOW)
+    newfstatat(call, AT_FDCWD, path, buffer, libc::AT_SYMLINK_NOFOLLOW)
 }
 
 pub(crate) fn fstat(call: &mut Call<'_>, fd: Fd, buffer: Pointer) -> Result {
     let status = call.description(fd)?.file.status(call)?;
-    call.memory.write(buffer, &encode(&status).0)
+    call.memory.write(buffer, &encode_stat(&status).0)
 }
 
 pub(crate) fn newfstatat(
@@ -49,10 +52,10 @@ pub(crate) fn newfstatat(
     flags: i32,
 ) -> Result {
     let status = status_at(call, directory, path, flags)?;
-    call.memory.write(buffer, &encode(&status).0)
+    call.memory.write(buffer, &encode_stat(&status).0)
 }
 
-fn encode(status: &Status) -> Structure {
+fn encode_stat(status: &Status) -> Structure {
     let mut stat = Structure::zeroed(size_of::<Stat>());
     stat.set(offset_of!(Stat, st_dev), status.device)
         .set(offset_of!(Stat, st_ino), status.inode)
@@ -70,8 +73,7 @@ fn encode(status: &Status) -> Structure {
     stat
 }
 
-/// It returns the fields of `stat`, whatever was asked for. `struct statx` has the same layout on
-/// all processors.
+/// Returns the fields of `stat`, whichever ones `mask` asks for.
 pub(crate) fn statx(
     call: &mut Call<'_>,
     directory: Fd,
@@ -80,25 +82,41 @@ pub(crate) fn statx(
     mask: u32,
     buffer: Pointer,
 ) -> Result {
-    const BASIC_FIELDS: u32 = 0x7ff;
-    ensure(mask >> 31 == 0, EINVAL)?;
+    const STATX_RESERVED: u32 = 1 << 31;
+
+    ensure(mask & STATX_RESERVED == 0, EINVAL)?;
     let status = status_at(call, directory, path, flags)?;
-    let mut statx = Structure::zeroed(256);
-    statx.set(0, BASIC_FIELDS).set(4, BLOCK_SIZE as u32).set(16, status.links);
-    statx.set(20, status.user).set(24, status.group).set(28, status.mode);
-    statx.set(32, status.inode).set(40, status.size).set(48, status.blocks);
+    call.memory.write(buffer, &encode_statx(&status).0)
+}
+
+/// `struct statx` has the same layout on all processors.
+fn encode_statx(status: &Status) -> Structure {
+    const SIZE: usize = 256;
+    const STATX_BASIC_STATS: u32 = 0x7ff;
+
+    let mut statx = Structure::zeroed(SIZE);
     statx
-        .set_timespec(64, status.accessed)
-        .set_timespec(96, status.changed)
-        .set_timespec(112, status.modified);
-    for (offset, device) in [(128, status.special_device), (136, status.device)] {
-        statx.set(offset, libc::major(device)).set(offset + 4, libc::minor(device));
-    }
-    call.memory.write(buffer, &statx.0)
+        .set(0, STATX_BASIC_STATS) // stx_mask
+        .set(4, BLOCK_SIZE as u32) // stx_blksize
+        .set(16, status.links) // stx_nlink
+        .set(20, status.user) // stx_uid
+        .set(24, status.group) // stx_gid
+        .set(28, status.mode) // stx_mode
+        .set(32, status.inode) // stx_ino
+        .set(40, status.size) // stx_size
+        .set(48, status.blocks) // stx_blocks
+        .set_timespec(64, status.accessed) // stx_atime
+        .set_timespec(96, status.changed) // stx_ctime
+        .set_timespec(112, status.modified) // stx_mtime
+        .set(128, libc::major(status.special_device)) // stx_rdev_major
+        .set(132, libc::minor(status.special_device)) // stx_rdev_minor
+        .set(136, libc::major(status.device)) // stx_dev_major
+        .set(140, libc::minor(status.device)); // stx_dev_minor
+    statx
 }
 
 pub(crate) fn access(call: &mut Call<'_>, path: PathPointer, mode: i32) -> Result {
-    faccessat2(call, HERE, path, mode, 0)
+    faccessat2(call, AT_FDCWD, path, mode, 0)
 }
 
 pub(crate) fn faccessat(
@@ -122,11 +140,11 @@ pub(crate) fn faccessat2(
         flags & !(libc::AT_EACCESS | libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH) == 0,
         EINVAL,
     )?;
-    files::find(call, directory, &path.read(call.memory)?, flags)?.permit(mode)
+    files::find(call, directory, &path.read(call.memory)?, flags)?.check_access(mode)
 }
 
 pub(crate) fn statfs(call: &mut Call<'_>, path: PathPointer, buffer: Pointer) -> Result {
-    let inode = files::find(call, HERE, &path.read(call.memory)?, 0)?;
+    let inode = files::find(call, AT_FDCWD, &path.read(call.memory)?, 0)?;
     describe_volume(call, &inode, buffer)
 }
 
@@ -135,10 +153,13 @@ pub(crate) fn fstatfs(call: &mut Call<'_>, fd: Fd, buffer: Pointer) -> Result {
     describe_volume(call, &inode, buffer)
 }
 
-/// Writes a `struct statfs`: fifteen words, on both processors.
+/// Writes the `struct statfs` of an inode's file system.
 fn describe_volume(call: &mut Call<'_>, inode: &Inode, buffer: Pointer) -> Result {
+    /// Fifteen words on both processors, of which the last four are spare.
+    const SIZE: usize = 15 * 8;
     /// `ST_VALID`, without which the C library looks for the flags in `/proc/mounts`.
     const HAS_FLAGS: u64 = 0x20;
+
     let (magic, size, used) = match inode.volume {
         Volume::Disk => {
             let space = call.machine.disk().space();
@@ -148,25 +169,23 @@ fn describe_volume(call: &mut Call<'_>, inode: &Inode, buffer: Pointer) -> Resul
         Volume::Memory => (libc::TMPFS_MAGIC, MEMORY_VOLUME_BYTES, call.kernel.files.memory_used()),
         Volume::System => (libc::PROC_SUPER_MAGIC, 0, 0),
     };
-    // The top directory takes a block.
-    let (blocks, free) = (size / BLOCK_SIZE, size.saturating_sub(used.max(1)) / BLOCK_SIZE);
-    let (id, flags) = (inode.volume as u64, HAS_FLAGS | libc::ST_NOATIME);
+
+    // The root directory takes a block.
+    let free_blocks = size.saturating_sub(used.max(1)) / BLOCK_SIZE;
     let words = [
-        magic as u64,
-        BLOCK_SIZE,
-        blocks,
-        free,
-        free,
-        INODES,
-        INODES,
-        id,
-        NAME_MAX as u64,
-        BLOCK_SIZE,
-        flags,
-        0,
-        0,
-        0,
-        0,
+        magic as u64,                 // f_type
+        BLOCK_SIZE,                   // f_bsize
+        size / BLOCK_SIZE,            // f_blocks
+        free_blocks,                  // f_bfree
+        free_blocks,                  // f_bavail
+        INODES,                       // f_files
+        INODES,                       // f_ffree
+        inode.volume as u64,          // f_fsid
+        NAME_MAX as u64,              // f_namelen
+        BLOCK_SIZE,                   // f_frsize
+        HAS_FLAGS | libc::ST_NOATIME, // f_flags
     ];
-    call.memory.write(buffer, words.map(u64::to_le_bytes).as_flattened())
+    let mut statfs = Structure::zeroed(SIZE);
+    statfs.set_bytes(0, words.map(u64::to_le_bytes).as_flattened());
+    call.memory.write(buffer, &statfs.0)
 }

@@ -41,14 +41,19 @@ impl Schedule {
         if self.interval.is_zero() {
             return (1, Self { first: None, ..self });
         }
-        let (late, interval) = (nanos(now.saturating_sub(first)), nanos(self.interval));
+
+        let late = nanos(now.saturating_sub(first));
+        let interval = nanos(self.interval);
         let next = now + Duration::from_nanos(interval - late % interval);
         (1 + late / interval, Self { first: Some(next), ..self })
     }
 
+    /// The `struct itimerspec` that `timerfd_gettime` returns.
     fn encode(self, clock: &Clock) -> Structure {
         let now = clock.read(self.clock);
-        let remaining = self.expire(now).1.first.unwrap_or(now).saturating_sub(now);
+        let (_, rest) = self.expire(now);
+        let remaining = rest.first.unwrap_or(now).saturating_sub(now);
+
         let mut setting = Structure::zeroed(SIZE);
         setting.set_timespec(INTERVAL, self.interval).set_timespec(VALUE, remaining);
         setting
@@ -68,11 +73,13 @@ struct Timer {
 impl Timer {
     fn set(&self, call: &mut Call<'_>, schedule: Schedule) {
         self.schedule.set(schedule);
+
         let Schedule { clock, first, .. } = schedule;
-        let ahead = first.filter(|first| *first > call.kernel.clock.read(clock));
-        let alarm = Alarm { clock, at: ahead, steps_seen: self.steps_seen.get() };
+        let has_expired = first.is_some_and(|first| first <= call.kernel.clock.read(clock));
+        let at = if has_expired { None } else { first };
+        let alarm = Alarm { clock, at, steps_seen: self.steps_seen.get() };
         call.kernel.alarms.set(&self.queues.readable, alarm);
-        if ahead != schedule.first {
+        if has_expired {
             self.queues.readable.wake();
         }
     }
@@ -94,6 +101,7 @@ pub(crate) fn timerfd_create(call: &mut Call<'_>, clock: i32, flags: i32) -> Res
         EINVAL,
     )?;
     ensure(flags & !(libc::TFD_CLOEXEC | libc::TFD_NONBLOCK) == 0, EINVAL)?;
+
     let timer = Timer {
         clock: ClockKind::of(clock)?,
         schedule: Cell::default(),
@@ -112,19 +120,23 @@ pub(crate) fn timerfd_settime(
 ) -> Result {
     let new = call.memory.structure(new, SIZE)?;
     ensure(flags & !(libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET) == 0, EINVAL)?;
-    let (interval, value) = (new.timespec(INTERVAL)?, new.timespec(VALUE)?);
+    let interval = new.timespec(INTERVAL)?;
+    let value = new.timespec(VALUE)?;
     let description = call.description(fd)?;
     let timer = description.downcast::<Timer>().ok_or(EINVAL)?;
+
     let clocks = &call.kernel.clock;
     let previous = timer.schedule.get().encode(clocks);
     let (clock, first) = match flags & libc::TFD_TIMER_ABSTIME {
         0 => (ClockKind::Monotonic, clocks.read(ClockKind::Monotonic).saturating_add(value)),
         _ => (timer.clock, value.max(clocks.read(timer.clock))),
     };
+
     let can_be_canceled = clock == ClockKind::Wall && flags & libc::TFD_TIMER_CANCEL_ON_SET != 0;
     let was_canceled = can_be_canceled && !value.is_zero() && timer.is_canceled(clocks);
     timer.steps_seen.set(can_be_canceled.then(|| clocks.steps.wake_ups()));
     timer.set(call, Schedule { clock, first: (!value.is_zero()).then_some(first), interval });
+
     ensure(!was_canceled, ECANCELED)?;
     old.optional().map_or(Ok(()), |old| call.memory.write(old, &previous.0))
 }
@@ -142,6 +154,7 @@ impl File for Timer {
 
     fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
         ensure(transfer.buffers.len() >= u64::SIZE, EINVAL)?;
+
         let (count, rest) = self.expire(&call.kernel.clock);
         if self.is_canceled(&call.kernel.clock) {
             self.steps_seen.set(Some(call.kernel.clock.steps.wake_ups()));
@@ -152,6 +165,7 @@ impl File for Timer {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.queues.readable], None, OnSignal::Restart));
         }
+
         self.set(call, rest);
         transfer.buffers.scatter(0, &count.to_le_bytes()).map(|()| u64::SIZE)
     }
@@ -162,7 +176,8 @@ impl File for Timer {
 
     fn events(&self, call: &Call<'_>) -> Events {
         let clock = &call.kernel.clock;
-        if self.expire(clock).0 > 0 || self.is_canceled(clock) { libc::POLLIN } else { 0 }
+        let (count, _) = self.expire(clock);
+        if count > 0 || self.is_canceled(clock) { libc::POLLIN } else { 0 }
     }
 
     fn queues(&self) -> Option<Queues> {
@@ -175,9 +190,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_read_counts_every_expiration_and_keeps_the_rhythm() {
+    fn a_late_read_counts_every_expiration_and_keeps_the_phase() {
         let at = Duration::from_millis;
         let schedule = Schedule { first: Some(at(10)), interval: at(4), ..Schedule::default() };
+
         assert_eq!(schedule.expire(at(9)), (0, schedule));
         assert_eq!(schedule.expire(at(10)), (1, Schedule { first: Some(at(14)), ..schedule }));
         assert_eq!(schedule.expire(at(21)), (3, Schedule { first: Some(at(22)), ..schedule }));

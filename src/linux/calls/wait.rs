@@ -7,13 +7,16 @@ use crate::call::{Call, OnSignal};
 use crate::calls::resources::usage;
 use crate::descriptors::{Events, File, Queues, READABLE};
 use crate::errno::{EAGAIN, EBADF, ECHILD, EINVAL, ESRCH, Result, ensure};
-use crate::memory::Pointer;
+use crate::memory::{Pointer, Structure};
 use crate::processes::{ChildEvent, End, Pid, Process};
 use crate::signals::SignalInformation;
 use crate::wait_queue::WaitQueue;
 
 /// The options that only matter for children that do not end with `SIGCHLD`.
-const KINDS: i32 = libc::__WALL | libc::__WCLONE | libc::__WNOTHREAD;
+const CLONE_OPTIONS: i32 = libc::__WALL | libc::__WCLONE | libc::__WNOTHREAD;
+
+/// The number of bytes of a `siginfo_t` that `waitid` fills in.
+const WAITID_INFORMATION_SIZE: usize = 28;
 
 /// The children that a call waits for.
 #[derive(Clone, Copy)]
@@ -30,23 +33,31 @@ pub(crate) fn wait4(
     options: i32,
     usage: Pointer,
 ) -> Result<Pid> {
-    ensure(options & !(libc::WNOHANG | libc::WUNTRACED | libc::WCONTINUED | KINDS) == 0, EINVAL)?;
+    ensure(
+        options & !(libc::WNOHANG | libc::WUNTRACED | libc::WCONTINUED | CLONE_OPTIONS) == 0,
+        EINVAL,
+    )?;
     let children = match pid {
         -1 => Children::All,
         0 => Children::Group(call.process().group),
         ..0 => Children::Group(pid.checked_neg().ok_or(ESRCH)?),
         _ => Children::One(pid),
     };
+
     let Some((child, event)) = wait(call, children, options | libc::WEXITED, usage)? else {
         return Ok(0);
     };
+
+    // The encoding that `WIFEXITED` and the other macros of wait(2) expect.
     let code = match event {
         ChildEvent::Ended(End::Exit(code)) => i32::from(code) << 8,
         ChildEvent::Ended(End::Signal(signal)) => signal,
         ChildEvent::Stopped(signal) => signal << 8 | 0x7f,
         ChildEvent::Continued => 0xffff,
     };
-    status.optional().map_or(Ok(()), |at| call.memory.set(at, code))?;
+    if let Some(at) = status.optional() {
+        call.memory.set(at, code)?;
+    }
     Ok(child)
 }
 
@@ -59,8 +70,9 @@ pub(crate) fn waitid(
     usage: Pointer,
 ) -> Result {
     let events = libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED;
-    ensure(options & !(events | libc::WNOHANG | libc::WNOWAIT | KINDS) == 0, EINVAL)?;
+    ensure(options & !(events | libc::WNOHANG | libc::WNOWAIT | CLONE_OPTIONS) == 0, EINVAL)?;
     ensure(options & events != 0, EINVAL)?;
+
     let (children, is_non_blocking) = match (kind, id) {
         (libc::P_ALL, _) => (Children::All, false),
         (libc::P_PID, 1..) => (Children::One(id), false),
@@ -71,17 +83,17 @@ pub(crate) fn waitid(
         }
         _ => return Err(EINVAL),
     };
-    let found = wait(
-        call,
-        children,
-        if is_non_blocking { options | libc::WNOHANG } else { options },
-        usage,
-    )?;
+
+    let wait_options = if is_non_blocking { options | libc::WNOHANG } else { options };
+    let found = wait(call, children, wait_options, usage)?;
     ensure(found.is_some() || options & libc::WNOHANG != 0, EAGAIN)?;
-    let fields = found.map_or(vec![0; 28], |(child, event)| {
-        SignalInformation::about_child(libc::SIGCHLD, child, event).0.0
-    });
-    information.optional().map_or(Ok(()), |at| call.memory.write(at, &fields[..28]))
+
+    let Some(at) = information.optional() else { return Ok(()) };
+    let fields = match found {
+        Some((child, event)) => SignalInformation::about_child(libc::SIGCHLD, child, event).0,
+        None => Structure::zeroed(WAITID_INFORMATION_SIZE),
+    };
+    call.memory.write(at, &fields.0[..WAITID_INFORMATION_SIZE])
 }
 
 /// Takes the event of a child, and reaps it if it has ended. `None` if there is none yet, and the
@@ -93,7 +105,7 @@ fn wait(
     usage_at: Pointer,
 ) -> Result<Option<(Pid, ChildEvent)>> {
     let has = |option: i32| options & option != 0;
-    let is_meant = |child: &&Process| {
+    let is_candidate = |child: &&Process| {
         let is_chosen = match children {
             Children::All => true,
             Children::One(pid) => child.id == pid,
@@ -106,22 +118,24 @@ fn wait(
             && has_kind
             && (child.end.is_none() || has(libc::WEXITED))
     };
+
     let is_wanted = |event: &ChildEvent| match event {
         ChildEvent::Ended(_) => true,
         ChildEvent::Stopped(_) => has(libc::WSTOPPED),
         ChildEvent::Continued => has(libc::WCONTINUED),
     };
-    let mut meant = call.kernel.processes.values().filter(is_meant).peekable();
-    ensure(meant.peek().is_some(), ECHILD)?;
-    let found = meant.find_map(|child| Some((child.id, child.event.filter(is_wanted)?)));
+
+    let mut candidates = call.kernel.processes.values().filter(is_candidate).peekable();
+    ensure(candidates.peek().is_some(), ECHILD)?;
+    let found = candidates.find_map(|child| Some((child.id, child.event.filter(is_wanted)?)));
     let Some((pid, event)) = found else {
+        if has(libc::WNOHANG) {
+            return Ok(None);
+        }
         let changes = call.kernel.process_changes.clone();
-        return if has(libc::WNOHANG) {
-            Ok(None)
-        } else {
-            Err(call.block([&changes], None, OnSignal::Restart))
-        };
+        return Err(call.block([&changes], None, OnSignal::Restart));
     };
+
     let child = call.kernel.process_mut(pid);
     let time = child.processor_time + child.children_time;
     if !has(libc::WNOWAIT) {
@@ -131,7 +145,10 @@ fn wait(
             call.process_mut().children_time += time;
         }
     }
-    usage_at.optional().map_or(Ok(()), |at| call.memory.write(at, &usage(time).0))?;
+
+    if let Some(at) = usage_at.optional() {
+        call.memory.write(at, &usage(time).0)?;
+    }
     Ok(Some((pid, event)))
 }
 
@@ -152,10 +169,14 @@ pub(crate) fn pidfd_open(call: &mut Call<'_>, pid: Pid, flags: i32) -> Result<Fd
 /// The process to which a descriptor refers. It may be gone; its id is never used again.
 pub(crate) fn process_of(call: &mut Call<'_>, fd: Fd) -> Result<Pid> {
     let description = call.description(fd)?;
-    // Its directory in `/proc` will do too.
-    let by_name =
-        || str::from_utf8(&description.file.name(call)).ok()?.strip_prefix("/proc/")?.parse().ok();
-    description.downcast::<ProcessHandle>().map(|handle| handle.pid).or_else(by_name).ok_or(EBADF)
+    if let Some(handle) = description.downcast::<ProcessHandle>() {
+        return Ok(handle.pid);
+    }
+
+    // A descriptor of the process's directory in `/proc` also refers to it.
+    let name = description.file.name(call);
+    let digits = str::from_utf8(&name).ok().and_then(|name| name.strip_prefix("/proc/"));
+    digits.ok_or(EBADF)?.parse().or(Err(EBADF))
 }
 
 impl File for ProcessHandle {

@@ -59,7 +59,7 @@ fn check_writable(inode: &Inode, name: &[u8]) -> Result {
     let is_privileged = name.starts_with(b"trusted.") || name.starts_with(b"security.");
     ensure(name.starts_with(b"user."), if is_privileged { EPERM } else { EOPNOTSUPP })?;
     ensure(matches!(inode.kind(), libc::S_IFREG | libc::S_IFDIR), EPERM)?;
-    inode.permit(libc::W_OK)
+    inode.check_access(libc::W_OK)
 }
 
 fn set(
@@ -74,6 +74,7 @@ fn set(
     let name = read_name(call, name)?;
     ensure(size <= VALUE_MAX, E2BIG)?;
     check_writable(inode, &name)?;
+
     let mut extended = inode.attributes.borrow().extended.clone();
     match extended.insert(name, call.memory.bytes(value, size)?) {
         Some(_) => ensure(flags & libc::XATTR_CREATE == 0, EEXIST)?,
@@ -81,6 +82,7 @@ fn set(
     }
     let space: usize = extended.iter().map(|(name, value)| 8 + name.len() + value.len()).sum();
     ensure(space as u64 <= BLOCK_SIZE, ENOSPC)?;
+
     inode.set_attributes(call, Some(AttributeKind::Extended), |attributes| {
         attributes.extended = extended;
     })
@@ -113,7 +115,7 @@ fn list(call: &Call<'_>, inode: &Inode, buffer: Pointer, size: usize) -> Result<
     copy_out(call, &names, buffer, size)
 }
 
-/// A size of 0 only asks for the length.
+/// Copies `bytes` to the program, and returns their length. A `size` of 0 only asks for the length.
 fn copy_out(call: &Call<'_>, bytes: &[u8], buffer: Pointer, size: usize) -> Result<usize> {
     if size > 0 {
         ensure(bytes.len() <= size, ERANGE)?;

@@ -25,6 +25,7 @@ const SECTOR: usize = 512;
 #[derive(Debug)]
 pub(crate) struct Cache {
     pub file: File,
+    /// The content that the disk has. `None` until the file is mapped for writing.
     pub clean: Option<Pages>,
 }
 
@@ -35,7 +36,7 @@ pub(super) fn chunks(range: Range<u64>) -> impl Iterator<Item = (u64, usize)> {
 }
 
 impl Cache {
-    /// All zeros.
+    /// A cache of `size` zero bytes.
     pub fn new(size: u64) -> Result<Self> {
         let file = File::from(memfd_create(c"file", MFdFlags::MFD_CLOEXEC)?);
         file.set_len(size)?;
@@ -47,7 +48,7 @@ impl Cache {
         Ok(File::open(format!("/proc/self/fd/{}", self.file.as_raw_fd()))?)
     }
 
-    /// Writes what the disk has too.
+    /// Writes bytes that the disk also has, so they do not count as changes.
     pub fn write(&mut self, offset: u64, bytes: &[u8]) -> Result {
         if let Some(clean) = &mut self.clean {
             clean.write(offset, bytes);
@@ -79,33 +80,41 @@ impl Cache {
         let mut pages = Vec::new();
         for (offset, length) in self.data() {
             for page in (offset..offset + length as u64).step_by(PAGE as usize) {
-                let (start, end) = (page.max(range.start), (page + PAGE).min(range.end));
+                let start = page.max(range.start);
+                let end = (page + PAGE).min(range.end);
                 let mut bytes = vec![0; end.saturating_sub(start) as usize];
                 let count = self.file.read_at(&mut bytes, start)?;
-                pages.extend(bytes.iter().any(|&byte| byte != 0).then_some((start, count)));
+                if bytes.iter().any(|&byte| byte != 0) {
+                    pages.push((start, count));
+                }
             }
         }
         Ok(pages)
     }
 
-    /// Begins to look for stores, unless it does already.
-    pub fn watch(&mut self) -> Result {
-        if self.clean.is_none() {
-            let mut clean = Pages::default();
-            for (offset, length) in self.data() {
-                let mut bytes = vec![0; length];
-                self.file.read_exact_at(&mut bytes, offset)?;
-                clean.write(offset, &bytes);
-            }
-            self.clean = Some(clean);
+    /// Takes the clean copy, unless there is one, so that later stores can be detected.
+    pub fn track_stores(&mut self) -> Result {
+        if self.clean.is_some() {
+            return Ok(());
         }
+
+        let mut clean = Pages::default();
+        for (offset, length) in self.data() {
+            let mut bytes = vec![0; length];
+            self.file.read_exact_at(&mut bytes, offset)?;
+            clean.write(offset, &bytes);
+        }
+        self.clean = Some(clean);
         Ok(())
     }
 
     /// The runs of sectors that stores have changed.
     pub fn changes(&self) -> Result<Vec<Range<u64>>> {
         let Some(clean) = &self.clean else { return Ok(Vec::new()) };
-        let (mut runs, mut new, mut old) = (Vec::<Range<u64>>::new(), Vec::new(), Vec::new());
+
+        let mut runs: Vec<Range<u64>> = Vec::new();
+        let mut new = Vec::new();
+        let mut old = Vec::new();
         for (offset, length) in self.data() {
             new.resize(length, 0);
             old.resize(length, 0);
@@ -114,10 +123,14 @@ impl Cache {
             if new == old {
                 continue;
             }
-            let sectors =
-                (offset..).step_by(SECTOR).zip(new.chunks(SECTOR).zip(old.chunks(SECTOR)));
-            for (start, (sector, _)) in sectors.filter(|(_, (new, old))| new != old) {
-                let end = start + sector.len() as u64;
+
+            let sectors = new.chunks(SECTOR).zip(old.chunks(SECTOR));
+            for (index, (new_sector, old_sector)) in sectors.enumerate() {
+                if new_sector == old_sector {
+                    continue;
+                }
+                let start = offset + (index * SECTOR) as u64;
+                let end = start + new_sector.len() as u64;
                 match runs.last_mut() {
                     Some(run) if run.end == start => run.end = end,
                     _ => runs.push(start..end),
@@ -133,13 +146,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_stores_are_changes() {
+    fn only_stores_count_as_changes() {
         let mut cache = Cache::new((1 << 30) + 10).unwrap();
         cache.write(0, b"before").unwrap();
-        cache.watch().unwrap();
+        cache.track_stores().unwrap();
         cache.write(9_000, b"after").unwrap();
+
         cache.file.write_all_at(b"ab", 1_023).unwrap();
         cache.file.write_all_at(b"c", 1 << 30).unwrap();
+
         assert_eq!(cache.changes().unwrap(), [512..1_536, 1 << 30..(1 << 30) + 10]);
     }
 }

@@ -1,9 +1,9 @@
-//! The steps before and after a change of an inode: the copy of a real file, and the new
+//! The steps before and after a change of an inode: copying a real file, and updating the
 //! attributes.
 //!
 //! A real file or directory is durable. So its copy is installed on the disk as if it had always
 //! been there, with a whiteout that hides the real name for ever. From then on it is a file like
-//! any other, and no failure can tell that it was copied.
+//! any other, also when power fails.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
@@ -31,15 +31,17 @@ pub(super) fn now(call: &Call<'_>) -> Duration {
 }
 
 impl Inode {
-    /// Makes it the node's own. It may block, so call it before anything is changed.
+    /// Prepares the inode for a change: a real file is replaced by the node's private copy. It may
+    /// block, so call it before anything is changed.
     pub fn prepare_change(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
         ensure(self.volume != Volume::System, EPERM)?;
         if self.volume == Volume::Memory && self.is_linked() {
-            disk::catch_up(call)?;
+            disk::wait_for_operations(call)?;
         }
         if self.volume == Volume::Disk {
             call.kernel.files.write_stores(&mut call.machine);
         }
+
         if self.is_stored.get() {
             return Ok(());
         }
@@ -50,16 +52,24 @@ impl Inode {
         }
     }
 
-    /// Of a directory, only the attributes are copied. The real entries still show through it.
+    /// Copies a real inode to the disk, after its parents. Of a directory, only the attributes are
+    /// copied: the real entries still show through it.
     fn copy_to_disk(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
         let parent = self.parent();
-        parent.as_ref().map_or(Ok(()), |parent| parent.prepare_change(call))?;
-        let content = (!self.is_directory()).then(|| self.real_bytes(call)).transpose()?;
-        let (path, attributes) = (disk::path(self)?, self.attributes.borrow().encode());
+        if let Some(parent) = &parent {
+            parent.prepare_change(call)?;
+        }
+
+        let content = if self.is_directory() { None } else { Some(self.real_bytes(call)?) };
+        let path = disk::path(self)?;
+        let attributes = self.attributes.borrow().encode();
         ensure(attributes.len() <= ATTRIBUTE_BYTES_MAX, ENAMETOOLONG)?;
+
         let mut disk = call.machine.disk();
         disk.install(&path, &attributes, content.as_deref()).expect("the real name shows");
         self.is_stored.set(true);
+
+        // Hide the real name with a whiteout.
         if let Some(parent) = parent {
             if disk.metadata(DiskTarget::Path(REMOVED)).is_err() {
                 let attributes = Attributes::new(libc::S_IFDIR, INSTALLED_AT).encode();
@@ -67,8 +77,9 @@ impl Inode {
             }
             let whiteout = join(REMOVED, &whiteout(&self.attributes.borrow().origin));
             disk.install(&whiteout, &[], Some(&[])).expect("a real file is copied once");
-            parent.directory()?.removed.borrow_mut().insert(self.names.borrow()[0].1.clone());
+            parent.directory()?.removed.borrow_mut().insert(self.names.borrow()[0].name.clone());
         }
+
         let Some(bytes) = content else { return Ok(()) };
         self.move_to(call, Store::Disk(None), &bytes)?;
         // The program may have the real file open, so the copy must be able to outlive its name.
@@ -77,18 +88,22 @@ impl Inode {
 
     fn copy_to_memory(&self, call: &mut Call<'_>) -> Result {
         ensure(call.kernel.files.memory_used() + self.size() <= MEMORY_VOLUME_BYTES, ENOSPC)?;
-        let (mut pages, bytes) = (call.kernel.files.page_cache.new_pages(), self.real_bytes(call)?);
+
+        let bytes = self.real_bytes(call)?;
+        let mut pages = call.kernel.files.page_cache.new_pages();
         pages.write(0, &bytes);
         self.is_stored.set(true);
         self.move_to(call, Store::Memory(pages), &bytes)
     }
 
+    /// Reads the whole real file, and counts it against [`COPY_BYTES_MAX`].
     fn real_bytes(&self, call: &mut Call<'_>) -> Result<Vec<u8>> {
         let size = if self.kind() == libc::S_IFREG { self.size() } else { 0 };
         if call.kernel.files.copied_bytes + size > COPY_BYTES_MAX {
             return Err(call.refuse("changes of more than 1 GiB of real files", ENOSPC));
         }
         call.kernel.files.copied_bytes += size;
+
         let mut bytes = vec![0; size as usize];
         if size > 0 {
             let real = self.content()?.borrow_mut().real_file()?.expect("it is not stored yet");
@@ -97,6 +112,7 @@ impl Inode {
         Ok(bytes)
     }
 
+    /// Replaces the real file by its copy in `store`, also in the shared mappings of programs.
     fn move_to(&self, call: &mut Call<'_>, store: Store, bytes: &[u8]) -> Result {
         let mut content = self.content()?.borrow_mut();
         let Store::Real(path, _) = std::mem::replace(&mut content.store, store) else {
@@ -106,6 +122,7 @@ impl Inode {
         if !content.was_shared {
             return Ok(());
         }
+
         let mut cache = Cache::new(0)?;
         cache.write(0, bytes)?;
         if self.volume == Volume::Memory {
@@ -115,11 +132,15 @@ impl Inode {
     }
 
     /// Changes its attributes, and with them the time of the last change.
-    pub(super) fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
+    fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
         self.update_as(call, None, change);
     }
 
-    /// With a `kind`, a power failure can lose the change.
+    pub(super) fn update_change_time(&self, call: &mut Call<'_>) {
+        self.update(call, |_| {});
+    }
+
+    /// Like [`update`](Self::update). With a `kind`, a power failure can lose the change.
     fn update_as(
         &self,
         call: &mut Call<'_>,
@@ -128,12 +149,16 @@ impl Inode {
     ) {
         if self.volume == Volume::Memory && self.kind() == libc::S_IFREG {
             let first = &mut call.kernel.files.first_in_memory;
-            *first = first.take().or_else(|| self.path());
+            if first.is_none() {
+                *first = self.path();
+            }
         }
+
         let mut attributes = self.attributes.borrow_mut();
         attributes.changed = now(call);
         let before = kind.map(|_| attributes.clone());
         change(&mut attributes);
+
         let store = |target: DiskTarget<'_>| {
             disk::perform(call, |disk| match kind {
                 Some(kind) if before.as_ref() != Some(&*attributes) => {
@@ -142,10 +167,11 @@ impl Inode {
                 _ => disk.set_attributes(target, &attributes.encode()),
             })
         };
-        assert!(self.with_target(store).is_none_or(|it| it.is_ok()), "attributes never fail");
+        let stored = self.with_target(store);
+        assert!(stored.is_none_or(|result| result.is_ok()), "attributes never fail");
     }
 
-    /// Its content or its entries have changed.
+    /// Records that its content or its entries have changed.
     pub fn touch(&self, call: &mut Call<'_>) {
         self.update(call, |attributes| attributes.modified = attributes.changed);
         if !self.is_directory() {
@@ -162,9 +188,11 @@ impl Inode {
         change: impl FnOnce(&mut Attributes),
     ) -> Result {
         self.prepare_change(call)?;
+
         // A program has no way to sync other inodes, such as symbolic links.
         let can_be_synced = matches!(self.kind(), libc::S_IFREG | libc::S_IFDIR);
-        self.update_as(call, kind.filter(|_| can_be_synced), change);
+        let kind = if can_be_synced { kind } else { None };
+        self.update_as(call, kind, change);
         self.notify(libc::IN_ATTRIB);
         Ok(())
     }

@@ -25,7 +25,7 @@ pub(crate) struct Content {
     pub size: u64,
     pub store: Store,
     pub cache: Option<Cache>,
-    /// Whether it has had a shared mapping, which must show each later change.
+    /// Whether it has had a shared mapping, in which each later change must be visible.
     pub was_shared: bool,
     /// The seals of fcntl(2).
     pub seals: i32,
@@ -47,10 +47,13 @@ impl Content {
         Self { size, store, cache: None, was_shared: false, seals: libc::F_SEAL_SEAL }
     }
 
-    /// The real file, if the content is still there.
+    /// Opens the real file, or shares the open one. `None` if the content is stored elsewhere.
     pub fn real_file(&mut self) -> Result<Option<Rc<File>>> {
         let Store::Real(path, open) = &mut self.store else { return Ok(None) };
-        let file = open.upgrade().map_or_else(|| real::open(path).map(Rc::new), Ok)?;
+        let file = match open.upgrade() {
+            Some(file) => file,
+            None => Rc::new(real::open(path)?),
+        };
         *open = Rc::downgrade(&file);
         Ok(Some(file))
     }
@@ -66,11 +69,13 @@ impl Inode {
         Ok(handle.as_ref().map(|handle| handle.id))
     }
 
-    /// Calls `action` with a way to refer to it on the disk, if there is one.
+    /// Calls `action` with the inode's open file on the disk, or else with its path there. `None`
+    /// if it has neither.
     pub(super) fn with_target<T>(&self, action: impl FnOnce(DiskTarget<'_>) -> T) -> Option<T> {
         if self.volume != Volume::Disk || !self.is_stored.get() {
             return None;
         }
+
         if let Ok(content) = self.content()
             && let Store::Disk(Some(handle)) = &content.borrow().store
         {
@@ -85,6 +90,7 @@ impl Inode {
         if let Store::Memory(pages) = &content.borrow().store {
             return pages.data_bytes();
         }
+
         let metadata = self.with_target(|target| call.machine.disk().metadata(target).ok());
         metadata.flatten().map_or(content.borrow().size, |metadata| metadata.data_bytes)
     }
@@ -94,6 +100,7 @@ impl Inode {
         let file = self.disk_file(call)?;
         let content = self.content()?.borrow();
         let has_stores = content.cache.as_ref().is_some_and(|cache| cache.clean.is_some());
+
         let run = match (&content.store, file) {
             (_, Some(file)) if !has_stores => call.machine.disk().next_data(file, offset),
             (Store::Memory(pages), _) => pages.next_data(offset),
@@ -110,10 +117,13 @@ impl Inode {
         if bytes.is_empty() {
             return Ok(bytes);
         }
+
+        // The disk is read even if a cache has the bytes, so that the read takes time and can fail.
         if let Some(file) = file {
             let count = disk::perform(call, |disk| disk.read(file, offset, &mut bytes))?;
             bytes.truncate(count);
         }
+
         if let Some(real) = content.real_file()? {
             let count = real.read_at(&mut bytes, offset)?;
             bytes.truncate(count);
@@ -130,13 +140,15 @@ impl Inode {
         assert!(self.is_stored.get(), "a real file is copied before it is written");
         let end = offset + bytes.len() as u64;
         ensure(end <= FILE_BYTES_MAX, EFBIG)?;
+
         let file = self.disk_file(call)?;
         let mut content = self.content()?.borrow_mut();
-        let grows = if end > content.size { libc::F_SEAL_GROW } else { 0 };
-        ensure(
-            content.seals & (libc::F_SEAL_WRITE | libc::F_SEAL_FUTURE_WRITE | grows) == 0,
-            EPERM,
-        )?;
+        let mut forbidding_seals = libc::F_SEAL_WRITE | libc::F_SEAL_FUTURE_WRITE;
+        if end > content.size {
+            forbidding_seals |= libc::F_SEAL_GROW;
+        }
+        ensure(content.seals & forbidding_seals == 0, EPERM)?;
+
         if let Some(file) = file {
             let written = disk::perform(call, |disk| disk.write(file, offset, bytes));
             // A failed write may have made the file longer, and so may a misdirected one.
@@ -158,6 +170,7 @@ impl Inode {
         } else {
             ensure(end <= MEMORY_VOLUME_BYTES, ENOSPC)?;
         }
+
         content.size = content.size.max(end);
         content.cache.as_mut().map_or(Ok(()), |cache| cache.write(offset, bytes))
     }
@@ -166,18 +179,22 @@ impl Inode {
     pub fn set_size(&self, call: &mut Call<'_>, size: u64) -> Result {
         assert!(self.is_stored.get(), "a real file is copied before it is truncated");
         ensure(size <= FILE_BYTES_MAX, EFBIG)?;
+
         let file = self.disk_file(call)?;
         let mut content = self.content()?.borrow_mut();
         if size == content.size {
             return Ok(());
         }
+
         let seal = if size > content.size { libc::F_SEAL_GROW } else { libc::F_SEAL_SHRINK };
         ensure(content.seals & seal == 0, EPERM)?;
+
         if let Some(file) = file {
             disk::perform(call, |disk| disk.set_len(file, size))?;
         } else if let Store::Memory(pages) = &mut content.store {
             pages.truncate(size);
         }
+
         content.size = size;
         content.cache.as_mut().map_or(Ok(()), |cache| cache.set_size(size))
     }
@@ -185,13 +202,17 @@ impl Inode {
     /// Makes the bytes of a range zero. They keep their space.
     pub fn zero(&self, call: &mut Call<'_>, mut range: Range<u64>) -> Result {
         let cached =
-            self.content()?.borrow().cache.as_ref().map(|it| it.nonzero_pages(range.clone()));
+            self.content()?.borrow().cache.as_ref().map(|cache| cache.nonzero_pages(range.clone()));
         if let Some(pages) = cached {
-            return pages?
-                .into_iter()
-                .try_for_each(|(offset, length)| self.write(call, offset, &vec![0; length]));
+            for (offset, length) in pages? {
+                self.write(call, offset, &vec![0; length])?;
+            }
+            return Ok(());
         }
-        while let Some(run) = self.next_data(call, range.start)?.filter(|it| it.start < range.end) {
+
+        while let Some(run) = self.next_data(call, range.start)?
+            && run.start < range.end
+        {
             for (offset, length) in chunks(run.start..run.end.min(range.end)) {
                 self.write(call, offset, &vec![0; length])?;
             }
@@ -206,13 +227,16 @@ impl Inode {
         if self.content()?.borrow().cache.is_some() {
             return Ok(());
         }
-        let (mut cache, mut position) = (Cache::new(self.size())?, 0);
+
+        let mut cache = Cache::new(self.size())?;
+        let mut position = 0;
         while let Some(run) = self.next_data(call, position)? {
             position = run.end;
             for (offset, length) in chunks(run) {
                 cache.write(offset, &self.read(call, offset, length)?)?;
             }
         }
+
         let mut content = self.content()?.borrow_mut();
         content.cache = Some(cache);
         if self.volume == Volume::Memory {
@@ -229,9 +253,9 @@ impl Inode {
         else {
             return;
         };
-        for (offset, length) in
-            cache.changes().expect("a memfd can be read").into_iter().flat_map(chunks)
-        {
+
+        let changes = cache.changes().expect("a memfd can be read");
+        for (offset, length) in changes.into_iter().flat_map(chunks) {
             let mut bytes = vec![0; length];
             checked(cache.file.read_exact_at(&mut bytes, offset));
             if disk.write(handle.id, offset, &bytes).is_ok() {
@@ -240,7 +264,7 @@ impl Inode {
         }
     }
 
-    /// Writes to the disk what stores to a mapping have changed.
+    /// Writes the sectors that stores to a mapping have changed to the disk.
     pub(super) fn write_back(&self, call: &mut Call<'_>) -> Result {
         let changes = self.content()?.borrow().cache.as_ref().map(Cache::changes).transpose()?;
         for (offset, length) in changes.into_iter().flatten().flat_map(chunks) {

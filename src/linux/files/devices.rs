@@ -52,25 +52,27 @@ const LINKS: [(&str, &str); 4] = [
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     match path {
         [] => {
-            let names = DEVICES.iter().map(|it| it.0).chain(LINKS.iter().map(|it| it.0));
-            Some(Generated::Directory(
-                names.chain(["pts", "antithesis"]).map(String::from).collect(),
-            ))
+            let devices = DEVICES.iter().map(|(name, _)| *name);
+            let links = LINKS.iter().map(|(name, _)| *name);
+            let names = devices.chain(links).chain(["pts", "antithesis"]);
+            Some(Generated::Directory(names.map(String::from).collect()))
         }
         ["antithesis"] => Some(Generated::Directory(vec!["sdk.jsonl".into()])),
         ["antithesis", "sdk.jsonl"] => Some(Generated::Device(Device::Assertions)),
         ["pts"] => Some(Generated::Directory(
-            call.kernel.terminals.numbers().map(|it| it.to_string()).collect(),
+            call.kernel.terminals.numbers().map(|number| number.to_string()).collect(),
         )),
         ["pts", name] => {
-            let number = call.kernel.terminals.numbers().find(|it| it.to_string() == *name)?;
+            let number =
+                call.kernel.terminals.numbers().find(|number| number.to_string() == *name)?;
             Some(Generated::Device(Device::TerminalSlave(number)))
         }
         [name] => {
-            let device = DEVICES.iter().find(|it| it.0 == *name).map(|it| Generated::Device(it.1));
-            device.or_else(|| {
-                LINKS.iter().find(|it| it.0 == *name).map(|it| Generated::Link(it.1.into()))
-            })
+            if let Some(&(_, device)) = DEVICES.iter().find(|(known, _)| known == name) {
+                return Some(Generated::Device(device));
+            }
+            let &(_, target) = LINKS.iter().find(|(known, _)| known == name)?;
+            Some(Generated::Link(target.into()))
         }
         _ => None,
     }
@@ -94,6 +96,7 @@ impl Device {
     pub(super) fn read(self, call: &mut Call<'_>, buffers: &Buffers) -> Result<usize> {
         let is_empty = matches!(self, Self::Null | Self::Assertions);
         let count = if is_empty { 0 } else { buffers.len().min(READ_MAX) };
+
         let is_random = matches!(self, Self::Random | Self::UnblockedRandom);
         for (offset, length) in chunks(0..count as u64) {
             let bytes = if is_random { call.random_bytes(length) } else { vec![0; length] };

@@ -1,5 +1,5 @@
-//! The one way to change the simulated disk, and the paths there. [`elara_base::node::layout`]
-//! describes them.
+//! Access to the simulated disk, and the paths of inodes there. [`elara_base::node::layout`]
+//! describes these paths.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -35,25 +35,29 @@ impl Drop for Handle {
     }
 }
 
-/// Performs an operation that takes time, can fail, or changes the disk. Every one that a system
-/// call causes passes through here.
+/// Performs an operation that takes time, can fail, or changes the disk. System calls perform all
+/// such operations through this function.
 pub(super) fn perform<T>(
     call: &mut Call<'_>,
     operation: impl FnOnce(&mut Disk<'_>) -> DiskResult<T>,
 ) -> Result<T> {
     let files = &mut call.kernel.files;
-    if !std::mem::replace(&mut files.is_ahead, true) {
+    if !files.is_ahead {
+        // No earlier operation is pending, so no crash can undo a removal any more.
         files.page_cache.forget_removed();
     }
-    // No crash can undo a store to a mapping. So the program must not run on before the operation
-    // has happened.
+    files.is_ahead = true;
+
+    // No crash can undo a store to a mapping. So the program must not continue before the operation
+    // has completed.
     call.kernel.must_end_step |= files.page_cache.is_written_by_stores();
+
     let result = call.watching_disk(operation);
     call.kernel.clock.update(&call.machine);
     result.map_err(|error| fail(call, error))
 }
 
-/// Executes `work`, whose errors the program sees in this way.
+/// Executes `work`. `visibility` tells the disk how the program will learn of errors during it.
 pub(crate) fn with_error_visibility<T>(
     call: &mut Call<'_>,
     visibility: ErrorVisibility,
@@ -73,11 +77,11 @@ pub(super) fn fail(call: &mut Call<'_>, error: DiskError) -> Errno {
     if error == DiskError::Full { ENOSPC } else { EIO }
 }
 
-/// Blocks until the operations of this step have happened. A crash can undo them until then, but
-/// not a change of the node's memory that follows them. So call it before such a change.
+/// Blocks until the disk operations of this step have completed. Call it before a change of the
+/// node's memory: a crash could undo those operations, but not the change that follows them.
 ///
 /// A copy from the disk reads its source again in each attempt. It waits for that read only once.
-pub(super) fn catch_up(call: &mut Call<'_>) -> Result {
+pub(super) fn wait_for_operations(call: &mut Call<'_>) -> Result {
     if call.kernel.files.is_ahead && call.may_end_step() { Err(call.end_step()) } else { Ok(()) }
 }
 
@@ -93,13 +97,15 @@ pub(super) const fn number(inode: u64) -> u64 {
 
 /// The path of an inode of the disk. `ENOENT` if it has no name.
 pub(super) fn path(inode: &Inode) -> Result<String> {
-    if inode.directory().is_ok_and(|it| it.is_disk_root) {
+    if inode.directory().is_ok_and(|directory| directory.is_disk_root) {
         return Ok(String::new());
     }
     if inode.is_root() {
         return Ok(OUTSIDE.to_owned());
     }
-    path_of(&*inode.parent().ok_or(ENOENT)?, &inode.names.borrow()[0].1)
+
+    let parent = inode.parent().ok_or(ENOENT)?;
+    path_of(&parent, &inode.names.borrow()[0].name)
 }
 
 /// The path of a name in a directory.

@@ -10,7 +10,7 @@ use nix::libc;
 use crate::call::Call;
 use crate::descriptors::Description;
 use crate::files::devices::{self, Device};
-use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
+use crate::files::inode::{Body, Directory, HardLink, Inode, Volume, number_of_path};
 use crate::files::proc;
 use crate::files::real::INSTALLED_AT;
 
@@ -38,6 +38,7 @@ pub(super) fn at(call: &Call<'_>, path: &[u8]) -> Option<Generated> {
     }
 }
 
+/// The generated names in a directory.
 pub(super) fn names(call: &Call<'_>, directory: &Inode) -> Vec<Vec<u8>> {
     match directory.path().and_then(|path| at(call, &path)) {
         Some(Generated::Directory(names)) => names.into_iter().map(String::into_bytes).collect(),
@@ -53,8 +54,10 @@ pub(super) fn look_up(call: &Call<'_>, directory: &Rc<Inode>, name: &[u8]) -> Op
         Generated::Descriptor(description) => description.file.name(call),
         _ => Vec::new(),
     };
+
+    let link = HardLink { directory: Rc::downgrade(directory), name: name.to_vec() };
     let inode = Inode {
-        names: RefCell::new(vec![(Rc::downgrade(directory), name.to_vec())]),
+        names: RefCell::new(vec![link]),
         generated_in: Some(Rc::clone(directory)),
         ..inode(generated, number_of_path(&path))
     };
@@ -77,6 +80,7 @@ pub(super) fn inode(generated: Generated, number: u64) -> Inode {
         }
         _ => Body::Generated(generated),
     };
+
     let inode = Inode::new(Volume::System, number, Attributes::new(mode, INSTALLED_AT), body);
     Inode { is_stored: Cell::new(false), ..inode }
 }

@@ -1,5 +1,5 @@
-//! The inodes of the tree. All that the node has written are in memory; a real one is there from
-//! its first lookup on.
+//! The inodes of the tree. Those that the node has written are always in memory; that of a real
+//! file is loaded at its first lookup.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,9 @@ use crate::terminals::slave_status;
 /// The size of a block, and of every directory.
 pub(crate) const BLOCK_SIZE: u64 = 4_096;
 
+/// The unit of `st_blocks`.
+const STAT_BLOCK_SIZE: u64 = 512;
+
 /// A file system. The value is the number of its device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Volume {
@@ -40,21 +43,27 @@ pub(crate) struct Inode {
     pub volume: Volume,
     pub number: u64,
     pub attributes: RefCell<Attributes>,
-    /// Its names, each with its directory. Only the root, and what was removed or never linked, has
-    /// none.
-    pub names: RefCell<Vec<(Weak<Self>, Vec<u8>)>>,
+    /// Its hard links. The root has none, nor has an inode that was removed or never linked.
+    pub names: RefCell<Vec<HardLink>>,
     /// Whether its volume stores it. If not, it is generated, or exists only on the real machine.
     pub is_stored: Cell<bool>,
     /// Whether it was created with `O_TMPFILE` and without `O_EXCL`, and has never had a name.
     pub may_get_first_name: Cell<bool>,
+    /// The number of its syncs that have failed.
     pub failed_syncs: Rc<Cell<u64>>,
     pub body: Body,
     pub locks: Locks,
     pub(super) watches: Watches,
-    /// A generated inode is not an entry of its directory, which may be generated too. So it keeps
-    /// that alive.
+    /// Keeps the directory of a generated inode alive. That directory may be generated too, and
+    /// then nothing else owns it.
     #[expect(dead_code, reason = "it is only held")]
     pub generated_in: Option<Rc<Self>>,
+}
+
+/// A name of an inode.
+pub(crate) struct HardLink {
+    pub directory: Weak<Inode>,
+    pub name: Vec<u8>,
 }
 
 pub(crate) enum Body {
@@ -78,8 +87,8 @@ pub(crate) struct Directory {
     pub is_disk_root: bool,
 }
 
-/// The number of an inode that is known by its path. It is far from the others, and exact in a
-/// floating-point number.
+/// The number of an inode that is identified by its path. It lies far above the numbers of the
+/// other inodes, and an `f64` can hold it exactly.
 pub(crate) fn number_of_path(path: &[u8]) -> u64 {
     Digest::of(path) >> 16 | 1 << 48
 }
@@ -89,6 +98,7 @@ impl Inode {
     pub fn new(volume: Volume, number: u64, attributes: Attributes, body: Body) -> Self {
         let is_directory = attributes.kind() == libc::S_IFDIR;
         assert!(is_directory == matches!(body, Body::Directory(_)), "the mode has the body's type");
+
         Self {
             volume,
             number,
@@ -125,7 +135,7 @@ impl Inode {
         }
     }
 
-    /// `EISDIR` for a directory, and `EACCES` for what is generated.
+    /// `EISDIR` for a directory, and `EACCES` for a generated file.
     pub const fn content(&self) -> Result<&RefCell<Content>> {
         match &self.body {
             Body::Content(content) => Ok(content),
@@ -146,7 +156,8 @@ impl Inode {
     }
 
     /// Checks the user's permission for a combination of `R_OK`, `W_OK` and `X_OK`.
-    pub fn permit(&self, wanted: i32) -> Result {
+    pub fn check_access(&self, wanted: i32) -> Result {
+        // Root owns the generated files, so the bits for others apply. The user owns all the rest.
         let shift = if self.volume == Volume::System { 0 } else { 6 };
         let missing = wanted as u32 & !(self.attributes.borrow().mode >> shift);
         ensure(missing == 0 || (missing == libc::W_OK as u32 && self.has_real_mode()), EACCES)
@@ -154,11 +165,12 @@ impl Inode {
 
     /// The directory of its first name.
     pub fn parent(&self) -> Option<Rc<Self>> {
-        self.names.borrow().first()?.0.upgrade()
+        self.names.borrow().first()?.directory.upgrade()
     }
 
     pub fn is_root(&self) -> bool {
-        self.directory().is_ok_and(|it| it.is_mount_point) && self.names.borrow().is_empty()
+        self.directory().is_ok_and(|directory| directory.is_mount_point)
+            && self.names.borrow().is_empty()
     }
 
     pub fn is_linked(&self) -> bool {
@@ -170,7 +182,7 @@ impl Inode {
         if self.is_root() {
             return Some(b"/".to_vec());
         }
-        self.parent()?.path_of(&self.names.borrow()[0].1)
+        self.parent()?.path_of(&self.names.borrow()[0].name)
     }
 
     /// The absolute path of a name in this directory.
@@ -193,26 +205,29 @@ impl Inode {
         let entries = &self.directory().expect("a name is in a directory").entries;
         let replaced = entries.borrow_mut().insert(name.to_vec(), Rc::clone(inode));
         assert!(replaced.is_none(), "the name is free");
-        inode.names.borrow_mut().push((Rc::downgrade(self), name.to_vec()));
+
+        let link = HardLink { directory: Rc::downgrade(self), name: name.to_vec() };
+        inode.names.borrow_mut().push(link);
     }
 
-    /// Takes a name from this directory, in memory only.
+    /// Removes a name from this directory, in memory only.
     pub fn detach(self: &Rc<Self>, name: &[u8]) {
         let entries = &self.directory().expect("a name is in a directory").entries;
         let inode = entries.borrow_mut().remove(name).expect("the name was looked up");
-        let is_this = |(directory, it): &(Weak<Self>, Vec<u8>)| {
-            directory.as_ptr() == Rc::as_ptr(self) && it == name
-        };
-        inode.names.borrow_mut().retain(|it| !is_this(it));
+
+        let is_detached =
+            |link: &HardLink| link.directory.as_ptr() == Rc::as_ptr(self) && link.name == name;
+        inode.names.borrow_mut().retain(|link| !is_detached(link));
     }
 
+    /// The link count that `stat` reports.
     fn links(&self) -> usize {
         match &self.body {
             Body::Directory(_) if !self.is_linked() => 0,
             // As in other union file systems, 1 means that the subdirectories were not counted.
             Body::Directory(directory) if directory.real.is_some() || directory.has_generated => 1,
             Body::Directory(directory) => {
-                2 + directory.entries.borrow().values().filter(|it| it.is_directory()).count()
+                2 + directory.entries.borrow().values().filter(|entry| entry.is_directory()).count()
             }
             _ => self.names.borrow().len(),
         }
@@ -229,12 +244,14 @@ impl Inode {
             Body::Generated(Generated::Device(device)) => device.number(),
             _ => 0,
         };
-        let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / 512;
+
+        let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / STAT_BLOCK_SIZE;
         let Attributes { mode, accessed, modified, changed, .. } = *self.attributes.borrow();
         let is_about_process =
             || self.path().is_some_and(|path| super::proc::is_about_process(&path));
         let belongs_to_root = self.volume == Volume::System && !is_about_process();
         let (user, group) = if belongs_to_root { (0, 0) } else { (USER, GROUP) };
+
         Ok(Status {
             device: self.volume as u64,
             inode: self.number,

@@ -40,7 +40,7 @@ pub(crate) struct LockWait {
 
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// Those of one owner never overlap, and touch only if their types differ.
+    /// The locks of one owner never overlap, and are adjacent only if their types differ.
     held: RefCell<Vec<FileLock>>,
     pub released: WaitQueue,
 }
@@ -55,19 +55,25 @@ impl Locks {
                 && (held.is_exclusive || wanted.is_exclusive)
                 && held.range.start.max(wanted.range.start) < held.range.end.min(wanted.range.end)
         };
+
         self.held.borrow().iter().filter(conflicts).min_by_key(|held| held.range.start).cloned()
     }
 
-    /// Sets a lock in place of what its owner has in its range.
+    /// Sets a lock, which replaces the locks of its owner within its range.
     pub fn set(&self, mut lock: FileLock) {
         assert!(self.conflict(&lock).is_none(), "the caller has waited for the lock");
         self.release(lock.owner, lock.range.clone());
+
+        // Merge it with the owner's adjacent locks of the same type.
         let mut held = self.held.borrow_mut();
-        held.retain(|it| {
-            let touches = it.range.end == lock.range.start || it.range.start == lock.range.end;
-            let merges = touches && it.owner == lock.owner && it.is_exclusive == lock.is_exclusive;
+        held.retain(|other| {
+            let is_adjacent =
+                other.range.end == lock.range.start || other.range.start == lock.range.end;
+            let merges =
+                is_adjacent && other.owner == lock.owner && other.is_exclusive == lock.is_exclusive;
             if merges {
-                lock.range = it.range.start.min(lock.range.start)..it.range.end.max(lock.range.end);
+                lock.range.start = lock.range.start.min(other.range.start);
+                lock.range.end = lock.range.end.max(other.range.end);
             }
             !merges
         });
@@ -75,19 +81,23 @@ impl Locks {
     }
 
     pub fn release(&self, owner: LockOwner, range: Range<u64>) {
-        let overlaps = |it: &mut FileLock| {
-            it.owner == owner && it.range.start < range.end && range.start < it.range.end
+        let overlaps = |lock: &mut FileLock| {
+            lock.owner == owner && lock.range.start < range.end && range.start < lock.range.end
         };
-        let cut: Vec<_> = self.held.borrow_mut().extract_if(.., overlaps).collect();
-        for lock in cut {
-            let rests = [lock.range.start..range.start, range.end..lock.range.end];
-            let rests = rests.into_iter().filter(|rest| !rest.is_empty());
-            self.held.borrow_mut().extend(rests.map(|range| FileLock { range, ..lock }));
+        let overlapping: Vec<_> = self.held.borrow_mut().extract_if(.., overlaps).collect();
+
+        for lock in overlapping {
+            // The parts before and after the range stay locked.
+            for rest in [lock.range.start..range.start, range.end..lock.range.end] {
+                if !rest.is_empty() {
+                    self.held.borrow_mut().push(FileLock { range: rest, ..lock });
+                }
+            }
             self.released.wake();
         }
     }
 
-    /// A description was closed.
+    /// Releases the locks that were set through a description, when that is closed.
     pub fn release_through(&self, id: OpenId) {
         if self.held.borrow_mut().extract_if(.., |lock| lock.through == id).count() > 0 {
             self.released.wake();
@@ -108,10 +118,13 @@ mod tests {
         let locks = Locks::default();
         locks.set(lock(1, 0..30, true));
         locks.set(lock(1, 10..20, false));
+
         assert_eq!(locks.conflict(&lock(2, 10..20, false)), None);
         assert_eq!(locks.conflict(&lock(2, 15..25, false)), Some(lock(1, 20..30, true)));
+
         locks.set(lock(1, 10..20, true));
         assert_eq!(locks.conflict(&lock(2, 15..16, false)), Some(lock(1, 0..30, true)));
+
         assert_eq!(
             locks.conflict(&FileLock { owner: LockOwner::Whole(1), ..lock(2, 0..9, true) }),
             None

@@ -1,5 +1,5 @@
-//! Builds the tree of a starting program, from the node's disk and memory. It is free: content is
-//! read when it is needed.
+//! Builds the tree of a starting program from the node's disk and memory. That takes no virtual
+//! time: content is read when it is needed.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,11 +21,12 @@ use crate::files::real::INSTALLED_AT;
 use crate::files::{GENERATED, HOME, PageCache, disk, real};
 use crate::inputs::{self, RealFile};
 
-/// The path without symbolic links of a real directory in which a command can start. An error is a
-/// clause.
+/// Checks that a command can start in a real directory, and returns its path without symbolic
+/// links. An error is a message for the user.
 pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     let refusal =
         |why: &str| format!("{} cannot be the working directory: {why}", folder.display());
+
     let path = inputs::resolve(folder).ok_or_else(|| refusal("it does not exist"))?;
     let is_generated = GENERATED.iter().any(|top| path.starts_with(top));
     if is_generated && !path.starts_with("/dev/shm") {
@@ -38,18 +39,19 @@ pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     }
 }
 
-/// Returns the root, and the root of the disk. That is the real `folder`, or else an empty
-/// [`HOME`].
+/// Returns the root of the tree, and the root of the disk. The disk is mounted over the real
+/// `folder`, or else at [`HOME`].
 pub(super) fn mount(
     machine: &mut Machine<'_>,
     cache: &PageCache,
     folder: Option<&Path>,
 ) -> DiskResult<[Rc<Inode>; 2]> {
     let has_lost_power = cache.begin_mount(machine);
-    let at = folder.unwrap_or(Path::new(HOME));
+
+    let disk_path = folder.unwrap_or(Path::new(HOME));
     let directory = Directory {
         real: folder.map(Path::to_owned),
-        has_generated: at == Path::new("/etc"),
+        has_generated: disk_path == Path::new("/etc"),
         is_mount_point: true,
         is_disk_root: true,
         ..Directory::default()
@@ -57,8 +59,8 @@ pub(super) fn mount(
     let attributes = Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT);
     let disk_root =
         Rc::new(Inode::new(Volume::Disk, disk::number(0), attributes, Body::Directory(directory)));
-    let root = skeleton(cache, at, &disk_root);
-    graft(&root, at, &disk_root);
+    let root = skeleton(cache, disk_path, &disk_root);
+    attach_disk_root(&root, disk_path, &disk_root);
 
     let mut loader = Loader::new(machine.disk());
     loader.load(&disk_root, "")?;
@@ -70,44 +72,57 @@ pub(super) fn mount(
     Ok([root, disk_root])
 }
 
-/// The root, with the directories that are always there. If one of them has the path `at`, the root
-/// of the disk takes its place.
-fn skeleton(cache: &PageCache, at: &Path, disk_root: &Rc<Inode>) -> Rc<Inode> {
+/// The root, with the directories that are always there. If one of them is at `disk_path`, the root
+/// of the disk replaces it.
+fn skeleton(cache: &PageCache, disk_path: &Path, disk_root: &Rc<Inode>) -> Rc<Inode> {
     let unless_disk =
-        |path: &str, inode| if at == Path::new(path) { Rc::clone(disk_root) } else { inode };
+        |path: &str, inode| if disk_path == Path::new(path) { Rc::clone(disk_root) } else { inode };
     let real = |path: &str| {
         let has_generated = path == "/etc";
         let fixed = Directory { has_generated, is_mount_point: true, ..Directory::default() };
         unless_disk(path, Rc::new(real::directory(path.into(), Volume::Disk, fixed)))
     };
-    let memory = |path, shows_real| unless_disk(path, cache.top(path, shows_real));
+    let memory = |path| {
+        let shows_real = path != "/dev/shm";
+        unless_disk(path, cache.mount_point(path, shows_real))
+    };
+
     let system = |path: &str| {
         Rc::new(generated::inode(Generated::Directory(Vec::new()), number_of_path(path.as_bytes())))
     };
-    let (root, var, dev) = (real("/"), real("/var"), system("/dev"));
+
+    let root = real("/");
+    let var = real("/var");
+    let dev = system("/dev");
     root.attach(&HOME.as_bytes()[1..], &real(HOME));
     root.attach(b"etc", &real("/etc"));
     root.attach(b"var", &var);
     root.attach(b"dev", &dev);
     root.attach(b"proc", &system("/proc"));
     root.attach(b"sys", &system("/sys"));
-    root.attach(b"tmp", &memory("/tmp", true));
-    root.attach(b"run", &memory("/run", true));
-    var.attach(b"tmp", &memory("/var/tmp", true));
-    dev.attach(b"shm", &memory("/dev/shm", false));
+    root.attach(b"tmp", &memory("/tmp"));
+    root.attach(b"run", &memory("/run"));
+    var.attach(b"tmp", &memory("/var/tmp"));
+    dev.attach(b"shm", &memory("/dev/shm"));
     root
 }
 
 /// Attaches the root of the disk at the path of a real directory, in place of whatever is there.
-fn graft(root: &Rc<Inode>, at: &Path, disk_root: &Rc<Inode>) {
-    let (mut parent, mut path) = (Rc::clone(root), PathBuf::from("/"));
-    for name in at.iter().skip(1) {
+fn attach_disk_root(root: &Rc<Inode>, disk_path: &Path, disk_root: &Rc<Inode>) {
+    let mut parent = Rc::clone(root);
+    let mut path = PathBuf::from("/");
+    for name in disk_path.iter().skip(1) {
         path.push(name);
         let name = name.as_bytes();
-        // The memory volume may be that of an earlier start.
-        let known = attached(&parent, name).inspect(|_| parent.detach(name));
+
+        // The memory volume may still have entries from an earlier start.
+        let known = attached(&parent, name);
+        if known.is_some() {
+            parent.detach(name);
+        }
+
         let child = match known {
-            _ if path == at => Rc::clone(disk_root),
+            _ if path == disk_path => Rc::clone(disk_root),
             Some(known) if known.is_directory() => known,
             _ => Rc::new(real::directory(path.clone(), parent.volume, Directory::default())),
         };
@@ -116,10 +131,12 @@ fn graft(root: &Rc<Inode>, at: &Path, disk_root: &Rc<Inode>) {
     }
 }
 
+/// The entry of a directory that is already in memory. It does not look for a real file.
 fn attached(directory: &Inode, name: &[u8]) -> Option<Rc<Inode>> {
     directory.directory().ok()?.entries.borrow().get(name).cloned()
 }
 
+/// Reads the directories of the disk into the tree.
 struct Loader<'a> {
     disk: Disk<'a>,
     /// For each real directory, the names that whiteouts hide.
@@ -133,7 +150,9 @@ impl<'a> Loader<'a> {
         let mut removed = BTreeMap::<_, BTreeSet<_>>::new();
         for path in disk.names(REMOVED).iter().flatten().filter_map(|name| unescape(name)) {
             let path = Path::new(OsStr::from_bytes(&path));
-            if let (Some(directory), Some(name)) = (path.parent(), path.file_name()) {
+            if let Some(directory) = path.parent()
+                && let Some(name) = path.file_name()
+            {
                 removed.entry(directory.to_owned()).or_default().insert(name.as_bytes().to_vec());
             }
         }
@@ -150,6 +169,7 @@ impl<'a> Loader<'a> {
         directory.is_stored.set(true);
         let removed = listing.real.as_ref().and_then(|real| self.removed.remove(real));
         listing.removed.replace(removed.unwrap_or_default());
+
         for escaped in self.disk.names(path)? {
             let Some(name) = unescape(&escaped) else { continue };
             let path = join(path, &escaped);
@@ -171,13 +191,16 @@ impl<'a> Loader<'a> {
             if metadata.is_directory { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 };
         let attributes =
             Attributes::decode(&metadata.attributes).unwrap_or(Attributes::new(mode, INSTALLED_AT));
-        let origin = Some(&attributes.origin).filter(|it| !it.is_empty());
+        // The copy of a real file keeps the number of the original.
+        let origin = Some(&attributes.origin).filter(|path| !path.is_empty());
         let number = origin.map_or(disk::number(metadata.inode), |path| number_of_path(path));
+
         if metadata.is_directory {
             let real = origin.map(|path| OsStr::from_bytes(path).into());
             let body = Body::Directory(Directory { real, ..Directory::default() });
             return Rc::new(Inode::new(Volume::Disk, number, attributes, body));
         }
+
         let body = Body::Content(RefCell::new(Content::new(metadata.len, Store::Disk(None))));
         let create = || Rc::new(Inode::new(Volume::Disk, number, attributes, body));
         Rc::clone(self.files.entry(number).or_insert_with(create))

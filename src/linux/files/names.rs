@@ -16,7 +16,8 @@ use crate::errno::{
 };
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume};
-use crate::files::resolve::Place;
+use crate::files::notify::NO_COOKIE;
+use crate::files::resolve::ResolvedPath;
 use crate::files::{change, disk};
 
 /// The greatest depth of the tree. It bounds the recursion over it.
@@ -26,21 +27,22 @@ const DEPTH_MAX: usize = 512;
 /// link.
 pub(crate) fn create(
     call: &mut Call<'_>,
-    place: &Place,
+    resolved: &ResolvedPath,
     mode: u32,
     target: &[u8],
 ) -> Result<Rc<Inode>> {
-    let is_directory = mode & libc::S_IFMT == libc::S_IFDIR;
-    check_free(place, is_directory)?;
-    ensure(place.directory.ancestors().count() < DEPTH_MAX, ENAMETOOLONG)?;
-    place.directory.prepare_change(call)?;
+    let kind = mode & libc::S_IFMT;
+    check_free(resolved, kind)?;
+    ensure(resolved.directory.ancestors().count() < DEPTH_MAX, ENAMETOOLONG)?;
+
+    resolved.directory.prepare_change(call)?;
     let attributes =
         Attributes { target: target.to_vec(), ..Attributes::new(mode, change::now(call)) };
-    let inode = if place.directory.volume == Volume::Memory {
+    let inode = if resolved.directory.volume == Volume::Memory {
         call.kernel.files.page_cache.new_inode(attributes)
     } else {
-        let path = disk::path_of(&place.directory, &place.name)?;
-        let body = if is_directory {
+        let path = disk::path_of(&resolved.directory, &resolved.name)?;
+        let body = if kind == libc::S_IFDIR {
             disk::perform(call, |disk| disk.create_directory(&path))?;
             Body::Directory(Directory::default())
         } else {
@@ -48,9 +50,10 @@ pub(crate) fn create(
         };
         created_on_disk(call, DiskTarget::Path(&path), attributes, body)?
     };
-    place.directory.attach(&place.name, &inode);
-    place.directory.touch(call);
-    place.directory.notify_entry(libc::IN_CREATE, &place.name, &inode, 0);
+
+    resolved.directory.attach(&resolved.name, &inode);
+    resolved.directory.touch(call);
+    resolved.directory.notify_entry(libc::IN_CREATE, &resolved.name, &inode, NO_COOKIE);
     Ok(inode)
 }
 
@@ -65,6 +68,7 @@ pub(crate) fn create_unnamed(
     if volume == Volume::Memory {
         return Ok(call.kernel.files.page_cache.new_inode(attributes));
     }
+
     let handle = disk::open(call, "", OpenMode::Unnamed)?;
     created_on_disk(call, DiskTarget::Open(handle.id), attributes, empty_file(handle))
 }
@@ -73,6 +77,7 @@ fn empty_file(handle: disk::Handle) -> Body {
     Body::Content(RefCell::new(Content::new(0, Store::Disk(Some(handle)))))
 }
 
+/// Stores the attributes of a file that was just created on the disk, and returns its inode.
 fn created_on_disk(
     call: &mut Call<'_>,
     target: DiskTarget<'_>,
@@ -87,78 +92,92 @@ fn created_on_disk(
 }
 
 /// Gives a file a further name.
-pub(crate) fn link(call: &mut Call<'_>, inode: &Rc<Inode>, place: &Place) -> Result {
-    ensure(place.inode.is_none(), EEXIST)?;
-    ensure(inode.volume == place.directory.volume, EXDEV)?;
-    check_free(place, false)?;
+pub(crate) fn link(call: &mut Call<'_>, inode: &Rc<Inode>, resolved: &ResolvedPath) -> Result {
+    ensure(resolved.inode.is_none(), EEXIST)?;
+    ensure(inode.volume == resolved.directory.volume, EXDEV)?;
+    check_free(resolved, libc::S_IFREG)?;
     ensure(!inode.is_directory(), EPERM)?;
     ensure(inode.is_linked() || inode.may_get_first_name.get(), ENOENT)?;
-    place.directory.prepare_change(call)?;
+
+    resolved.directory.prepare_change(call)?;
     inode.prepare_change(call)?;
     if let Some(file) = inode.disk_file(call)? {
-        let path = disk::path_of(&place.directory, &place.name)?;
+        let path = disk::path_of(&resolved.directory, &resolved.name)?;
         disk::perform(call, |disk| disk.link(file, &path))?;
     }
+
     inode.may_get_first_name.set(false);
-    place.directory.attach(&place.name, inode);
-    place.directory.notify_entry(libc::IN_CREATE, &place.name, inode, 0);
-    place.directory.touch(call);
-    inode.update(call, |_| {});
+    resolved.directory.attach(&resolved.name, inode);
+    resolved.directory.notify_entry(libc::IN_CREATE, &resolved.name, inode, NO_COOKIE);
+    resolved.directory.touch(call);
+    inode.update_change_time(call);
     Ok(())
 }
 
-/// Removes the name of an empty directory, or of anything else.
-pub(crate) fn remove(call: &mut Call<'_>, place: &Place, is_directory: bool) -> Result {
-    let inode = place.existing()?;
-    check_removable(place, is_directory)?;
+/// Removes a name: with `is_directory` that of an empty directory, and otherwise that of a file.
+pub(crate) fn remove(call: &mut Call<'_>, resolved: &ResolvedPath, is_directory: bool) -> Result {
+    let inode = resolved.existing()?;
+    check_removable(resolved, is_directory)?;
     ensure(!is_directory || inode.list(call)?.is_empty(), ENOTEMPTY)?;
-    place.directory.prepare_change(call)?;
-    hide_real(call, place)?;
+
+    resolved.directory.prepare_change(call)?;
+    hide_real(call, resolved)?;
     if inode.volume == Volume::Disk {
-        let path = disk::path_of(&place.directory, &place.name)?;
+        let path = disk::path_of(&resolved.directory, &resolved.name)?;
         disk::perform(call, |disk| disk.remove(&path))?;
     }
-    place.directory.detach(&place.name);
+
+    resolved.directory.detach(&resolved.name);
     inode.notify_unlinked();
-    place.directory.notify_entry(libc::IN_DELETE, &place.name, &inode, 0);
-    place.directory.touch(call);
-    inode.update(call, |_| {});
+    resolved.directory.notify_entry(libc::IN_DELETE, &resolved.name, &inode, NO_COOKIE);
+    resolved.directory.touch(call);
+    inode.update_change_time(call);
     Ok(())
 }
 
 /// Moves a name, or with `RENAME_EXCHANGE` swaps two. See rename(2).
-pub(crate) fn rename(call: &mut Call<'_>, from: &Place, to: &Place, flags: u32) -> Result {
+pub(crate) fn rename(
+    call: &mut Call<'_>,
+    from: &ResolvedPath,
+    to: &ResolvedPath,
+    flags: u32,
+) -> Result {
     let is_exchange = flags & libc::RENAME_EXCHANGE != 0;
-    ensure(from.directory.volume == to.directory.volume, EXDEV)?;
     let may_replace = flags & libc::RENAME_NOREPLACE == 0;
+    ensure(from.directory.volume == to.directory.volume, EXDEV)?;
     ensure(from.is_entry(), EBUSY)?;
     ensure(to.is_entry(), if may_replace { EBUSY } else { EEXIST })?;
+
     let moved = from.existing()?;
     ensure(to.inode.is_none() || may_replace, EEXIST)?;
     let other = if is_exchange { Some(to.existing()?) } else { to.inode.clone() };
     ensure(is_exchange || !to.has_slash || moved.is_directory(), ENOTDIR)?;
-    ensure(!to.directory.ancestors().any(|it| Rc::ptr_eq(&it, &moved)), EINVAL)?;
+
+    // Neither inode may contain the other one.
+    ensure(!is_within(&to.directory, &moved), EINVAL)?;
     if let Some(other) = &other {
-        let is_above = from.directory.ancestors().any(|it| Rc::ptr_eq(&it, other));
-        ensure(!is_above, if is_exchange { EINVAL } else { ENOTEMPTY })?;
+        ensure(!is_within(&from.directory, other), if is_exchange { EINVAL } else { ENOTEMPTY })?;
         if Rc::ptr_eq(other, &moved) {
             return Ok(());
         }
     }
+
     check_movable(call, from, &to.directory)?;
     match &other {
-        None => check_free(to, moved.is_directory())?,
+        None => check_free(to, moved.kind())?,
         Some(_) if is_exchange => check_movable(call, to, &from.directory)?,
         Some(other) => {
             check_removable(to, moved.is_directory())?;
             ensure(!other.is_directory() || other.list(call)?.is_empty(), ENOTEMPTY)?;
         }
     }
-    let swapped = other.as_ref().filter(|_| is_exchange);
+
+    let swapped = if is_exchange { other.as_ref() } else { None };
     for inode in [&from.directory, &to.directory, &moved].into_iter().chain(swapped) {
         inode.prepare_change(call)?;
     }
     rename_on_disk(call, from, to, is_exchange)?;
+
     from.directory.detach(&from.name);
     if other.is_some() {
         to.directory.detach(&to.name);
@@ -171,28 +190,44 @@ pub(crate) fn rename(call: &mut Call<'_>, from: &Place, to: &Place, flags: u32) 
     } else if let Some(replaced) = other {
         replaced.notify_unlinked();
     }
+
     from.directory.touch(call);
     to.directory.touch(call);
-    moved.update(call, |_| {});
+    moved.update_change_time(call);
     Ok(())
 }
 
-fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &Place, to: &Place) {
-    let cookie = &mut call.kernel.files.last_cookie;
-    *cookie = cookie.wrapping_add(1);
-    from.directory.notify_entry(libc::IN_MOVED_FROM, &from.name, inode, *cookie);
-    to.directory.notify_entry(libc::IN_MOVED_TO, &to.name, inode, *cookie);
-    inode.notify_entry(libc::IN_MOVE_SELF, &[], inode, 0);
+/// Whether `inode` is `ancestor`, or lies below it.
+fn is_within(inode: &Rc<Inode>, ancestor: &Rc<Inode>) -> bool {
+    inode.ancestors().any(|directory| Rc::ptr_eq(&directory, ancestor))
 }
 
-fn rename_on_disk(call: &mut Call<'_>, from: &Place, to: &Place, is_exchange: bool) -> Result {
+fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &ResolvedPath, to: &ResolvedPath) {
+    let cookie = &mut call.kernel.files.last_cookie;
+    *cookie = cookie.wrapping_add(1);
+
+    from.directory.notify_entry(libc::IN_MOVED_FROM, &from.name, inode, *cookie);
+    to.directory.notify_entry(libc::IN_MOVED_TO, &to.name, inode, *cookie);
+    inode.notify_entry(libc::IN_MOVE_SELF, &[], inode, NO_COOKIE);
+}
+
+fn rename_on_disk(
+    call: &mut Call<'_>,
+    from: &ResolvedPath,
+    to: &ResolvedPath,
+    is_exchange: bool,
+) -> Result {
     if !is_exchange {
         hide_real(call, from)?;
-        to.inode.as_ref().map_or(Ok(()), |_| hide_real(call, to))?;
+        if to.inode.is_some() {
+            hide_real(call, to)?;
+        }
     }
+
     if from.directory.volume != Volume::Disk {
         return Ok(());
     }
+
     let old = disk::path_of(&from.directory, &from.name)?;
     let new = disk::path_of(&to.directory, &to.name)?;
     disk::perform(call, |disk| {
@@ -200,46 +235,50 @@ fn rename_on_disk(call: &mut Call<'_>, from: &Place, to: &Place, is_exchange: bo
     })
 }
 
-fn check_free(place: &Place, is_directory: bool) -> Result {
-    ensure(place.inode.is_none(), EEXIST)?;
-    ensure(is_directory || !place.has_slash, ENOENT)?;
-    ensure(place.directory.is_linked(), ENOENT)?;
-    place.directory.permit(libc::W_OK)
+/// Checks that an inode of the type `kind` can get this name.
+fn check_free(resolved: &ResolvedPath, kind: u32) -> Result {
+    ensure(resolved.inode.is_none(), EEXIST)?;
+    ensure(kind == libc::S_IFDIR || !resolved.has_slash, ENOENT)?;
+    ensure(resolved.directory.is_linked(), ENOENT)?;
+    resolved.directory.check_access(libc::W_OK)
 }
 
-fn check_removable(place: &Place, is_directory: bool) -> Result {
-    let inode = place.existing()?;
-    place.directory.permit(libc::W_OK)?;
+fn check_removable(resolved: &ResolvedPath, is_directory: bool) -> Result {
+    let inode = resolved.existing()?;
+    resolved.directory.check_access(libc::W_OK)?;
     ensure(inode.volume != Volume::System, EPERM)?;
     ensure(inode.is_directory() == is_directory, if is_directory { ENOTDIR } else { EISDIR })?;
-    ensure(!inode.directory().is_ok_and(|it| it.is_mount_point), EBUSY)
+    ensure(!inode.directory().is_ok_and(|directory| directory.is_mount_point), EBUSY)
 }
 
-fn check_movable(call: &Call<'_>, place: &Place, destination: &Rc<Inode>) -> Result {
-    let inode = place.existing()?;
-    check_removable(place, inode.is_directory())?;
+fn check_movable(call: &Call<'_>, resolved: &ResolvedPath, destination: &Rc<Inode>) -> Result {
+    let inode = resolved.existing()?;
+    check_removable(resolved, inode.is_directory())?;
+
     // The next start looks for the root of the disk at the same path.
-    ensure(!call.kernel.files.disk_root.ancestors().any(|it| Rc::ptr_eq(&it, &inode)), EBUSY)?;
-    if !inode.is_directory() || Rc::ptr_eq(&place.directory, destination) {
+    ensure(!is_within(&call.kernel.files.disk_root, &inode), EBUSY)?;
+
+    if !inode.is_directory() || Rc::ptr_eq(&resolved.directory, destination) {
         return Ok(());
     }
-    inode.permit(libc::W_OK)?;
+    inode.check_access(libc::W_OK)?;
     ensure(destination.ancestors().count() + height(&inode) <= DEPTH_MAX, ENAMETOOLONG)
 }
 
+/// The number of levels of the subtree at `inode`, as far as it is in memory.
 fn height(inode: &Inode) -> usize {
-    let below = |it: &Directory| it.entries.borrow().values().map(|it| height(it)).max();
-    1 + inode.directory().ok().and_then(below).unwrap_or(0)
+    let Ok(directory) = inode.directory() else { return 1 };
+    1 + directory.entries.borrow().values().map(|entry| height(entry)).max().unwrap_or(0)
 }
 
 /// Keeps the real file with this name from showing when the name is gone. On the disk, a power
 /// failure may bring the name back.
-fn hide_real(call: &mut Call<'_>, place: &Place) -> Result {
-    if place.directory.volume == Volume::Disk {
-        return place.existing()?.prepare_change(call);
+fn hide_real(call: &mut Call<'_>, resolved: &ResolvedPath) -> Result {
+    if resolved.directory.volume == Volume::Disk {
+        return resolved.existing()?.prepare_change(call);
     }
-    if place.directory.real_entry(&place.name).is_some() {
-        place.directory.directory()?.removed.borrow_mut().insert(place.name.clone());
+    if resolved.directory.real_entry(&resolved.name).is_some() {
+        resolved.directory.directory()?.removed.borrow_mut().insert(resolved.name.clone());
     }
     Ok(())
 }

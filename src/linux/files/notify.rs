@@ -2,9 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::offset_of;
 use std::rc::{Rc, Weak};
 
-use nix::libc;
+use nix::libc::{self, inotify_event};
 
 use crate::call::{Call, OnSignal};
 use crate::descriptors::{Events, File, Queues, READABLE, Transfer};
@@ -19,6 +20,12 @@ const WATCHES_MAX: usize = 65_536;
 /// The size of `struct inotify_event` without its name, and the multiple to which the name is
 /// padded.
 const HEADER_SIZE: usize = 16;
+
+/// The cookie of an event that is not part of a rename.
+pub(super) const NO_COOKIE: u32 = 0;
+
+/// The watch id of `IN_Q_OVERFLOW`.
+const NO_WATCH: i32 = -1;
 
 /// The watches of an inode. Their instances own them.
 pub(super) type Watches = RefCell<Vec<Weak<Watch>>>;
@@ -47,17 +54,20 @@ impl Instance {
         let mut events = self.events.borrow_mut();
         if events.len() >= EVENTS_MAX && mask != libc::IN_Q_OVERFLOW {
             drop(events);
-            return self.push(-1, libc::IN_Q_OVERFLOW, 0, &[]);
+            return self.push(NO_WATCH, libc::IN_Q_OVERFLOW, NO_COOKIE, &[]);
         }
+
         let length =
             if name.is_empty() { 0 } else { (name.len() + 1).next_multiple_of(HEADER_SIZE) };
         let mut event = Structure::zeroed(HEADER_SIZE + length);
         event
-            .set(0, id)
-            .set(4, mask)
-            .set(8, cookie)
-            .set(12, length as u32)
+            .set(offset_of!(inotify_event, wd), id)
+            .set(offset_of!(inotify_event, mask), mask)
+            .set(offset_of!(inotify_event, cookie), cookie)
+            .set(offset_of!(inotify_event, len), length as u32)
             .set_bytes(HEADER_SIZE, name);
+
+        // As in Linux, an event that equals the last one in the queue is dropped.
         if events.len() <= EVENTS_MAX && events.back() != Some(&event.0) {
             events.push_back(event.0);
             self.queues.readable.wake();
@@ -66,7 +76,7 @@ impl Instance {
 
     fn remove(&self, id: i32) -> Result {
         self.watches.borrow_mut().remove(&id).ok_or(EINVAL)?;
-        self.push(id, libc::IN_IGNORED, 0, &[]);
+        self.push(id, libc::IN_IGNORED, NO_COOKIE, &[]);
         Ok(())
     }
 }
@@ -76,16 +86,15 @@ impl Inotify {
     pub fn watch(&self, inode: &Inode, mask: u32) -> Result<i32> {
         let mut watches = inode.watches.borrow_mut();
         watches.retain(|watch| watch.strong_count() > 0);
+
         let is_own = |watch: &Rc<Watch>| watch.instance.as_ptr() == Rc::as_ptr(&self.0);
         if let Some(watch) = watches.iter().filter_map(Weak::upgrade).find(is_own) {
             ensure(mask & libc::IN_MASK_CREATE == 0, EEXIST)?;
-            watch.mask.set(if mask & libc::IN_MASK_ADD == 0 {
-                mask
-            } else {
-                mask | watch.mask.get()
-            });
+            let kept = if mask & libc::IN_MASK_ADD == 0 { 0 } else { watch.mask.get() };
+            watch.mask.set(mask | kept);
             return Ok(watch.id);
         }
+
         ensure(self.0.watches.borrow().len() < WATCHES_MAX, ENOSPC)?;
         let id = self.0.last_id.get().checked_add(1).ok_or(ENOSPC)?;
         let watch = Rc::new(Watch { id, mask: Cell::new(mask), instance: Rc::downgrade(&self.0) });
@@ -104,37 +113,38 @@ impl Inode {
     /// Reports an event, such as `IN_MODIFY`, to its watches and to those of its directory.
     pub fn notify(&self, event: u32) {
         if let Some(parent) = self.parent() {
-            parent.notify_entry(event, &self.names.borrow()[0].1, self, 0);
+            parent.notify_entry(event, &self.names.borrow()[0].name, self, NO_COOKIE);
         }
-        self.notify_entry(event, &[], self, 0);
+        self.notify_entry(event, &[], self, NO_COOKIE);
     }
 
     /// Reports an event of `inode` to the watches of this one. The two events of a rename have the
     /// same `cookie`.
     pub(super) fn notify_entry(&self, event: u32, name: &[u8], inode: &Self, cookie: u32) {
-        let is_own = event & (libc::IN_DELETE_SELF | libc::IN_MOVE_SELF) != 0;
-        let kind = if inode.is_directory() && !is_own { libc::IN_ISDIR } else { 0 };
+        let is_self_event = event & (libc::IN_DELETE_SELF | libc::IN_MOVE_SELF) != 0;
+        let kind = if inode.is_directory() && !is_self_event { libc::IN_ISDIR } else { 0 };
+
         for watch in self.watches.borrow().iter().filter_map(Weak::upgrade) {
             let instance = watch.instance.upgrade().expect("an instance owns its watches");
             let is_wanted = watch.mask.get() & event != 0;
             if is_wanted {
                 instance.push(watch.id, event | kind, cookie, name);
             }
-            if event == libc::IN_DELETE_SELF
-                || (is_wanted && watch.mask.get() & libc::IN_ONESHOT != 0)
-            {
+
+            let is_one_shot = watch.mask.get() & libc::IN_ONESHOT != 0;
+            if event == libc::IN_DELETE_SELF || (is_wanted && is_one_shot) {
                 instance.remove(watch.id).expect("the watch exists");
             }
         }
     }
 
-    /// It has lost a name.
+    /// Reports that one of its names was removed.
     pub(super) fn notify_unlinked(&self) {
         if !self.is_directory() {
-            self.notify_entry(libc::IN_ATTRIB, &[], self, 0);
+            self.notify_entry(libc::IN_ATTRIB, &[], self, NO_COOKIE);
         }
         if !self.is_linked() {
-            self.notify_entry(libc::IN_DELETE_SELF, &[], self, 0);
+            self.notify_entry(libc::IN_DELETE_SELF, &[], self, NO_COOKIE);
         }
     }
 }
@@ -150,13 +160,15 @@ impl File for Inotify {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.0.queues.readable], None, OnSignal::Restart));
         }
+
         let mut bytes = Vec::new();
-        while events
-            .front()
-            .is_some_and(|event| bytes.len() + event.len() <= transfer.buffers.len())
+        while let Some(event) = events.front()
+            && bytes.len() + event.len() <= transfer.buffers.len()
         {
-            bytes.extend(events.pop_front().into_iter().flatten());
+            bytes.extend(event);
+            events.pop_front();
         }
+
         ensure(!bytes.is_empty(), EINVAL)?;
         transfer.buffers.scatter(0, &bytes)?;
         Ok(bytes.len())
@@ -164,8 +176,8 @@ impl File for Inotify {
 
     fn ioctl(&self, call: &mut Call<'_>, request: u32, argument: Pointer) -> Result<i64> {
         ensure(request == libc::FIONREAD as u32, ENOTTY)?;
-        call.memory
-            .set(argument, self.0.events.borrow().iter().map(Vec::len).sum::<usize>() as i32)?;
+        let queued_bytes: usize = self.0.events.borrow().iter().map(Vec::len).sum();
+        call.memory.set(argument, queued_bytes as i32)?;
         Ok(0)
     }
 

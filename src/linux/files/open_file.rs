@@ -33,13 +33,13 @@ pub(crate) struct OpenFile {
     pub position: Cell<u64>,
     /// The path that `/proc/self/fd` shows when the inode has no name.
     pub first_path: Vec<u8>,
-    /// The entries of a directory, when its first one was read.
+    /// The entries of a directory, as they were when the first one was read.
     entries: RefCell<Rc<[DirectoryEntry]>>,
-    /// The content of a generated file, when its first byte was read.
+    /// The content of a generated file, as it was when the first byte was read.
     generated: RefCell<Option<Vec<u8>>>,
-    /// It keeps a real file open.
+    /// Keeps a real file open.
     real: Option<Rc<std::fs::File>>,
-    /// The event of inotify that its closing causes, or 0.
+    /// The inotify event to report when the file is closed, or 0.
     closing_event: Cell<u32>,
     /// The inode's number of failed syncs when this file was opened or last synced.
     failed_syncs: Cell<u64>,
@@ -84,7 +84,8 @@ impl OpenFile {
         }
     }
 
-    /// Opens a regular file where its content is, so that it can outlive its name.
+    /// Opens a regular file together with its real file or its file on the disk, so that the
+    /// content can outlive the name.
     pub fn with_content(call: &mut Call<'_>, inode: Rc<Inode>) -> Result<Self> {
         inode.disk_file(call)?;
         let real = inode.content()?.borrow_mut().real_file()?;
@@ -94,14 +95,14 @@ impl OpenFile {
     }
 
     /// Whether a sync of the inode has failed since the last call. Each open file description
-    /// learns of that once, whoever has asked for the sync: its own writes may be lost too. See
+    /// reports that once, whichever one asked for the sync: its own writes may be lost too. See
     /// "Errors" in fsync(2).
     pub fn take_failed_sync(&self) -> bool {
         let count = self.inode.failed_syncs.get();
         self.failed_syncs.replace(count) != count
     }
 
-    /// A program has opened it with these flags.
+    /// Reports to inotify that a program has opened the file with these flags.
     pub fn notify_opened(&self, flags: i32) {
         let writes = flags & libc::O_ACCMODE != libc::O_RDONLY;
         self.closing_event.set(if writes { libc::IN_CLOSE_WRITE } else { libc::IN_CLOSE_NOWRITE });
@@ -112,12 +113,14 @@ impl OpenFile {
     pub fn entries(&self, call: &Call<'_>) -> Result<Rc<[DirectoryEntry]>> {
         let directory = self.inode.directory()?;
         ensure(self.inode.is_linked(), ENOENT)?;
+
         if self.position.get() == 0 || self.entries.borrow().is_empty() {
             let mut entries = self.inode.list(call)?;
             if directory.real.is_none() && self.inode.volume != Volume::System {
                 let order = call.kernel.files.listing_order;
                 entries.sort_by_cached_key(|entry| Digest::of(&(order, &entry.name)));
             }
+
             let dot = |name: &[u8]| {
                 Some(DirectoryEntry::new(name.to_vec(), &*self.inode.look_up(call, name)?))
             };
@@ -136,16 +139,18 @@ impl OpenFile {
                 break;
             }
         }
+
         if count > 0 {
             self.inode.notify(libc::IN_ACCESS);
         }
         Ok(count)
     }
 
+    /// `initial` is the content that was generated when the file was looked up.
     fn read_generated(
         &self,
         call: &Call<'_>,
-        first: &[u8],
+        initial: &[u8],
         offset: u64,
         buffers: &Buffers,
     ) -> Result<usize> {
@@ -157,15 +162,15 @@ impl OpenFile {
         {
             *content = Some(bytes);
         }
-        let rest = content
-            .get_or_insert_with(|| first.to_vec())
-            .get(offset as usize..)
-            .unwrap_or_default();
+
+        let content = content.get_or_insert_with(|| initial.to_vec());
+        let rest = content.get(offset as usize..).unwrap_or_default();
         let count = rest.len().min(buffers.len());
         buffers.scatter(0, &rest[..count])?;
         Ok(count)
     }
 
+    /// Returns the range of the file that was written.
     fn write_content(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<Range<u64>> {
         self.inode.prepare_change(call)?;
         let appends = transfer.flags & libc::O_APPEND != 0;
@@ -173,20 +178,27 @@ impl OpenFile {
         check_size_limit(call, offset + 1)?;
         let room = call.process().limits.soft(libc::RLIMIT_FSIZE) - offset;
         let mut count = room.min(transfer.buffers.len() as u64);
+
         for (start, length) in chunks(0..count) {
-            let size = self.inode.size();
+            let old_size = self.inode.size();
             let bytes = transfer.buffers.gather(start as usize, length);
-            let seen = if start > 0 { ErrorVisibility::ShortCount } else { ErrorVisibility::Error };
+            let visibility =
+                if start > 0 { ErrorVisibility::ShortCount } else { ErrorVisibility::Error };
             let write = |call: &mut Call<'_>| self.inode.write(call, offset + start, &bytes?);
-            if let Err(error) = with_error_visibility(call, seen, write) {
+
+            if let Err(error) = with_error_visibility(call, visibility, write) {
                 // A write that has made the file longer must not fail, or its repetition would
                 // append those bytes twice.
-                let end = if self.inode.size() > size { self.inode.size() } else { 0 };
-                count = start + end.saturating_sub(offset + start).min(length as u64);
+                let new_size = self.inode.size();
+                count = start;
+                if new_size > old_size {
+                    count += new_size.saturating_sub(offset + start).min(length as u64);
+                }
                 ensure(count > 0, error)?;
                 break;
             }
         }
+
         self.inode.touch(call);
         if transfer.offset.is_none() {
             self.position.set(offset + count);
@@ -194,24 +206,30 @@ impl OpenFile {
         Ok(offset..offset + count)
     }
 
+    /// The offset at which a transfer begins. `EINVAL` if it would overflow or is misaligned.
     fn offset(&self, transfer: &Transfer<'_>) -> Result<u64> {
-        let (offset, length) =
-            (transfer.offset.unwrap_or(self.position.get()), transfer.buffers.len() as u64);
+        let offset = transfer.offset.unwrap_or(self.position.get());
+        let length = transfer.buffers.len() as u64;
         ensure(i64::try_from(offset.saturating_add(length)).is_ok(), EINVAL)?;
+
         let is_direct = transfer.flags & libc::O_DIRECT != 0 && self.inode.volume == Volume::Disk;
         ensure(!is_direct || (offset | length).is_multiple_of(DIRECT_ALIGNMENT), EINVAL)?;
         Ok(offset)
     }
 
     /// The result of `SEEK_DATA` or `SEEK_HOLE`.
-    fn seek_run(&self, call: &mut Call<'_>, offset: u64, wants_data: bool) -> Result<u64> {
+    fn seek_data_or_hole(&self, call: &mut Call<'_>, offset: u64, whence: i32) -> Result<u64> {
         ensure(self.inode.content().is_ok(), EINVAL)?;
         ensure(offset < self.inode.size(), ENXIO)?;
+
         let run = self.inode.next_data(call, offset)?;
-        if wants_data {
+        if whence == libc::SEEK_DATA {
             return run.map(|run| run.start).ok_or(ENXIO);
         }
-        Ok(run.filter(|run| run.start == offset).map_or(offset, |run| run.end))
+        match run {
+            Some(run) if run.start == offset => Ok(run.end),
+            _ => Ok(offset),
+        }
     }
 }
 
@@ -229,14 +247,15 @@ impl File for OpenFile {
         let count = match &self.inode.body {
             Body::Directory(_) => return Err(EISDIR),
             Body::Content(_) => self.read_content(call, offset, transfer.buffers)?,
-            Body::Generated(Generated::File(first)) => {
-                self.read_generated(call, first, offset, transfer.buffers)?
+            Body::Generated(Generated::File(initial)) => {
+                self.read_generated(call, initial, offset, transfer.buffers)?
             }
             Body::Generated(Generated::Device(device)) => {
                 return device.read(call, transfer.buffers);
             }
             Body::Generated(_) => return Err(EINVAL),
         };
+
         if transfer.offset.is_none() {
             self.position.set(offset + count as u64);
         }
@@ -253,6 +272,7 @@ impl File for OpenFile {
         if transfer.buffers.len() == 0 {
             return Ok(0);
         }
+
         let written = self.write_content(call, transfer)?;
         let count = (written.end - written.start) as usize;
         // `O_SYNC` includes this bit.
@@ -269,15 +289,17 @@ impl File for OpenFile {
 
     fn seek(&self, call: &mut Call<'_>, offset: i64, whence: i32) -> Result<u64> {
         let from = |base: u64| {
-            (base as i64).checked_add(offset).and_then(|it| u64::try_from(it).ok()).ok_or(EINVAL)
+            let position = (base as i64).checked_add(offset).ok_or(EINVAL)?;
+            u64::try_from(position).or(Err(EINVAL))
         };
+
         let position = match whence {
             _ if self.inode.kind() == libc::S_IFCHR => 0,
             libc::SEEK_SET => from(0)?,
             libc::SEEK_CUR => from(self.position.get())?,
             libc::SEEK_END => from(self.inode.size())?,
             libc::SEEK_DATA | libc::SEEK_HOLE => {
-                self.seek_run(call, offset as u64, whence == libc::SEEK_DATA)?
+                self.seek_data_or_hole(call, offset as u64, whence)?
             }
             _ => return Err(EINVAL),
         };

@@ -1,5 +1,5 @@
-//! The memory that a node keeps when its program is killed: the files of `/tmp` and its like, and
-//! the stores to mappings.
+//! The memory that a node keeps when its program is killed: the files of `/tmp` and of the other
+//! tmpfs mounts, and the stores to shared mappings.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,19 +23,19 @@ use crate::host_error::checked;
 use crate::memory::PAGE;
 use crate::network::Orphans;
 
-/// The memory that a node keeps when its program is killed, until power fails. Clones are the same.
+/// The memory that a node keeps when its program is killed, until power fails. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct PageCache(Rc<Kept>);
+pub struct PageCache(Rc<PageCacheState>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct PageCacheState {
     /// The node's number of power failures at the last mount.
     power_failures: Cell<u64>,
-    /// The number of times that its disk had been wiped, restored or damaged then.
+    /// The number of times that its disk had been wiped, restored or damaged at the last mount.
     disk_alterations: Cell<u64>,
-    /// The top directories of the memory volume, by their paths.
-    tops: RefCell<BTreeMap<&'static str, Rc<Inode>>>,
-    last_number: Cell<u64>,
+    /// The mount points of the memory volume, such as `/tmp`, by their paths.
+    mount_points: RefCell<BTreeMap<&'static str, Rc<Inode>>>,
+    last_inode_number: Cell<u64>,
     usage: Usage,
     /// The files of the disk that have had a shared mapping, by their numbers.
     mapped: RefCell<BTreeMap<u64, Rc<Inode>>>,
@@ -69,26 +69,31 @@ impl PageCache {
             libc::S_IFDIR => Body::Directory(Directory::default()),
             _ => Body::Content(RefCell::new(Content::new(0, Store::Memory(self.new_pages())))),
         };
-        self.0.last_number.set(self.0.last_number.get() + 1);
-        Rc::new(Inode::new(Volume::Memory, self.0.last_number.get(), attributes, body))
+
+        self.0.last_inode_number.set(self.0.last_inode_number.get() + 1);
+        Rc::new(Inode::new(Volume::Memory, self.0.last_inode_number.get(), attributes, body))
     }
 
-    /// The top directory with this path, without a name yet.
-    pub(super) fn top(&self, path: &'static str, shows_real: bool) -> Rc<Inode> {
+    /// The mount point of the memory volume with this path, not yet attached to the tree. With
+    /// `shows_real`, the files of the real directory show through it.
+    pub(super) fn mount_point(&self, path: &'static str, shows_real: bool) -> Rc<Inode> {
         let create = || {
-            let mut top =
+            let mut inode =
                 real::directory(PathBuf::from(path), Volume::Memory, Directory::default());
             let real = shows_real.then(|| PathBuf::from(path));
-            top.body =
+            inode.body =
                 Body::Directory(Directory { real, is_mount_point: true, ..Directory::default() });
-            top.attributes.replace(Attributes::new(libc::S_IFDIR | 0o1777, INSTALLED_AT));
-            Rc::new(top)
+            inode.attributes.replace(Attributes::new(libc::S_IFDIR | 0o1777, INSTALLED_AT));
+            Rc::new(inode)
         };
-        let top = Rc::clone(self.0.tops.borrow_mut().entry(path).or_insert_with(create));
-        top.names.borrow_mut().clear();
-        top
+
+        let inode = Rc::clone(self.0.mount_points.borrow_mut().entry(path).or_insert_with(create));
+        // It may still have its name in the tree of an earlier start.
+        inode.names.borrow_mut().clear();
+        inode
     }
 
+    /// Records that a file has a shared mapping.
     pub(super) fn add_mapped(&self, inode: &Rc<Inode>, is_writable: bool) {
         if inode.volume == Volume::Disk {
             self.0.mapped.borrow_mut().insert(inode.number, Rc::clone(inode));
@@ -109,19 +114,24 @@ impl PageCache {
     /// Forgets the mapped files that nothing can reach any more. Call it only when no crash can
     /// undo their removal.
     pub(super) fn forget_removed(&self) {
-        self.0.mapped.borrow_mut().retain(|_, it| it.is_linked() || Rc::strong_count(it) > 1);
+        self.0
+            .mapped
+            .borrow_mut()
+            .retain(|_, inode| inode.is_linked() || Rc::strong_count(inode) > 1);
     }
 
     /// Loses the memory volume if power has failed since the last mount. Returns whether it has.
     pub(super) fn begin_mount(&self, machine: &mut Machine<'_>) -> bool {
         self.0.is_written_by_stores.set(false);
+
         let has_lost_power = machine.power_failures() != self.0.power_failures.get();
         if has_lost_power {
-            self.0.tops.borrow_mut().clear();
+            self.0.mount_points.borrow_mut().clear();
         }
-        // Stores from before would land in other files, or in older versions of theirs.
-        if self.0.disk_alterations.replace(machine.disk_alterations()) != machine.disk_alterations()
-        {
+
+        // If the disk was altered, earlier stores would land in other files or in older versions.
+        let alterations = machine.disk_alterations();
+        if self.0.disk_alterations.replace(alterations) != alterations {
             self.0.mapped.borrow_mut().clear();
         }
         has_lost_power
@@ -136,35 +146,42 @@ impl PageCache {
         has_lost_power: bool,
     ) -> DiskResult {
         self.0.power_failures.set(machine.power_failures());
+
         let mut survivors = Vec::new();
         for (number, old) in self.0.mapped.take() {
             let cache = old.content().ok().and_then(|content| content.borrow_mut().cache.take());
-            if let (Some(cache), Some(new)) = (cache, inodes.get(&number)) {
+            if let Some(cache) = cache
+                && let Some(new) = inodes.get(&number)
+            {
                 survivors.push((cache, new));
             }
         }
+
         for (mut cache, inode) in survivors {
             let Ok(content) = inode.content() else { continue };
             cache.set_size(content.borrow().size).expect("a memfd takes any length");
             if has_lost_power {
-                write_some_changes(machine, &cache, inode)?;
+                write_random_dirty_pages(machine, &cache, inode)?;
             } else if cache.clean.is_some() {
-                keep_changes(machine, &mut cache, inode)?;
+                reload_clean_copy(machine, &mut cache, inode)?;
                 content.borrow_mut().cache = Some(cache);
                 // A crash must not undo a write that this cache has seen.
-                self.add_mapped(inode, true);
+                let is_writable = true;
+                self.add_mapped(inode, is_writable);
             }
         }
         Ok(())
     }
 }
 
-/// After a crash, the stores are still unsynced. The crash may have undone their write to the disk,
-/// so the clean copy is renewed.
-fn keep_changes(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> DiskResult {
+/// Keeps the stores unsynced after a crash of the program. The crash may have undone their write to
+/// the disk, so the clean copy is read from the disk again.
+fn reload_clean_copy(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> DiskResult {
     let mut disk = machine.disk();
     let file = disk.open(&disk::path(inode).expect("it was just mounted"), OpenMode::Existing)?;
-    let (mut clean, mut position) = (Pages::default(), 0);
+
+    let mut clean = Pages::default();
+    let mut position = 0;
     while let Some(run) = disk.next_data(file, position) {
         position = run.end;
         for (offset, length) in chunks(run) {
@@ -175,14 +192,15 @@ fn keep_changes(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> 
             }
         }
     }
+
     disk.close(file);
     cache.clean = Some(clean);
     Ok(())
 }
 
-/// Linux may write a changed page at any time. So each one has reached the disk before a power
-/// failure, or not.
-fn write_some_changes(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -> DiskResult {
+/// Linux may write a dirty page back at any time. So each one reaches the disk before a power
+/// failure with a probability of one half.
+fn write_random_dirty_pages(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -> DiskResult {
     let changes = cache.changes().expect("a memfd can be read");
     let pages_of = |run: std::ops::Range<u64>| run.start / PAGE..run.end.div_ceil(PAGE);
     let mut pages: Vec<_> = changes.into_iter().flat_map(pages_of).collect();
@@ -191,9 +209,10 @@ fn write_some_changes(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -
     if pages.is_empty() {
         return Ok(());
     }
+
     let mut disk = machine.disk();
     let file = disk.open(&disk::path(inode).expect("it was just mounted"), OpenMode::Existing)?;
-    // A page that the disk refuses is one more that was lost.
+    // If the disk refuses a page, that page is lost too.
     for page in pages {
         let mut bytes = [0; PAGE as usize];
         let count = checked(cache.file.read_at(&mut bytes, page * PAGE)).unwrap_or(0);

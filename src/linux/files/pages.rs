@@ -10,7 +10,7 @@ use crate::memory::PAGE;
 /// A number of bytes that several [`Pages`] use together.
 pub(super) type Usage = Rc<Cell<u64>>;
 
-/// An endless file. What was never written is zero, and takes no space.
+/// A sparse file without an end. Bytes that were never written are zero, and take no space.
 #[derive(Debug, Default)]
 pub(crate) struct Pages {
     /// By their offset.
@@ -28,21 +28,22 @@ impl Pages {
     }
 
     pub fn read(&self, offset: u64, buffer: &mut [u8]) {
-        for (page, within, part) in pieces(offset, buffer.len()) {
+        for PagePiece { page, in_page, in_buffer } in pieces(offset, buffer.len()) {
             match self.pages.get(&page) {
-                Some(bytes) => buffer[part].copy_from_slice(&bytes[within]),
-                None => buffer[part].fill(0),
+                Some(bytes) => buffer[in_buffer].copy_from_slice(&bytes[in_page]),
+                None => buffer[in_buffer].fill(0),
             }
         }
     }
 
     pub fn write(&mut self, offset: u64, bytes: &[u8]) {
-        for (page, within, part) in pieces(offset, bytes.len()) {
+        for PagePiece { page, in_page, in_buffer } in pieces(offset, bytes.len()) {
             let allocate = || {
                 self.usage.set(self.usage.get() + PAGE);
                 vec![0; PAGE as usize].into()
             };
-            self.pages.entry(page).or_insert_with(allocate)[within].copy_from_slice(&bytes[part]);
+            let stored = self.pages.entry(page).or_insert_with(allocate);
+            stored[in_page].copy_from_slice(&bytes[in_buffer]);
         }
     }
 
@@ -51,6 +52,7 @@ impl Pages {
         let dropped = self.pages.split_off(&size).len() as u64 * PAGE;
         assert!(dropped <= self.usage.get(), "each page was counted");
         self.usage.set(self.usage.get() - dropped);
+
         if let Some(last) = self.pages.get_mut(&(size - size % PAGE)) {
             last[(size % PAGE) as usize..].fill(0);
         }
@@ -60,8 +62,12 @@ impl Pages {
     pub fn next_data(&self, offset: u64) -> Option<Range<u64>> {
         let mut pages = self.pages.range(offset - offset % PAGE..).map(|(page, _)| *page);
         let first = pages.next()?;
-        let following = pages.zip(1..).take_while(|(page, index)| *page == first + index * PAGE);
-        Some(first.max(offset)..first + (1 + following.count() as u64) * PAGE)
+
+        let mut end = first + PAGE;
+        while pages.next() == Some(end) {
+            end += PAGE;
+        }
+        Some(first.max(offset)..end)
     }
 }
 
@@ -71,14 +77,22 @@ impl Drop for Pages {
     }
 }
 
-/// Splits a transfer at the ends of pages: each page's offset, the part of it, and the part of the
-/// transfer.
-fn pieces(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>, Range<usize>)> {
+/// The part of a transfer that falls into one page.
+struct PagePiece {
+    /// The offset of the page in the file.
+    page: u64,
+    in_page: Range<usize>,
+    in_buffer: Range<usize>,
+}
+
+/// Splits a transfer at the ends of pages.
+fn pieces(offset: u64, length: usize) -> impl Iterator<Item = PagePiece> {
     let end = offset + length as u64;
     (offset - offset % PAGE..end).step_by(PAGE as usize).map(move |page| {
-        let (from, to) = (page.max(offset), end.min(page + PAGE));
+        let from = page.max(offset);
+        let to = end.min(page + PAGE);
         let relative_to = |start| (from - start) as usize..(to - start) as usize;
-        (page, relative_to(page), relative_to(offset))
+        PagePiece { page, in_page: relative_to(page), in_buffer: relative_to(offset) }
     })
 }
 
@@ -90,12 +104,15 @@ mod tests {
     fn holes_take_no_space_and_truncated_bytes_do_not_come_back() {
         let usage = Usage::default();
         let mut pages = Pages::new(Rc::clone(&usage));
+
         pages.write(10 * PAGE - 2, b"abcd");
         assert_eq!((pages.next_data(0), usage.get()), (Some(9 * PAGE..11 * PAGE), 2 * PAGE));
+
         pages.truncate(10 * PAGE - 1);
         let mut bytes = [1; 5];
         pages.read(10 * PAGE - 3, &mut bytes);
         assert_eq!(&bytes, b"\0a\0\0\0");
+
         drop(pages);
         assert_eq!(usage.get(), 0);
     }

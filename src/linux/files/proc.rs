@@ -25,8 +25,8 @@ enum Source {
     Link(&'static str),
 }
 
-/// The entry at an absolute path, given by its components. For `["etc"]`, a directory adds its
-/// names to the real ones.
+/// The entry at an absolute path, given by its components. For `["etc"]`, it is a directory with
+/// only the generated names; the caller adds the real ones.
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     match *path {
         ["proc"] => {
@@ -39,14 +39,12 @@ pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
         ["proc", "thread-self"] => {
             Some(Generated::Link(format!("{}/task/{}", call.pid, call.tid).into()))
         }
-        ["proc", name, ref rest @ ..] if number(name).is_some() => {
-            let id = number(name)?;
+        ["proc", name, ref rest @ ..] if parse_number(name).is_some() => {
+            let id = parse_number(name)?;
             // As in Linux, the directory of a thread is there, though it is not listed.
             let pid = call.kernel.threads.get(&id).map_or(id, |thread| thread.process);
-            find_in_task(
-                Task { call, process: call.kernel.processes.get(&pid)?, id, is_thread: false },
-                rest,
-            )
+            let process = call.kernel.processes.get(&pid)?;
+            find_in_task(Task { call, process, id, is_thread: false }, rest)
         }
         ["etc", ..] => find_fixed(call, etc::FILES, path),
         _ => find_fixed(call, machine::FILES, path),
@@ -59,20 +57,23 @@ pub(super) fn is_about_process(path: &[u8]) -> bool {
     path.strip_prefix(b"/proc/").and_then(<[u8]>::first).is_some_and(u8::is_ascii_digit)
 }
 
-/// A name that is a number in its one usual form: without a sign or leading zeros.
-fn number(name: &str) -> Option<i32> {
-    name.parse().ok().filter(|number: &i32| *number >= 0 && number.to_string() == name)
+/// Parses a name that consists of digits in their canonical form, without a sign or leading zeros.
+fn parse_number(name: &str) -> Option<i32> {
+    let id: i32 = name.parse().ok()?;
+    (id >= 0 && id.to_string() == name).then_some(id)
 }
 
+/// The entry of `files` at a path, or the directory that contains some of them.
 fn find_fixed(call: &Call<'_>, files: &[(&str, Source)], path: &[&str]) -> Option<Generated> {
     let path = format!("/{}", path.join("/"));
     match files.iter().find(|(name, _)| *name == path).map(|(_, source)| *source) {
         Some(Source::Text(text)) => Some(Generated::File(text.into())),
         Some(Source::Computed(compute)) => Some(Generated::File(compute(call).into())),
         Some(Source::Link(target)) => Some(Generated::Link(target.into())),
-        None => Some(fixed_names(files, &path))
-            .filter(|names| !names.is_empty())
-            .map(Generated::Directory),
+        None => {
+            let names = fixed_names(files, &path);
+            (!names.is_empty()).then_some(Generated::Directory(names))
+        }
     }
 }
 
@@ -89,22 +90,22 @@ fn fixed_names(files: &[(&str, Source)], directory: &str) -> Vec<String> {
 fn find_in_task(task: Task<'_, '_>, path: &[&str]) -> Option<Generated> {
     let Task { call, process, is_thread, .. } = task;
     let is_alive = process.end.is_none();
+
     // The first thread stays listed until its process is reaped.
     let threads = || {
-        let later = call
-            .kernel
-            .threads_of(process.id)
-            .map(|thread| thread.id)
-            .filter(|&id| id != process.id);
+        let ids = call.kernel.threads_of(process.id).map(|thread| thread.id);
+        let later = ids.filter(|&id| id != process.id);
         [process.id].into_iter().chain(later)
     };
+
     Some(match *path {
         [] => {
-            let others = ["cwd", "exe", "fd", "net", "root"]
-                .into_iter()
-                .chain((!is_thread).then_some("task"));
-            let names = process::FILES.iter().map(|(name, _)| *name).chain(others);
-            Generated::Directory(names.map(String::from).collect())
+            let mut names: Vec<&str> = process::FILES.iter().map(|(name, _)| *name).collect();
+            names.extend(["cwd", "exe", "fd", "net", "root"]);
+            if !is_thread {
+                names.push("task");
+            }
+            Generated::Directory(names.into_iter().map(String::from).collect())
         }
         ["cwd"] if is_alive => Generated::Link(process.directories.working.path()?),
         ["exe"] if is_alive => Generated::Link(process.program.executable.clone()),
@@ -113,17 +114,20 @@ fn find_in_task(task: Task<'_, '_>, path: &[&str]) -> Option<Generated> {
             process.descriptors.iter().map(|(fd, _)| fd.0.to_string()).collect(),
         ),
         ["fd", fd] => {
-            Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(number(fd)?)).ok()?))
+            Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(parse_number(fd)?)).ok()?))
         }
         ["net"] => Generated::Link(b"/proc/net".into()),
         ["task"] if !is_thread => {
             Generated::Directory(threads().map(|id| id.to_string()).collect())
         }
         ["task", name, ref rest @ ..] if !is_thread => {
-            let id = number(name).filter(|&id| threads().any(|thread| thread == id))?;
+            let id = parse_number(name).filter(|&id| threads().any(|thread| thread == id))?;
             find_in_task(Task { id, is_thread: true, ..task }, rest)?
         }
-        [name] => Generated::File(process::FILES.iter().find(|(file, _)| *file == name)?.1(task)),
+        [name] => {
+            let (_, generate) = process::FILES.iter().find(|(file, _)| *file == name)?;
+            Generated::File(generate(task))
+        }
         _ => return None,
     })
 }
@@ -137,14 +141,15 @@ mod tests {
         for files in [machine::FILES, etc::FILES] {
             assert!(files.is_sorted_by(|(earlier, _), (later, _)| earlier < later));
         }
+
         assert_eq!(fixed_names(machine::FILES, "/sys"), ["devices", "kernel"]);
         assert!(fixed_names(machine::FILES, "/proc/sy").is_empty());
     }
 
     #[test]
-    fn a_number_has_one_name() {
+    fn only_canonical_numbers_are_parsed() {
         assert_eq!(
-            ["0", "12", "012", "+12", "-1", "x"].map(number),
+            ["0", "12", "012", "+12", "-1", "x"].map(parse_number),
             [Some(0), Some(12), None, None, None, None]
         );
     }

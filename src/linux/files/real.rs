@@ -23,8 +23,8 @@ use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
 use crate::files::open_file::DirectoryEntry;
 use crate::inputs::{self, DIRECTORY_MODE, RealFile};
 
-/// The times of everything that has none of its own, such as a real directory: a day before each
-/// run begins.
+/// The timestamp of the inodes that have none of their own, such as real directories: a day before
+/// each run begins.
 pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
 
 /// The inode for a name in a real directory. Changes of it will go to `volume`.
@@ -45,6 +45,7 @@ pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inod
             (Attributes::new(libc::S_IFREG | mode, Duration::from_secs(modified)), size)
         }
     };
+
     let attributes = Attributes { origin: path.as_os_str().as_bytes().to_vec(), ..attributes };
     let number = number_of_path(&attributes.origin);
     let content = Content::new(size, Store::Real(inputs::real_path(&path), Weak::new()));
@@ -59,6 +60,7 @@ pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> 
     let number = number_of_path(&origin);
     let attributes =
         Attributes { origin, ..Attributes::new(libc::S_IFDIR | DIRECTORY_MODE, INSTALLED_AT) };
+
     let body = Body::Directory(Directory { real: Some(path), ..directory });
     let inode = Inode::new(volume, number, attributes, body);
     inode.is_stored.set(false);
@@ -91,9 +93,12 @@ impl Inode {
     /// Whether it is a real file whose mode no program has changed. Such a file can be written to
     /// in any case, so that a read-only checkout works: the write goes to the node's own copy.
     pub(super) fn has_real_mode(&self) -> bool {
-        let own = self.attributes.borrow();
-        let real = || inputs::look_up(Path::new(OsStr::from_bytes(&own.origin)));
-        !own.origin.is_empty()
-            && matches!(real(), RealFile::Regular { mode, .. } if libc::S_IFREG | mode == own.mode)
+        let attributes = self.attributes.borrow();
+        if attributes.origin.is_empty() {
+            return false;
+        }
+
+        let real = inputs::look_up(Path::new(OsStr::from_bytes(&attributes.origin)));
+        matches!(real, RealFile::Regular { mode, .. } if libc::S_IFREG | mode == attributes.mode)
     }
 }

@@ -27,19 +27,31 @@ impl MappedRegion {
     }
 
     pub fn parse(line: &str) -> Option<Self> {
-        let number = |text| u64::from_str_radix(text, 16).ok();
         let mut fields = line.splitn(6, ' ');
-        let ((start, end), letters) = (fields.next()?.split_once('-')?, fields.next()?);
-        let right = |letter, bit| if letters.contains::<char>(letter) { bit } else { 0 };
+        let (start, end) = fields.next()?.split_once('-')?;
+        let permissions = fields.next()?;
+        let offset = fields.next()?;
+        let _device = fields.next()?;
+        let inode = fields.next()?;
+        let path = fields.next().unwrap_or_default();
+
+        let mut protection = libc::PROT_NONE;
+        for (letter, bit) in
+            [('r', libc::PROT_READ), ('w', libc::PROT_WRITE), ('x', libc::PROT_EXEC)]
+        {
+            if permissions.contains(letter) {
+                protection |= bit;
+            }
+        }
+
+        let hex = |text| u64::from_str_radix(text, 16).ok();
         Some(Self {
-            addresses: number(start)?..number(end)?,
-            protection: right('r', libc::PROT_READ)
-                | right('w', libc::PROT_WRITE)
-                | right('x', libc::PROT_EXEC),
-            is_shared: letters.ends_with('s'),
-            offset: number(fields.next()?)?,
-            inode: fields.nth(1)?.parse().ok()?,
-            path: fields.next().unwrap_or_default().trim_start().replace("\\012", "\n"),
+            addresses: hex(start)?..hex(end)?,
+            protection,
+            is_shared: permissions.ends_with('s'),
+            offset: hex(offset)?,
+            inode: inode.parse().ok()?,
+            path: path.trim_start().replace("\\012", "\n"),
         })
     }
 }

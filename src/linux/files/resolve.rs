@@ -1,4 +1,4 @@
-//! From a path to an inode. See `path_resolution`(7).
+//! Resolves paths to inodes. See `path_resolution`(7).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,17 +19,17 @@ pub(crate) const NAME_MAX: usize = 255;
 
 /// The last component of a path, in its directory.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ResolvedPath {
     pub directory: Rc<Inode>,
     /// It is empty for the root, and may be `.` or `..`.
     pub name: Vec<u8>,
-    /// The inode there.
+    /// The inode with that name, if it exists.
     pub inode: Option<Rc<Inode>>,
-    /// Whether a slash follows the name, which must therefore be a directory's.
+    /// Whether a slash follows the name, which must therefore be that of a directory.
     pub has_slash: bool,
 }
 
-impl Place {
+impl ResolvedPath {
     /// Whether the name is an entry that could be removed or created.
     pub fn is_entry(&self) -> bool {
         !matches!(&self.name[..], b"" | b"." | b"..")
@@ -54,13 +54,19 @@ pub(crate) enum Follow {
     Never,
 }
 
-/// Resolves all of a path but for the last component, which need not exist.
-pub(crate) fn place(call: &Call<'_>, start: Fd, path: &[u8], follow: Follow) -> Result<Place> {
+/// Resolves a path whose last component need not exist. A relative one begins at `start`.
+pub(crate) fn resolve_path(
+    call: &Call<'_>,
+    start: Fd,
+    path: &[u8],
+    follow: Follow,
+) -> Result<ResolvedPath> {
     let start = match path.first().ok_or(ENOENT)? {
         b'/' => Rc::clone(&call.kernel.files.root),
         _ => start_of(call, start)?,
     };
-    walk(call, start, path, follow, &mut 0)
+    let mut links_followed = 0;
+    walk(call, start, path, follow, &mut links_followed)
 }
 
 /// Finds an inode. Of `flags`, `AT_EMPTY_PATH` and `AT_SYMLINK_NOFOLLOW` count.
@@ -68,8 +74,10 @@ pub(crate) fn find(call: &Call<'_>, start: Fd, path: &[u8], flags: i32) -> Resul
     if path.is_empty() && flags & libc::AT_EMPTY_PATH != 0 {
         return start_of(call, start);
     }
-    let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
-    place(call, start, path, if follows { Follow::Always } else { Follow::BeforeSlash })?.existing()
+
+    let follow =
+        if flags & libc::AT_SYMLINK_NOFOLLOW == 0 { Follow::Always } else { Follow::BeforeSlash };
+    resolve_path(call, start, path, follow)?.existing()
 }
 
 fn start_of(call: &Call<'_>, fd: Fd) -> Result<Rc<Inode>> {
@@ -84,44 +92,55 @@ fn walk(
     start: Rc<Inode>,
     path: &[u8],
     follow: Follow,
-    links: &mut u32,
-) -> Result<Place> {
+    links_followed: &mut u32,
+) -> Result<ResolvedPath> {
     let start = if path.starts_with(b"/") { Rc::clone(&call.kernel.files.root) } else { start };
     let inode = Some(Rc::clone(&start));
-    let mut place = Place { directory: start, name: Vec::new(), inode, has_slash: false };
+    let mut resolved = ResolvedPath { directory: start, name: Vec::new(), inode, has_slash: false };
+
     let mut names = path.split(|&byte| byte == b'/').filter(|name| !name.is_empty()).peekable();
     while let Some(name) = names.next() {
-        let directory = place.inode.ok_or(ENOENT)?;
+        let directory = resolved.inode.ok_or(ENOENT)?;
         directory.directory()?;
-        directory.permit(libc::X_OK)?;
+        directory.check_access(libc::X_OK)?;
         ensure(name.len() <= NAME_MAX, ENAMETOOLONG)?;
+
         let is_last = names.peek().is_none();
         let has_slash = is_last && path.ends_with(b"/");
         let inode = directory.look_up(call, name);
-        place = Place { directory, name: name.to_vec(), inode, has_slash };
-        place = match (if is_last { follow } else { Follow::Always }, has_slash) {
+        resolved = ResolvedPath { directory, name: name.to_vec(), inode, has_slash };
+
+        let follow = if is_last { follow } else { Follow::Always };
+        resolved = match (follow, has_slash) {
             (Follow::Always, _) | (Follow::BeforeSlash, true) => {
-                follow_link(call, place, Follow::Always, links)?
+                follow_link(call, resolved, Follow::Always, links_followed)?
             }
-            (Follow::WithoutSlash, false) => follow_link(call, place, follow, links)?,
-            _ => place,
+            (Follow::WithoutSlash, false) => follow_link(call, resolved, follow, links_followed)?,
+            _ => resolved,
         };
     }
-    Ok(place)
+    Ok(resolved)
 }
 
-fn follow_link(call: &Call<'_>, place: Place, follow: Follow, links: &mut u32) -> Result<Place> {
-    let Some(link) = place.inode.as_ref().filter(|it| it.kind() == libc::S_IFLNK) else {
-        return Ok(place);
+/// Resolves the target if `resolved` is a symbolic link, and returns it unchanged otherwise.
+fn follow_link(
+    call: &Call<'_>,
+    resolved: ResolvedPath,
+    follow: Follow,
+    links_followed: &mut u32,
+) -> Result<ResolvedPath> {
+    let Some(link) = resolved.inode.as_ref().filter(|inode| inode.kind() == libc::S_IFLNK) else {
+        return Ok(resolved);
     };
-    *links += 1;
-    ensure(*links <= LINKS_MAX, ELOOP)?;
+    *links_followed += 1;
+    ensure(*links_followed <= LINKS_MAX, ELOOP)?;
+
     if let Body::Generated(Generated::Descriptor(description)) = &link.body {
-        return Ok(Place { inode: Some(inode_of(description)), ..place });
+        return Ok(ResolvedPath { inode: Some(inode_of(description)), ..resolved });
     }
     let target = link.attributes.borrow().target.clone();
-    let found = walk(call, place.directory, &target, follow, links)?;
-    Ok(Place { has_slash: found.has_slash || place.has_slash, ..found })
+    let found = walk(call, resolved.directory, &target, follow, links_followed)?;
+    Ok(ResolvedPath { has_slash: found.has_slash || resolved.has_slash, ..found })
 }
 
 impl Inode {
@@ -144,6 +163,7 @@ impl Inode {
         if let Some(inode) = self.directory().ok()?.entries.borrow().get(name) {
             return Some(Rc::clone(inode));
         }
+
         let inode = Rc::new(self.real_entry(name)?);
         self.attach(name, &inode);
         Some(inode)
@@ -152,30 +172,38 @@ impl Inode {
     /// The real inode with a name in this directory, unless the node has removed it.
     pub(super) fn real_entry(&self, name: &[u8]) -> Option<Self> {
         let directory = self.directory().ok()?;
-        let real =
-            directory.real.as_ref().filter(|_| !directory.removed.borrow().contains(name))?;
-        real::look_up(real, name, self.volume)
+        if directory.removed.borrow().contains(name) {
+            return None;
+        }
+        real::look_up(directory.real.as_ref()?, name, self.volume)
     }
 
     /// The entries of this directory, sorted, without `.` and `..`.
     pub(super) fn list(self: &Rc<Self>, call: &Call<'_>) -> Result<Vec<DirectoryEntry>> {
         let directory = self.directory()?;
+
         // The real `/tmp` is full of the files of other programs. They can be opened, but are not
         // listed.
         let hides_real = directory.is_mount_point && self.volume == Volume::Memory;
-        let real = directory.real.iter().filter(|_| !hides_real).flat_map(|it| real::entries(it));
-        let real = real.filter(|it| !directory.removed.borrow().contains(&it.name));
-        let mut entries: BTreeMap<_, _> = real.map(|it| (it.name.clone(), it)).collect();
+        let mut entries = BTreeMap::new();
+        if !hides_real && let Some(real) = &directory.real {
+            for entry in real::entries(real) {
+                if !directory.removed.borrow().contains(&entry.name) {
+                    entries.insert(entry.name.clone(), entry);
+                }
+            }
+        }
+
         let mut names: Vec<_> = directory.entries.borrow().keys().cloned().collect();
         if directory.has_generated {
             names.extend(generated::names(call, self));
         }
         for name in names {
+            let Some(inode) = self.look_up(call, &name) else { continue };
             // A real file that was renamed has been copied, but a real directory has not.
-            let is_listed = |it: &Rc<Self>| {
-                !hides_real || it.is_stored.get() || self.real_entry(&name).is_none()
-            };
-            if let Some(inode) = self.look_up(call, &name).filter(is_listed) {
+            let is_hidden =
+                hides_real && !inode.is_stored.get() && self.real_entry(&name).is_some();
+            if !is_hidden {
                 entries.insert(name.clone(), DirectoryEntry::new(name, &inode));
             }
         }

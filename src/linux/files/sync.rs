@@ -28,7 +28,7 @@ pub(crate) struct RunningSync {
     result: Cell<Option<DiskResult>>,
     ended: WaitQueue,
     callback: Cell<Option<SyncCallback>>,
-    /// The inode's count.
+    /// The inode's count of failed syncs.
     failed_syncs: Rc<Cell<u64>>,
     /// The result of the system call if the sync succeeds.
     value: usize,
@@ -44,16 +44,24 @@ impl RunningSync {
         self.failed_syncs.update(|count| count + u64::from(result.is_err()));
         self.result.set(Some(result));
         self.ended.wake();
+
         if let Some(callback) = self.callback.take() {
             callback(self);
         }
     }
 
-    /// The result that the program gets.
+    /// The result of the system call, once the sync has ended.
     pub fn finish(&self, call: &mut Call<'_>) -> Result<usize> {
-        let (result, now) = (self.result.get().expect("it has ended"), call.now());
-        call.kernel.files.failed_at.take_if(|at| result.is_ok() && *at + RECOVERED_AFTER <= now);
-        result.map(|()| self.value).map_err(|error| disk::fail(call, error))
+        if let Err(error) = self.result.get().expect("it has ended") {
+            return Err(disk::fail(call, error));
+        }
+
+        let now = call.now();
+        let failed_at = &mut call.kernel.files.failed_at;
+        if failed_at.is_some_and(|at| at + RECOVERED_AFTER <= now) {
+            *failed_at = None;
+        }
+        Ok(self.value)
     }
 }
 
@@ -73,13 +81,17 @@ pub(crate) fn resume_sync(call: &mut Call<'_>) -> Option<Result<usize>> {
     if sync.result.get().is_none() {
         return Some(Err(call.block([&sync.ended], None, OnSignal::Wait)));
     }
+
     call.progress.state = None;
     Some(sync.finish(call))
 }
 
 /// Unblocks a call that has just blocked in [`sync_file`]. The sync goes on without it.
 pub(crate) fn detach_sync(call: &mut Call<'_>) -> Option<Rc<RunningSync>> {
-    awaited_sync(call).inspect(|_| (call.progress.state, call.wait) = (None, None))
+    let sync = awaited_sync(call)?;
+    call.progress.state = None;
+    call.wait = None;
+    Some(sync)
 }
 
 /// The sync that the flags of a description demand after a write of these bytes.
@@ -99,23 +111,26 @@ pub(crate) fn sync_file(
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
     call.kernel.files.write_stores(&mut call.machine);
     inode.write_back(call)?;
+
     let ticket = disk::perform(call, |disk| Ok(disk.start_range_sync(file, scope)))?;
     let failed_syncs = Rc::clone(&inode.failed_syncs);
     let sync = Rc::new(RunningSync { failed_syncs, value, ..RunningSync::default() });
     let earlier = call.kernel.files.syncs.insert(ticket.number, Rc::clone(&sync));
     assert!(earlier.is_none(), "each sync has its own ticket");
+
     call.progress.state = Some(Box::new(sync));
     resume_sync(call).expect("it has just begun")
 }
 
-/// The write-back at the close of a file. It promises nothing, so it happens only if it is to fail.
-/// Its loss is that of a failed sync, of which the file's other descriptions learn too.
+/// The write-back at the close of a file. It guarantees nothing, so it is simulated only if a fault
+/// makes it fail. That counts as a failed sync, which the file's other descriptions report too.
 pub(crate) fn flush(call: &mut Call<'_>, inode: &Inode) -> Result {
     let failing = inode.with_target(|target| match target {
         DiskTarget::Open(file) => call.machine.disk().fails_close(file).then_some(file),
         DiskTarget::Path(_) => None,
     });
     let Some(file) = failing.flatten() else { return Ok(()) };
+
     inode.failed_syncs.update(|count| count + 1);
     disk::perform(call, |disk| disk.sync(file))
 }
@@ -124,10 +139,12 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
     if inode.volume != Volume::Disk || !inode.is_linked() {
         return Ok(());
     }
+
     call.end_step_first()?;
     // Even the sync of a real directory that has not changed commits the journal of ext4. This also
     // writes the stores.
     inode.prepare_change(call)?;
+
     let path = disk::path(inode)?;
     disk::perform(call, |disk| disk.sync_directory(&path))
 }
@@ -136,12 +153,14 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
     call.kernel.files.write_stores(&mut call.machine);
-    let (root, disk_root) = (&call.kernel.files.root, &call.kernel.files.disk_root);
-    let mut pending = vec![Rc::clone(root)];
-    // The root of the disk may be below `/tmp`.
-    pending.extend(
-        disk_root.ancestors().any(|it| it.volume != Volume::Disk).then(|| Rc::clone(disk_root)),
-    );
+
+    let mut pending = vec![Rc::clone(&call.kernel.files.root)];
+    // The walk stays on the disk, but the root of the disk may be below `/tmp`.
+    let disk_root = &call.kernel.files.disk_root;
+    if disk_root.ancestors().any(|ancestor| ancestor.volume != Volume::Disk) {
+        pending.push(Rc::clone(disk_root));
+    }
+
     let mut result = Ok(());
     while let Some(inode) = pending.pop() {
         if let Ok(directory) = inode.directory() {
@@ -149,19 +168,24 @@ pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
                 result = result.and(sync_directory(call, &inode));
             }
             let entries = directory.entries.borrow();
-            pending.extend(entries.values().filter(|it| it.volume == Volume::Disk).cloned());
-        } else if let Some(file) = inode.disk_file(call).transpose() {
-            let synced = file.and_then(|file| {
-                inode.write_back(call)?;
-                // Each sync takes the time of a flush, and a database has thousands of clean files.
-                if call.machine.is_file_clean(file) {
-                    return Ok(());
-                }
-                disk::perform(call, |disk| disk.sync(file))
-            });
+            pending.extend(entries.values().filter(|entry| entry.volume == Volume::Disk).cloned());
+        } else {
+            let synced = sync_if_dirty(call, &inode);
             inode.failed_syncs.update(|count| count + u64::from(synced.is_err()));
             result = result.and(synced);
         }
     }
     result
+}
+
+/// Syncs a file of the disk, unless it is clean. The whole node waits for that.
+fn sync_if_dirty(call: &mut Call<'_>, inode: &Inode) -> Result {
+    let Some(file) = inode.disk_file(call)? else { return Ok(()) };
+    inode.write_back(call)?;
+
+    // Each sync takes the time of a flush, and a database has thousands of clean files.
+    if call.machine.is_file_clean(file) {
+        return Ok(());
+    }
+    disk::perform(call, |disk| disk.sync(file))
 }

@@ -22,8 +22,8 @@ use crate::identity::MEMORY_BYTES;
 use crate::memory::{PATH_MAX, Structure};
 
 const SEGMENT_SIZE: usize = size_of::<Elf64_Phdr>();
-const OFFSET: usize = offset_of!(Elf64_Phdr, p_offset);
-const LENGTH: usize = offset_of!(Elf64_Phdr, p_filesz);
+const P_OFFSET: usize = offset_of!(Elf64_Phdr, p_offset);
+const P_FILESZ: usize = offset_of!(Elf64_Phdr, p_filesz);
 
 /// The greatest size of a page, on arm64.
 const PAGE_MAX: u64 = 64 << 10;
@@ -36,30 +36,35 @@ pub(super) fn with_loader(
 ) -> Result<File> {
     let table: u64 = header.get(offset_of!(Elf64_Ehdr, e_phoff));
     let count: u16 = header.get(offset_of!(Elf64_Ehdr, e_phnum));
-    let segments = read(&program, table, usize::from(count) * SEGMENT_SIZE)?;
+    let mut segments = read(&program, table, usize::from(count) * SEGMENT_SIZE)?;
     let mut starts = (0..segments.0.len()).step_by(SEGMENT_SIZE);
     let Some(at) = starts.find(|&at| segments.get::<u32>(at) == libc::PT_INTERP) else {
         return Ok(program);
     };
-    let length = segments.get(at + LENGTH);
+
+    let length = segments.get(at + P_FILESZ);
     ensure((2..=PATH_MAX).contains(&length), ENOEXEC)?;
-    let path = read(&program, segments.get(at + OFFSET), length)?.0;
+    let path = read(&program, segments.get(at + P_OFFSET), length)?.0;
     ensure(path.ends_with(&[0]), ENOEXEC)?;
     let path = path.split(|&byte| byte == 0).next().unwrap_or_default();
+
     let loader = files::open_executable(call, Fd::WORKING_DIRECTORY, path, 0)?.content;
     if is_real_file(&loader, path) {
         return Ok(program);
     }
+
     // The new path lies beyond all that is mapped, so the program still sees the old one.
     let end = program.metadata()?.len().next_multiple_of(PAGE_MAX);
     ensure(end <= MEMORY_BYTES, ENOMEM)?;
     let (tracer, tracee) = call.transport();
     let path = tracer.lend_loader(tracee, loader.as_fd())? + "\0";
+
     let mut copy = Cache::new(0)?;
     program.rewind()?;
     io::copy(&mut program, &mut copy.file)?;
     copy.write(end, path.as_bytes())?;
-    copy.write(table, &{ segments }.set(at + OFFSET, end).set(at + LENGTH, path.len()).0)?;
+    segments.set(at + P_OFFSET, end).set(at + P_FILESZ, path.len());
+    copy.write(table, &segments.0)?;
     copy.read_only()
 }
 
@@ -71,6 +76,9 @@ fn read(program: &File, offset: u64, length: usize) -> Result<Structure> {
 
 /// Whether the real kernel finds this file at a path.
 fn is_real_file(file: &File, path: &[u8]) -> bool {
-    let key = |it: io::Result<Metadata>| it.ok().map(|it| (it.dev(), it.ino()));
-    path.starts_with(b"/") && key(fs::metadata(OsStr::from_bytes(path))) == key(file.metadata())
+    let identity = |metadata: io::Result<Metadata>| {
+        metadata.ok().map(|metadata| (metadata.dev(), metadata.ino()))
+    };
+    path.starts_with(b"/")
+        && identity(fs::metadata(OsStr::from_bytes(path))) == identity(file.metadata())
 }

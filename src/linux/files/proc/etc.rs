@@ -1,5 +1,5 @@
-//! The files in `/etc` that would give away the real machine: its name, its users, its resolver and
-//! its time zone.
+//! Replacements for the files in `/etc` that would reveal the real machine: its name, its users,
+//! its resolver and its time zone.
 
 use std::fmt::Write as _;
 

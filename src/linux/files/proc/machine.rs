@@ -129,21 +129,19 @@ fn memory(_: &Call<'_>) -> String {
         .into_iter()
         .chain(unused.split(' ').map(|name| (name, 0)))
         .chain([("Hugepagesize", 2 << 20)]);
-    sizes.fold(String::new(), |mut text, (name, bytes)| {
+
+    let mut text = String::new();
+    for (name, bytes) in sizes {
         writeln!(text, "{:16}{:8} kB", format!("{name}:"), bytes >> 10).expect("a string grows");
-        text
-    })
+    }
+    text
 }
 
 /// The times for which the processor has been busy and idle. Only the processes that still exist
 /// count.
 fn processor_times(call: &Call<'_>) -> (Duration, Duration) {
-    let busy = call
-        .kernel
-        .processes
-        .values()
-        .map(|process| process.processor_time + process.children_time)
-        .sum();
+    let processes = call.kernel.processes.values();
+    let busy = processes.map(|process| process.processor_time + process.children_time).sum();
     (busy, call.kernel.clock.read(ClockKind::Monotonic).saturating_sub(busy))
 }
 
@@ -153,11 +151,9 @@ fn runnable_threads(call: &Call<'_>) -> usize {
 
 fn uptime(call: &Call<'_>) -> String {
     let seconds = |time: Duration| format!("{}.{:02}", time.as_secs(), time.subsec_millis() / 10);
-    format!(
-        "{} {}\n",
-        seconds(call.kernel.clock.read(ClockKind::Monotonic)),
-        seconds(processor_times(call).1)
-    )
+    let uptime = call.kernel.clock.read(ClockKind::Monotonic);
+    let (_, idle) = processor_times(call);
+    format!("{} {}\n", seconds(uptime), seconds(idle))
 }
 
 fn load(call: &Call<'_>) -> String {
@@ -170,11 +166,14 @@ fn load(call: &Call<'_>) -> String {
 }
 
 fn statistics(call: &Call<'_>) -> String {
-    let (clock, (busy, idle)) = (&call.kernel.clock, processor_times(call));
+    let (busy, idle) = processor_times(call);
     let times = format!("{} 0 0 {} 0 0 0 0 0 0", ticks(busy), ticks(idle));
+
+    let clock = &call.kernel.clock;
     let booted =
         clock.read(ClockKind::Wall).saturating_sub(clock.read(ClockKind::Monotonic)).as_secs();
-    let (created, running) = (call.kernel.last_pid, runnable_threads(call));
+    let created = call.kernel.last_pid;
+    let running = runnable_threads(call);
     format!(
         "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {booted}\n\
          processes {created}\nprocs_running {running}\nprocs_blocked 0\n"
@@ -187,11 +186,11 @@ fn boot_id(call: &Call<'_>) -> String {
     uuid(Digest::of(&(boot, 0_u8)), Digest::of(&(boot, 1_u8)))
 }
 
-/// Each opening of the file gets another one. A mere lookup must not use up the program's random
-/// numbers.
+/// A new UUID for each opening of the file. It draws from a clone of the generator, because a mere
+/// lookup must not use up the program's random numbers.
 fn random_id(call: &Call<'_>) -> String {
-    let moment = (call.kernel.entropy.clone().word(), call.kernel.files.last_open_id);
-    uuid(Digest::of(&(moment, 0_u8)), Digest::of(&(moment, 1_u8)))
+    let seed = (call.kernel.entropy.clone().word(), call.kernel.files.last_open_id);
+    uuid(Digest::of(&(seed, 0_u8)), Digest::of(&(seed, 1_u8)))
 }
 
 /// A line with a UUID of version 4 (RFC 9562).

@@ -8,6 +8,7 @@ use std::time::Duration;
 use nix::libc;
 
 use crate::call::Call;
+use crate::calls::exec::NAME_MAX;
 use crate::calls::resources::{RESIDENT_KIB, TICK};
 use crate::clock::ClockKind;
 use crate::files::inode::Volume;
@@ -37,9 +38,9 @@ type TaskFile = fn(Task<'_, '_>) -> Vec<u8>;
 pub(super) const FILES: &[(&str, TaskFile)] = &[
     ("auxv", |task| real::auxiliary_vector(&task.real_file("auxv"))),
     ("cgroup", |_| b"0::/\n".into()),
-    ("cmdline", |task| task.terminated(&task.process.program.arguments)),
+    ("cmdline", |task| task.join_with_zeros(&task.process.program.arguments)),
     ("comm", |task| [task.name(), b"\n"].concat()),
-    ("environ", |task| task.terminated(&task.process.program.environment)),
+    ("environ", |task| task.join_with_zeros(&task.process.program.environment)),
     ("limits", |task| limits(task.process).into()),
     ("maps", |task| real::maps(&task.real_file("maps"))),
     ("mountinfo", |_| mount_information().into()),
@@ -73,7 +74,7 @@ impl<'a> Task<'a, '_> {
     fn name(self) -> &'a [u8] {
         let file =
             self.process.program.executable.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
-        self.thread().map_or_else(|| &file[..file.len().min(15)], |thread| &thread.name)
+        self.thread().map_or_else(|| &file[..file.len().min(NAME_MAX)], |thread| &thread.name)
     }
 
     fn state(self) -> &'static str {
@@ -89,14 +90,13 @@ impl<'a> Task<'a, '_> {
         self.call.kernel.threads_of(self.process.id).count().max(1)
     }
 
-    /// Strings that each end with a zero byte. A zombie has none.
-    fn terminated(self, strings: &[Vec<u8>]) -> Vec<u8> {
+    /// The strings, each followed by a zero byte. For a zombie, the result is empty.
+    fn join_with_zeros(self, strings: &[Vec<u8>]) -> Vec<u8> {
         let strings = if self.process.end.is_some() { &[] } else { strings };
         strings.iter().flat_map(|string| string.iter().copied().chain([0])).collect()
     }
 
-    /// A file of the real process; empty for a zombie, whose real id may belong to a stranger by
-    /// now.
+    /// A file of the real process. It is empty for a zombie, whose real id may have been reused.
     fn real_file(self, name: &str) -> Vec<u8> {
         if self.process.end.is_some() {
             return Vec::new();
@@ -107,25 +107,34 @@ impl<'a> Task<'a, '_> {
 
     /// The signals that are pending for the thread, blocked, ignored and caught.
     fn signals(self) -> [u64; 4] {
-        let with_handler = |condition: fn(u64) -> bool| {
-            let chosen = (1..=SIGNAL_MAX)
-                .filter(|&signal| condition(self.process.actions.get(signal).handler.0));
-            chosen.map(|signal| 1 << (signal - 1)).sum()
-        };
-        let (pending, blocked) =
-            self.thread().map_or((0, 0), |thread| (thread.pending.set().0, thread.mask.0));
-        let ignored = with_handler(|handler| handler == libc::SIG_IGN as u64);
-        [pending, blocked, ignored, with_handler(|handler| handler > libc::SIG_IGN as u64)]
+        let mut ignored = 0;
+        let mut caught = 0;
+        for signal in 1..=SIGNAL_MAX {
+            let bit = 1 << (signal - 1);
+            match self.process.actions.get(signal).handler.0 as usize {
+                libc::SIG_DFL => {}
+                libc::SIG_IGN => ignored |= bit,
+                _ => caught |= bit,
+            }
+        }
+
+        let pending = self.thread().map_or(0, |thread| thread.pending.set().0);
+        let blocked = self.thread().map_or(0, |thread| thread.mask.0);
+        [pending, blocked, ignored, caught]
     }
 
+    /// The content of `stat`.
     fn statistics(self) -> Vec<u8> {
         let Process { parent, group, session, nice, exit_signal, started_at, .. } = *self.process;
-        let thread = self.thread().filter(|_| self.is_thread);
-        let time =
-            ticks(thread.map_or(self.process.processor_time, |thread| thread.processor_time));
+        let time = match self.thread() {
+            Some(thread) if self.is_thread => ticks(thread.processor_time),
+            _ => ticks(self.process.processor_time),
+        };
         let uptime = self.call.kernel.clock.read(ClockKind::Monotonic);
         let started = ticks(uptime.saturating_sub(self.call.now().since(started_at)));
+        // As in Linux, this file leaves out the real-time signals.
         let [pending, blocked, ignored, caught] = self.signals().map(|set| set & 0x7fff_ffff);
+
         let fields = format!(
             ") {state} {parent} {group} {session} 0 -1 0 0 0 0 0 {time} 0 {children} 0 {priority} \
              {nice} {threads} 0 {started} {size} {resident} {limit} 0 0 0 0 0 {pending} {blocked} \
@@ -144,6 +153,9 @@ impl<'a> Task<'a, '_> {
     fn status(self) -> Vec<u8> {
         let Process { id: process, parent, group, session, .. } = *self.process;
         let [pending, blocked, ignored, caught] = self.signals();
+        let last_fd = self.process.descriptors.iter().last();
+        let slots = last_fd.map_or(0, |(fd, _)| (fd.0 as u32 + 1).next_multiple_of(64));
+
         let fields = format!(
             "\n\
              Umask:\t{umask:04o}\n\
@@ -194,12 +206,6 @@ impl<'a> Task<'a, '_> {
             umask = self.process.directories.umask,
             state = self.state(),
             id = self.id,
-            slots = self
-                .process
-                .descriptors
-                .iter()
-                .last()
-                .map_or(0, |(fd, _)| (fd.0 as u32 + 1).next_multiple_of(64)),
             threads = self.thread_count(),
             shared = self.process.pending.set().0,
             none = 0,
@@ -232,6 +238,7 @@ fn limits(process: &Process) -> String {
     let shown = |limit: u64| {
         if limit == libc::RLIM_INFINITY { "unlimited".to_owned() } else { limit.to_string() }
     };
+
     let mut text = format!("{:26}{:21}{:21}{:10}\n", "Limit", "Soft Limit", "Hard Limit", "Units");
     for ((name, unit), (soft, hard)) in RESOURCES.into_iter().zip(process.limits.0) {
         writeln!(text, "Max {name:22}{:21}{:21}{unit:10}", shown(soft), shown(hard))
@@ -260,7 +267,8 @@ fn mounts() -> String {
 fn mount_information() -> String {
     let mut text = String::new();
     for (id, (source, point, kind, volume)) in (1..).zip(MOUNTS) {
-        let (major, minor) = (libc::major(volume as u64), libc::minor(volume as u64));
+        let major = libc::major(volume as u64);
+        let minor = libc::minor(volume as u64);
         writeln!(text, "{id} 1 {major}:{minor} / {point} rw - {kind} {source} rw")
             .expect("a string grows");
     }

@@ -1,5 +1,5 @@
 //! The files in `/proc` that describe a process's memory, which only the real kernel has: `maps`
-//! and `auxv`. What they contain of the real machine is replaced. See proc(5) and getauxval(3).
+//! and `auxv`. Details of the real machine in them are replaced. See proc(5) and getauxval(3).
 
 use std::ffi::OsStr;
 use std::io::Write as _;
@@ -22,21 +22,24 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
         let fields: Vec<&[u8]> = line.splitn(6, |&byte| byte == b' ').collect();
         let &[range, permissions, offset, device, inode, name] = &fields[..] else { continue };
         let name = name.trim_ascii_start();
+        // `[vdso]`, `[vvar]` and `[vsyscall]`.
         if name.starts_with(b"[v") {
             continue;
         }
+
         let start = text.len();
         text.extend([range, permissions, offset].join(&b' '));
         if inode == b"0" {
             text.extend(b" 00:00 0 ");
         } else {
-            let index =
-                files.iter().position(|&file| file == (device, inode)).unwrap_or_else(|| {
-                    files.push((device, inode));
-                    files.len() - 1
-                });
+            let file = (device, inode);
+            let index = files.iter().position(|&known| known == file).unwrap_or(files.len());
+            if index == files.len() {
+                files.push(file);
+            }
             write!(text, " 08:01 {} ", index + 1).expect("a vector grows");
         }
+
         if !name.is_empty() {
             text.resize(text.len().max(start + NAME_COLUMN), b' ');
         }
@@ -50,14 +53,21 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
 /// real clocks.
 pub(super) fn auxiliary_vector(real: &[u8]) -> Vec<u8> {
     let (words, _) = real.as_chunks::<8>();
-    let entries = words.as_chunks::<2>().0.iter().map(|entry| entry.map(u64::from_ne_bytes));
-    let replaced = entries.filter_map(|[key, value]| match key {
-        libc::AT_SYSINFO_EHDR => None,
-        libc::AT_UID | libc::AT_EUID => Some([key, USER.into()]),
-        libc::AT_GID | libc::AT_EGID => Some([key, GROUP.into()]),
-        _ => Some([key, value]),
-    });
-    replaced.flatten().flat_map(u64::to_ne_bytes).collect()
+    let (entries, _) = words.as_chunks::<2>();
+
+    let mut rewritten = Vec::new();
+    for entry in entries {
+        let [key, value] = entry.map(u64::from_ne_bytes);
+        let value = match key {
+            libc::AT_SYSINFO_EHDR => continue,
+            libc::AT_UID | libc::AT_EUID => USER.into(),
+            libc::AT_GID | libc::AT_EGID => GROUP.into(),
+            _ => value,
+        };
+        rewritten.extend(key.to_ne_bytes());
+        rewritten.extend(value.to_ne_bytes());
+    }
+    rewritten
 }
 
 #[cfg(test)]
@@ -65,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn maps_lose_the_numbers_and_the_pages_of_the_real_machine() {
+    fn maps_omit_real_inode_numbers_and_kernel_pages() {
         let real = "1000-2000 r--p 00000000 fe:00 247030     /usr/bin/a b\n\
                     2000-3000 rw-s 00000000 00:01 99   /memfd:file (deleted)\n\
                     3000-4000 r-xp 00002000 fe:00 247030     /usr/bin/a b\n\
@@ -77,15 +87,17 @@ mod tests {
             format!("{:73}/usr/bin/a b\n", "3000-4000 r-xp 00002000 08:01 1"),
             "4000-5000 rw-p 00000000 00:00 0 \n".to_owned(),
         ];
+
         assert_eq!(String::from_utf8(maps(real.as_bytes())).unwrap(), expected.concat());
     }
 
     #[test]
     fn the_auxiliary_vector_has_the_user_of_the_node_and_no_vdso() {
         let bytes =
-            |words: &[u64]| words.iter().flat_map(|it| it.to_ne_bytes()).collect::<Vec<_>>();
+            |words: &[u64]| words.iter().flat_map(|word| word.to_ne_bytes()).collect::<Vec<_>>();
         let real = bytes(&[libc::AT_SYSINFO_EHDR, 7, libc::AT_UID, 0, libc::AT_PAGESZ, 4096, 0, 0]);
         let expected = bytes(&[libc::AT_UID, USER.into(), libc::AT_PAGESZ, 4096, 0, 0]);
+
         assert_eq!(auxiliary_vector(&real), expected);
     }
 }
