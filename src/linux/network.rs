@@ -38,7 +38,7 @@ use nix::libc::{SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM};
 
 use self::address::IpHost;
 pub use self::address::address_of;
-use self::common::{Budget, Common, Kind};
+use self::common::{MemoryBudget, SocketCommon, SocketKind};
 pub use self::frames::frames_of;
 pub(crate) use self::message::{Control, Outgoing, Received};
 use self::netlink::NetlinkSocket;
@@ -57,7 +57,7 @@ pub(crate) type Orphans = Rc<RefCell<Vec<OrphanedConnection>>>;
 #[derive(Debug)]
 pub(crate) struct Network {
     host: IpHost,
-    budget: Budget,
+    budget: MemoryBudget,
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
     unix: Rc<Unix>,
@@ -67,13 +67,19 @@ pub(crate) struct Network {
 impl Network {
     pub fn new(identity: &Identity, mut random: Stream, orphans: Orphans) -> Self {
         let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
+
+        // The protocols draw from `random` in this order.
+        let udp = Udp::new(host, identity.hosts(), &mut random);
+        let unix = Unix::new(&mut random);
+        let tcp = Tcp::new(host, random);
+
         Self {
             host,
+            budget: MemoryBudget::default(),
+            tcp: Rc::new(RefCell::new(tcp)),
+            udp: Rc::new(RefCell::new(udp)),
+            unix: Rc::new(unix),
             orphans,
-            budget: Budget::default(),
-            udp: Rc::new(RefCell::new(Udp::new(host, identity.hosts(), &mut random))),
-            unix: Rc::new(Unix::new(&mut random)),
-            tcp: Rc::new(RefCell::new(Tcp::new(host, random))),
         }
     }
 
@@ -83,7 +89,8 @@ impl Network {
 
     /// The node and the port of a socket's address, if it has the family of IPv4 or IPv6.
     pub fn locate(&self, bytes: &[u8]) -> Option<(Option<NodeId>, u16)> {
-        let address = [AF_INET, AF_INET6].iter().find_map(|&it| address::decode(it, bytes).ok())?;
+        let address =
+            [AF_INET, AF_INET6].iter().find_map(|&domain| address::decode(domain, bytes).ok())?;
         Some((self.host.node_at(address.ip()), address.port()))
     }
 
@@ -92,10 +99,14 @@ impl Network {
     }
 
     /// Makes a socket for the arguments of socket(2), without the flags.
-    pub fn open(&self, domain: i32, style: i32, protocol: i32) -> Result<Box<dyn Protocol>> {
-        let common = |protocol| Common::new(Kind { domain, style, protocol }, &self.budget);
-        ensure((0..=10).contains(&style), EINVAL)?;
-        match (domain, style, protocol) {
+    pub fn open(&self, domain: i32, socket_type: i32, protocol: i32) -> Result<Box<dyn Protocol>> {
+        // Linux has the types up to `SOCK_PACKET`, which is 10.
+        ensure((0..=10).contains(&socket_type), EINVAL)?;
+
+        let common = |protocol| {
+            SocketCommon::new(SocketKind { domain, socket_type, protocol }, &self.budget)
+        };
+        match (domain, socket_type, protocol) {
             (AF_INET | AF_INET6, SOCK_STREAM, 0 | libc::IPPROTO_TCP) => {
                 Ok(Box::new(TcpSocket::new(&self.tcp, common(libc::IPPROTO_TCP))))
             }
@@ -103,7 +114,7 @@ impl Network {
                 Ok(Box::new(UdpSocket::new(&self.udp, common(libc::IPPROTO_UDP))))
             }
             (AF_INET | AF_INET6, SOCK_RAW, _) => Err(EPERM),
-            (AF_UNIX, ..) => Ok(Box::new(self.open_unix(style, protocol)?)),
+            (AF_UNIX, ..) => Ok(Box::new(self.open_unix(socket_type, protocol)?)),
             (AF_NETLINK, SOCK_RAW | SOCK_DGRAM, libc::NETLINK_ROUTE | libc::NETLINK_SOCK_DIAG) => {
                 Ok(Box::new(NetlinkSocket::new(common(protocol))))
             }
@@ -117,23 +128,28 @@ impl Network {
     /// Makes two connected sockets for the arguments of socketpair(2).
     pub fn open_pair(
         &self,
-        (domain, style, protocol): (i32, i32, i32),
+        (domain, socket_type, protocol): (i32, i32, i32),
         owner: Pid,
     ) -> Result<[Box<dyn Protocol>; 2]> {
         if domain != AF_UNIX {
-            return self.open(domain, style, protocol).and(Err(EOPNOTSUPP));
+            // An error of socket(2) takes precedence.
+            self.open(domain, socket_type, protocol)?;
+            return Err(EOPNOTSUPP);
         }
-        let (first, second) = (self.open_unix(style, protocol)?, self.open_unix(style, protocol)?);
+
+        let first = self.open_unix(socket_type, protocol)?;
+        let second = self.open_unix(socket_type, protocol)?;
         first.pair_with(&second, owner);
         Ok([Box::new(first), Box::new(second)])
     }
 
-    fn open_unix(&self, style: i32, protocol: i32) -> Result<UnixSocket> {
+    fn open_unix(&self, socket_type: i32, protocol: i32) -> Result<UnixSocket> {
         ensure(matches!(protocol, 0 | AF_UNIX), EPROTONOSUPPORT)?;
-        let style = if style == SOCK_RAW { SOCK_DGRAM } else { style };
-        ensure(matches!(style, SOCK_STREAM | SOCK_DGRAM | SOCK_SEQPACKET), ESOCKTNOSUPPORT)?;
-        let kind = Kind { domain: AF_UNIX, style, protocol: 0 };
-        Ok(UnixSocket::new(&self.unix, Common::new(kind, &self.budget)))
+        let socket_type = if socket_type == SOCK_RAW { SOCK_DGRAM } else { socket_type };
+        ensure(matches!(socket_type, SOCK_STREAM | SOCK_DGRAM | SOCK_SEQPACKET), ESOCKTNOSUPPORT)?;
+
+        let kind = SocketKind { domain: AF_UNIX, socket_type, protocol: 0 };
+        Ok(UnixSocket::new(&self.unix, SocketCommon::new(kind, &self.budget)))
     }
 
     /// Handles a packet from another node.
@@ -159,8 +175,9 @@ impl Network {
     pub fn capture_local(&self) -> impl Iterator<Item = Vec<u8>> {
         let udp = self.udp.borrow_mut().captured.replace(Vec::new());
         let tcp = self.tcp.borrow_mut().captured.replace(Vec::new());
-        let packets = udp.into_iter().chain(tcp).flatten();
-        packets.flat_map(|it| frames_of(&Packet(it), [self.host.node; 2]))
+
+        let payloads = udp.into_iter().chain(tcp).flatten();
+        payloads.flat_map(|payload| frames_of(&Packet(payload), [self.host.node; 2]))
     }
 
     /// Takes the packets for other nodes, at the end of a step.

@@ -9,12 +9,16 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 pub use elara_tcp::address::{IpHost, Route, address_of};
 use nix::libc::{self, AF_INET, AF_INET6};
 
-use super::common::Common;
+use super::common::SocketCommon;
 use crate::errno::{EADDRNOTAVAIL, EAFNOSUPPORT, EINVAL, ENETUNREACH, Result, ensure};
 use crate::memory::{Integer, Structure};
 
 /// Decodes the argument of `bind`.
-pub(super) fn decode_own(host: IpHost, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+pub(super) fn decode_local(
+    host: IpHost,
+    common: &SocketCommon,
+    bytes: &[u8],
+) -> Result<SocketAddr> {
     let address = decode(common.kind.domain, bytes)?;
     ensure(address.is_ipv6() || !common.is_ipv6_only(), EINVAL)?;
     ensure(address.ip().is_unspecified() || host.owns(address.ip()), EADDRNOTAVAIL)?;
@@ -37,31 +41,40 @@ pub(super) fn family(bytes: &[u8]) -> Result<i32> {
 }
 
 /// Decodes a destination.
-pub(super) fn decode_peer(common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+pub(super) fn decode_peer(common: &SocketCommon, bytes: &[u8]) -> Result<SocketAddr> {
     // A UDP socket of IPv6 also takes a `sockaddr_in`.
-    let is_plain = common.kind.style == libc::SOCK_DGRAM && family(bytes)? == AF_INET;
-    let address = decode(if is_plain { AF_INET } else { common.kind.domain }, bytes)?;
+    let is_ipv4_on_udp = common.kind.socket_type == libc::SOCK_DGRAM && family(bytes)? == AF_INET;
+    let domain = if is_ipv4_on_udp { AF_INET } else { common.kind.domain };
+
+    let address = decode(domain, bytes)?;
     ensure(address.is_ipv6() || !common.is_ipv6_only(), ENETUNREACH)?;
     Ok(address)
 }
 
+/// Decodes a `sockaddr_in` or a `sockaddr_in6`.
 pub(super) fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
     // The last field of a `sockaddr_in6` is optional.
-    ensure(bytes.len() >= if domain == AF_INET { 16 } else { 24 }, EINVAL)?;
+    let size_min = if domain == AF_INET { 16 } else { 24 };
+    ensure(bytes.len() >= size_min, EINVAL)?;
     ensure(family(bytes)? == domain, EAFNOSUPPORT)?;
+
     let ip = if domain == AF_INET {
         IpAddr::from(*bytes[4..].first_chunk::<4>().expect("the length is checked"))
     } else {
         IpAddr::from(*bytes[8..].first_chunk::<16>().expect("the length is checked"))
     };
-    Ok(SocketAddr::new(ip.to_canonical(), u16::from_be_bytes([bytes[2], bytes[3]])))
+    let port = u16::from_be_bytes([bytes[2], bytes[3]]);
+    Ok(SocketAddr::new(ip.to_canonical(), port))
 }
 
 /// Encodes an address for a socket of this domain.
 pub(super) fn encode(domain: i32, address: SocketAddr) -> Vec<u8> {
     let mut bytes = Structure::zeroed(if domain == AF_INET6 { 28 } else { 16 });
     bytes.set(0, domain as u16).set_bytes(2, &address.port().to_be_bytes());
-    if let (AF_INET, IpAddr::V4(ip)) = (domain, address.ip()) {
+
+    if domain == AF_INET
+        && let IpAddr::V4(ip) = address.ip()
+    {
         bytes.set_bytes(4, &ip.octets());
     } else {
         assert!(domain == AF_INET6, "an IPv4 socket has only IPv4 addresses");
@@ -108,6 +121,7 @@ mod tests {
     fn a_socket_gets_addresses_of_its_family() {
         let address = "10.0.0.2:80".parse().unwrap();
         assert_eq!(encode(AF_INET, address), [2, 0, 0, 80, 10, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0]);
+
         let mapped = encode(AF_INET6, address);
         assert_eq!(mapped[18..24], [0xff, 0xff, 10, 0, 0, 2]);
         assert_eq!(decode(AF_INET6, &mapped), Ok(address));

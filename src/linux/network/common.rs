@@ -10,25 +10,26 @@ use super::options::Options;
 use crate::descriptors::{Events, Queues, READABLE};
 use crate::errno::{ENOBUFS, Errno, Result, ensure};
 
-/// The number of bytes in all sockets of a node from which sending fails. It bounds elara's memory.
+/// Sending fails when all sockets of a node hold this many bytes. That bounds elara's memory.
 const BUDGET: usize = 256 << 20;
 
 /// The arguments of socket(2).
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Kind {
+pub(crate) struct SocketKind {
     pub domain: i32,
     /// The type, such as `SOCK_STREAM`.
-    pub style: i32,
+    pub socket_type: i32,
     pub protocol: i32,
 }
 
 /// The number of bytes that the sockets of a node hold. Clones are the same counter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Budget(Rc<Cell<usize>>);
+pub(super) struct MemoryBudget(Rc<Cell<usize>>);
 
+/// The state that sockets of all protocols have.
 #[derive(Debug)]
-pub(crate) struct Common {
-    pub kind: Kind,
+pub(crate) struct SocketCommon {
+    pub kind: SocketKind,
     /// 0 until it gets a descriptor.
     pub inode: Cell<u64>,
     pub queues: Queues,
@@ -37,12 +38,12 @@ pub(crate) struct Common {
     pub(super) is_write_shut: Cell<bool>,
     error: Cell<Option<Errno>>,
     /// The number of bytes that count against this socket.
-    held: Cell<usize>,
-    budget: Budget,
+    charged_bytes: Cell<usize>,
+    budget: MemoryBudget,
 }
 
-impl Common {
-    pub(super) fn new(kind: Kind, budget: &Budget) -> Rc<Self> {
+impl SocketCommon {
+    pub(super) fn new(kind: SocketKind, budget: &MemoryBudget) -> Rc<Self> {
         Rc::new(Self {
             kind,
             inode: Cell::new(0),
@@ -51,12 +52,12 @@ impl Common {
             is_read_shut: Cell::new(false),
             is_write_shut: Cell::new(false),
             error: Cell::new(None),
-            held: Cell::new(0),
+            charged_bytes: Cell::new(0),
             budget: budget.clone(),
         })
     }
 
-    /// That of a connection which this listener accepts. It inherits the options.
+    /// The state for a connection that this listener accepts. It inherits the options.
     pub(super) fn child(&self) -> Rc<Self> {
         let child = Self::new(self.kind, &self.budget);
         child.options.replace(self.options.borrow().clone());
@@ -81,6 +82,17 @@ impl Common {
         self.queues.wake_both();
     }
 
+    /// Ends reading and writing.
+    pub(super) fn shut_both(&self) {
+        self.is_write_shut.set(true);
+        self.shut_reading();
+    }
+
+    pub(super) fn shut_reading(&self) {
+        self.is_read_shut.set(true);
+        self.queues.wake_both();
+    }
+
     /// The events that follow from the error and from the directions that have ended.
     pub(super) fn events(&self) -> Events {
         events_if(self.error.get().is_some(), libc::POLLERR)
@@ -88,14 +100,16 @@ impl Common {
             | events_if(self.is_read_shut.get() && self.is_write_shut.get(), libc::POLLHUP)
     }
 
-    pub(super) fn held(&self) -> usize {
-        self.held.get()
+    pub(super) fn charged_bytes(&self) -> usize {
+        self.charged_bytes.get()
     }
 
-    pub(super) fn set_held(&self, bytes: usize) {
-        let total = &self.budget.0;
-        assert!(total.get() >= self.held(), "the total includes each socket");
-        total.set(total.get() - self.held.replace(bytes) + bytes);
+    /// Sets the number of bytes that count against this socket, and updates the node's total.
+    pub(super) fn set_charged_bytes(&self, bytes: usize) {
+        let MemoryBudget(total) = &self.budget;
+        let before = self.charged_bytes.replace(bytes);
+        assert!(total.get() >= before, "the total includes each socket");
+        total.set(total.get() - before + bytes);
     }
 
     /// `ENOBUFS` if the node's sockets hold too much.
@@ -104,9 +118,9 @@ impl Common {
     }
 }
 
-impl Drop for Common {
+impl Drop for SocketCommon {
     fn drop(&mut self) {
-        self.set_held(0);
+        self.set_charged_bytes(0);
     }
 }
 

@@ -14,22 +14,33 @@ pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>
     const HEADER: usize = 12;
     const TYPE_A: u16 = 1;
     const NO_SUCH_NAME: u8 = 3;
+    const MESSAGE_MAX: usize = 512;
+    const RECORD_SIZE: usize = 16;
+
+    // The question is a name, a type and a class. The name is a list of labels, each after its
+    // length, and ends with a zero.
     let label_length = usize::from(*query.get(HEADER)?);
-    let first = query.get(HEADER + 1..HEADER + 1 + label_length)?;
-    let mut end = HEADER;
-    while *query.get(end)? != 0 {
-        end += 1 + usize::from(query[end]);
+    let host = query.get(HEADER + 1..HEADER + 1 + label_length)?;
+    let mut name_end = HEADER;
+    while *query.get(name_end)? != 0 {
+        name_end += 1 + usize::from(query[name_end]);
     }
-    let kind = u16::from_be_bytes(query.get(end + 1..end + 3)?.try_into().ok()?);
-    let named = names.iter().filter(|(_, name)| name.as_bytes().eq_ignore_ascii_case(first));
-    let code = if named.clone().next().is_some() { 0 } else { NO_SUCH_NAME };
-    // An answer has at most 512 bytes, and a record 16.
-    let room = if kind == TYPE_A { 512_usize.saturating_sub(end + 5) / 16 } else { 0 };
-    let addresses: Vec<_> = named.take(room).map(|(node, _)| address_of(*node)).collect();
+    let record_type = u16::from_be_bytes(query.get(name_end + 1..name_end + 3)?.try_into().ok()?);
+    let question_end = name_end + 5;
+
+    let matching = names.iter().filter(|(_, name)| name.as_bytes().eq_ignore_ascii_case(host));
+    let code = if matching.clone().next().is_some() { 0 } else { NO_SUCH_NAME };
+    let records_max = if record_type == TYPE_A {
+        MESSAGE_MAX.saturating_sub(question_end) / RECORD_SIZE
+    } else {
+        0
+    };
+    let addresses: Vec<_> = matching.take(records_max).map(|(node, _)| address_of(*node)).collect();
+
     // The id of the query, the flags of a response, one question, and the number of records.
     let mut answer = query[..2].to_vec();
     answer.extend([0x81, 0x80 | code, 0, 1, 0, addresses.len() as u8, 0, 0, 0, 0]);
-    answer.extend(query.get(HEADER..end + 5)?);
+    answer.extend(query.get(HEADER..question_end)?);
     for address in addresses {
         // A pointer to the name in the query, type A, a lifetime of one minute, and 4 bytes.
         answer.extend([0xc0, HEADER as u8, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
@@ -42,29 +53,38 @@ pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>
 mod tests {
     use super::*;
 
-    fn ask(name: &str, kind: u8) -> Vec<u8> {
+    const A: u8 = 1;
+    const AAAA: u8 = 28;
+
+    fn ask(name: &str, record_type: u8) -> Vec<u8> {
         let mut query = vec![7, 9, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         for label in name.split('.') {
             query.push(label.len() as u8);
             query.extend(label.bytes());
         }
-        query.extend([0, 0, kind, 0, 1]);
-        answer(
-            &query,
-            &[(0, "n1"), (1, "n2"), (0, "n"), (1, "n")].map(|(id, it)| (NodeId(id), it.into())),
-        )
-        .expect("it is a question")
+        query.extend([0, 0, record_type, 0, 1]);
+
+        let names =
+            [(0, "n1"), (1, "n2"), (0, "n"), (1, "n")].map(|(id, name)| (NodeId(id), name.into()));
+        answer(&query, &names).expect("it is a question")
     }
 
     #[test]
     fn only_nodes_have_addresses() {
-        let known = ask("n2.example.org", 1);
-        assert_eq!((known[3] & 15, &known[known.len() - 4..]), (0, &[10, 0, 0, 2][..]));
-        assert_eq!(ask("n", 1)[7], 2);
+        let response_code = |answer: &[u8]| answer[3] & 15;
+        let record_count = |answer: &[u8]| answer[7];
+
+        let known = ask("n2.example.org", A);
+        assert_eq!(response_code(&known), 0);
+        assert_eq!(known[known.len() - 4..], [10, 0, 0, 2]);
+        assert_eq!(record_count(&ask("n", A)), 2);
+
         // A missing IPv6 address is not an error.
-        let ipv6 = ask("n2", 28);
-        assert_eq!((ipv6[3] & 15, ipv6[7]), (0, 0));
-        assert_eq!(ask("n3", 1)[3] & 15, 3);
+        let ipv6 = ask("n2", AAAA);
+        assert_eq!(response_code(&ipv6), 0);
+        assert_eq!(record_count(&ipv6), 0);
+
+        assert_eq!(response_code(&ask("n3", A)), 3);
         assert_eq!(answer(&[0; 12], &[]), None);
     }
 }

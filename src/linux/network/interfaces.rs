@@ -48,6 +48,7 @@ pub(super) const fn index_of(ip: IpAddr) -> i32 {
 pub(super) fn interfaces(host: IpHost) -> [Interface; 2] {
     let up = libc::IFF_UP | libc::IFF_RUNNING | libc::IFF_LOWER_UP;
     let [first, second, third, fourth] = host.address().octets();
+
     let loopback = Interface {
         index: index_of(Ipv4Addr::LOCALHOST.into()),
         name: "lo",
@@ -58,6 +59,7 @@ pub(super) fn interfaces(host: IpHost) -> [Interface; 2] {
         address: Ipv4Addr::LOCALHOST,
         prefix_length: 8,
     };
+
     let ethernet = Interface {
         index: index_of(host.address().into()),
         name: "eth0",
@@ -69,6 +71,7 @@ pub(super) fn interfaces(host: IpHost) -> [Interface; 2] {
         address: host.address(),
         prefix_length: 16,
     };
+
     [loopback, ethernet]
 }
 
@@ -76,46 +79,58 @@ fn encode(ip: Ipv4Addr) -> Vec<u8> {
     address::encode(libc::AF_INET, (ip, 0).into())
 }
 
+/// Handles a request about interfaces. `ENOTTY` for all others.
 pub(super) fn ioctl(host: IpHost, memory: Memory, request: u32, argument: Pointer) -> Result {
     let request = libc::c_ulong::from(request);
     if request == libc::SIOCGIFCONF {
         return list(host, memory, argument);
     }
-    let value: fn(&Interface) -> Vec<u8> = match request {
-        libc::SIOCGIFNAME | libc::SIOCGIFINDEX => |it| it.index.to_le_bytes().to_vec(),
-        libc::SIOCGIFFLAGS => |it| (it.flags as u16).to_le_bytes().to_vec(),
-        libc::SIOCGIFMTU => |it| it.mtu.to_le_bytes().to_vec(),
+
+    let value_of: fn(&Interface) -> Vec<u8> = match request {
+        libc::SIOCGIFNAME | libc::SIOCGIFINDEX => {
+            |interface| interface.index.to_le_bytes().to_vec()
+        }
+        libc::SIOCGIFFLAGS => |interface| (interface.flags as u16).to_le_bytes().to_vec(),
+        libc::SIOCGIFMTU => |interface| interface.mtu.to_le_bytes().to_vec(),
         libc::SIOCGIFMETRIC => |_| 0_i32.to_le_bytes().to_vec(),
         libc::SIOCGIFTXQLEN => |_| 1_000_i32.to_le_bytes().to_vec(),
-        libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => |it| encode(it.address),
-        libc::SIOCGIFNETMASK => |it| encode(it.mask()),
-        libc::SIOCGIFBRDADDR => |it| encode(it.broadcast()),
-        libc::SIOCGIFHWADDR => {
-            |it| [&it.hardware_type.to_le_bytes()[..], &it.hardware_address].concat()
-        }
+        libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => |interface| encode(interface.address),
+        libc::SIOCGIFNETMASK => |interface| encode(interface.mask()),
+        libc::SIOCGIFBRDADDR => |interface| encode(interface.broadcast()),
+        libc::SIOCGIFHWADDR => |interface| {
+            [&interface.hardware_type.to_le_bytes()[..], &interface.hardware_address].concat()
+        },
         _ => return Err(ENOTTY),
     };
+
+    // `SIOCGIFNAME` selects the interface by its index, and all other requests by its name.
     let mut fields = memory.structure(argument, REQUEST_SIZE)?;
-    let is_asked = |interface: &Interface| match request {
+    let is_selected = |interface: &Interface| match request {
         libc::SIOCGIFNAME => interface.index == fields.get::<i32>(VALUE),
         _ => fields.0.strip_prefix(interface.name.as_bytes()).is_some_and(|rest| rest[0] == 0),
     };
-    let interface = interfaces(host).into_iter().find(is_asked).ok_or(ENODEV)?;
+    let interface = interfaces(host).into_iter().find(is_selected).ok_or(ENODEV)?;
+
     fields.set_bytes(0, &[0; VALUE]).set_bytes(0, interface.name.as_bytes());
-    memory.write(argument, &fields.set_bytes(VALUE, &value(&interface)).0)
+    fields.set_bytes(VALUE, &value_of(&interface));
+    memory.write(argument, &fields.0)
 }
 
 /// Fills a `struct ifconf`. Without a buffer, it gets only the length.
 fn list(host: IpHost, memory: Memory, argument: Pointer) -> Result {
-    let (room, buffer) = (memory.get::<i32>(argument)?, Pointer(memory.get(argument + 8)?));
+    let buffer_size = memory.get::<i32>(argument)?;
+    let buffer = Pointer(memory.get(argument + 8)?);
+
     let mut entries = Vec::new();
     for interface in interfaces(host) {
         let mut entry = Structure::zeroed(REQUEST_SIZE);
         entry.set_bytes(0, interface.name.as_bytes()).set_bytes(VALUE, &encode(interface.address));
         entries.extend(entry.0);
     }
+
     if !buffer.is_null() {
-        entries.truncate(room.max(0) as usize / REQUEST_SIZE * REQUEST_SIZE);
+        let entries_max = buffer_size.max(0) as usize / REQUEST_SIZE;
+        entries.truncate(entries_max * REQUEST_SIZE);
         memory.write(buffer, &entries)?;
     }
     memory.set(argument, entries.len() as i32)

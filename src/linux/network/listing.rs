@@ -56,20 +56,35 @@ impl ListedSocket {
 
     /// A `struct inet_diag_msg` with its attributes.
     fn message(&self) -> Vec<u8> {
+        const SIZE: usize = 72;
+        const IDIAG_FAMILY: usize = 0;
+        const IDIAG_STATE: usize = 1;
+        const IDIAG_SPORT: usize = 4;
+        const IDIAG_SRC: usize = 8;
+        const IDIAG_COOKIE: usize = 44;
+        const IDIAG_RQUEUE: usize = 56;
+        const IDIAG_WQUEUE: usize = 60;
+        const IDIAG_UID: usize = 64;
+        const IDIAG_INODE: usize = 68;
         const INET_DIAG_SKV6ONLY: u16 = 11;
-        let mut fields = Structure::zeroed(72);
-        fields.set(0, self.domain as u8).set(1, self.state as u8);
+
+        let mut fields = Structure::zeroed(SIZE);
+        fields.set(IDIAG_FAMILY, self.domain as u8).set(IDIAG_STATE, self.state as u8);
+        // The destination's port follows the source's, and so does its address.
         for (index, (ip, port)) in self.ends().into_iter().enumerate() {
-            fields.set(4 + 2 * index, port.to_be()).set_bytes(8 + 16 * index, &ip);
+            fields.set(IDIAG_SPORT + 2 * index, port.to_be());
+            fields.set_bytes(IDIAG_SRC + 16 * index, &ip);
         }
-        fields.set(44, self.inode).set(56, self.unread as u32).set(60, self.unsent as u32);
-        fields.set(64, USER).set(68, self.inode as u32);
+        fields
+            .set(IDIAG_COOKIE, self.inode)
+            .set(IDIAG_RQUEUE, self.unread as u32)
+            .set(IDIAG_WQUEUE, self.unsent as u32)
+            .set(IDIAG_UID, USER)
+            .set(IDIAG_INODE, self.inode as u32);
+
         if self.domain == AF_INET6 && self.peer.is_none() {
-            super::netlink::attribute(
-                &mut fields.0,
-                INET_DIAG_SKV6ONLY,
-                &[self.is_ipv6_only.into()],
-            );
+            let is_ipv6_only = [self.is_ipv6_only.into()];
+            super::netlink::push_attribute(&mut fields.0, INET_DIAG_SKV6ONLY, &is_ipv6_only);
         }
         fields.0
     }
@@ -83,6 +98,7 @@ impl Network {
         } else {
             self.udp.borrow().list()
         };
+
         sockets.retain(|socket| socket.domain == domain);
         sockets.sort_by_key(|socket| socket.state != SocketState::Listen);
         sockets
@@ -97,17 +113,22 @@ impl Network {
         } else {
             (" ref pointer drops", "0")
         };
+
         let mut text = format!(
             "  sl  {:width$} {peer:width$} st tx_queue rx_queue tr tm->when retrnsmt   uid  \
              timeout inode{titles}\n",
             "local_address"
         );
+
         for (slot, socket) in self.list(domain, protocol).into_iter().enumerate() {
             _ = write!(text, "{slot:4}: ");
             for (ip, port) in socket.ends() {
-                ip.chunks(4).for_each(|word| _ = write!(text, "{:08X}", u32::decode(word)));
+                for word in ip.chunks(4) {
+                    _ = write!(text, "{:08X}", u32::decode(word));
+                }
                 _ = write!(text, ":{port:04X} ");
             }
+
             let ListedSocket { state, unread, inode, .. } = socket;
             let unsent = if state == SocketState::Listen { 0 } else { socket.unsent };
             _ = writeln!(
@@ -123,17 +144,29 @@ impl Network {
     /// The answers to a `struct inet_diag_req_v2` for a dump. `None` for another protocol, or if a
     /// filter follows it: `ss` then reads `/proc/net`.
     pub(super) fn dump_sockets(&self, request: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let request = Structure((request.len() == REQUEST_SIZE).then(|| request.to_vec())?);
-        let (domain @ (AF_INET | AF_INET6), protocol @ (IPPROTO_TCP | IPPROTO_UDP)) =
-            (i32::from(request.0[0]), i32::from(request.0[1]))
-        else {
+        const SDIAG_FAMILY: usize = 0;
+        const SDIAG_PROTOCOL: usize = 1;
+        const IDIAG_STATES: usize = 4;
+        const IDIAG_SPORT: usize = 8;
+        const IDIAG_DPORT: usize = 10;
+
+        if request.len() != REQUEST_SIZE {
             return None;
-        };
-        let fits = |offset, port| [0, port].contains(&u16::from_be(request.get(offset)));
+        }
+        let request = Structure(request.to_vec());
+        let domain = i32::from(request.get::<u8>(SDIAG_FAMILY));
+        let protocol = i32::from(request.get::<u8>(SDIAG_PROTOCOL));
+        if !matches!(domain, AF_INET | AF_INET6) || !matches!(protocol, IPPROTO_TCP | IPPROTO_UDP) {
+            return None;
+        }
+
+        // The states are a bit set, and port 0 matches any port.
+        let states: u32 = request.get(IDIAG_STATES);
+        let matches_port = |offset, port| [0, port].contains(&u16::from_be(request.get(offset)));
         let wanted = self.list(domain, protocol).into_iter().filter(|socket| {
-            request.get::<u32>(4) & 1 << socket.state as u8 != 0
-                && fits(8, socket.local.port())
-                && fits(10, socket.peer.map_or(0, |peer| peer.port()))
+            states & (1 << socket.state as u8) != 0
+                && matches_port(IDIAG_SPORT, socket.local.port())
+                && matches_port(IDIAG_DPORT, socket.peer.map_or(0, |peer| peer.port()))
         });
         Some(wanted.map(|socket| socket.message()).collect())
     }

@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use nix::libc;
 
-use super::common::Common;
+use super::common::SocketCommon;
 use crate::buffers::Buffers;
 use crate::descriptors::Description;
-use crate::errno::{EAGAIN, Result};
+use crate::errno::{EAGAIN, Result, ensure};
 
 /// The bytes that Linux counts for a message beyond its own. So a default buffer holds 278 messages
 /// of one byte.
@@ -61,20 +61,20 @@ impl Received {
 /// A message in a queue. Until it is dropped, it counts against a socket: the sender for Unix
 /// sockets, the receiver otherwise.
 #[derive(Debug)]
-pub(super) struct Queued {
+pub(super) struct QueuedMessage {
     pub bytes: Vec<u8>,
     /// The number of bytes that a reader of a stream has taken.
     pub taken: usize,
     pub envelope: Envelope,
-    payer: Rc<Common>,
+    charged_to: Rc<SocketCommon>,
     cost: usize,
 }
 
-impl Queued {
-    pub fn new(bytes: Vec<u8>, envelope: Envelope, payer: &Rc<Common>) -> Self {
+impl QueuedMessage {
+    pub fn new(bytes: Vec<u8>, envelope: Envelope, charged_to: &Rc<SocketCommon>) -> Self {
         let cost = OVERHEAD + bytes.len() + size_of_val(&envelope.rights[..]);
-        payer.set_held(payer.held() + cost);
-        Self { bytes, taken: 0, envelope, payer: Rc::clone(payer), cost }
+        charged_to.set_charged_bytes(charged_to.charged_bytes() + cost);
+        Self { bytes, taken: 0, envelope, charged_to: Rc::clone(charged_to), cost }
     }
 
     pub fn unread(&self) -> &[u8] {
@@ -82,51 +82,53 @@ impl Queued {
     }
 }
 
-impl Drop for Queued {
+impl Drop for QueuedMessage {
     fn drop(&mut self) {
-        self.payer.set_held(self.payer.held() - self.cost);
-        if self.payer.kind.domain == libc::AF_UNIX && self.payer.has_much_room() {
-            self.payer.queues.writable.wake();
+        self.charged_to.set_charged_bytes(self.charged_to.charged_bytes() - self.cost);
+        if self.charged_to.kind.domain == libc::AF_UNIX && self.charged_to.is_mostly_free() {
+            self.charged_to.queues.writable.wake();
         }
     }
 }
 
-impl Common {
+impl SocketCommon {
     /// Whether a Unix socket counts as writable: three quarters of its buffer are free.
-    pub(super) fn has_much_room(&self) -> bool {
-        4 * self.held() <= self.number(libc::SOL_SOCKET, libc::SO_SNDBUF) as usize
+    pub(super) fn is_mostly_free(&self) -> bool {
+        4 * self.charged_bytes() <= self.int_option(libc::SOL_SOCKET, libc::SO_SNDBUF) as usize
     }
 
     /// Whether there is room for another message. `buffer` is `SO_SNDBUF` or `SO_RCVBUF`.
     pub(super) fn has_room(&self, buffer: i32) -> bool {
-        self.held() < self.number(libc::SOL_SOCKET, buffer) as usize
+        self.charged_bytes() < self.int_option(libc::SOL_SOCKET, buffer) as usize
     }
 }
 
-/// Receives the first datagram of a socket's queue. What does not fit in the buffers is lost.
+/// Receives the first datagram of a socket's queue. Bytes that do not fit in the buffers are lost.
 pub(super) fn receive_datagram(
-    common: &Common,
-    queue: &mut VecDeque<Queued>,
+    common: &SocketCommon,
+    queue: &mut VecDeque<QueuedMessage>,
     buffers: &Buffers,
     flags: i32,
 ) -> Result<Received> {
     common.take_error()?;
     let Some(first) = queue.front() else {
-        let shows_end =
-            flags & libc::MSG_DONTWAIT == 0 || common.kind.style == libc::SOCK_SEQPACKET;
-        return if common.is_read_shut.get() && shows_end {
-            Ok(Received::bytes(0))
-        } else {
-            Err(EAGAIN)
-        };
+        // After a shutdown, a non-blocking read of a datagram socket still fails with `EAGAIN`.
+        let reports_end_of_file =
+            flags & libc::MSG_DONTWAIT == 0 || common.kind.socket_type == libc::SOCK_SEQPACKET;
+        ensure(common.is_read_shut.get() && reports_end_of_file, EAGAIN)?;
+        return Ok(Received::bytes(0));
     };
-    let (length, fitting) = (first.bytes.len(), first.bytes.len().min(buffers.len()));
-    buffers.scatter(0, &first.bytes[..fitting])?;
+
+    let length = first.bytes.len();
+    let copied = length.min(buffers.len());
+    buffers.scatter(0, &first.bytes[..copied])?;
+
     // The copy keeps the descriptions open, so none is closed while the queue is borrowed.
     let envelope = first.envelope.clone();
     if flags & libc::MSG_PEEK == 0 {
         queue.pop_front();
     }
-    let count = if flags & libc::MSG_TRUNC == 0 { fitting } else { length };
-    Ok(Received { count, is_truncated: fitting < length, envelope })
+
+    let count = if flags & libc::MSG_TRUNC == 0 { copied } else { length };
+    Ok(Received { count, is_truncated: copied < length, envelope })
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nix::libc::{self, AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
-use super::common::Common;
+use super::common::SocketCommon;
 use crate::errno::{EDOM, EINVAL, ENOENT, ENOPROTOOPT, EOPNOTSUPP, Errno, Result, ensure};
 use crate::memory::{Integer, Structure};
 
@@ -27,15 +27,15 @@ enum Values {
     Range(i32, i32),
     /// From 0 to 255, and -1 for the default.
     Byte,
-    /// A size in bytes. Linux doubles it to allow for its bookkeeping, and it is at least this.
+    /// A size in bytes, with this minimum. Linux doubles it to allow for its bookkeeping.
     Buffer(i32),
 }
 
 /// The values and the default of an option that is an `int`.
 #[allow(clippy::match_same_arms, reason = "it is a table, by subject")]
-const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32)> {
+const fn values_and_default(common: &SocketCommon, level: i32, name: i32) -> Option<(Values, i32)> {
     use Values::{Buffer, Byte, Flag, Range};
-    const NATURAL: Values = Range(0, i32::MAX);
+    const NON_NEGATIVE: Values = Range(0, i32::MAX);
     let is_tcp = common.kind.protocol == IPPROTO_TCP;
     Some(match level {
         SOL_SOCKET => match name {
@@ -44,8 +44,8 @@ const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32
             libc::SO_PASSCRED | libc::SO_DEBUG => (Flag, 0),
             libc::SO_SNDBUF => (Buffer(4_608), if is_tcp { 16_384 } else { BUFFER_MAX }),
             libc::SO_RCVBUF => (Buffer(2_304), if is_tcp { 131_072 } else { BUFFER_MAX }),
-            libc::SO_RCVLOWAT | libc::SO_SNDLOWAT => (NATURAL, 1),
-            libc::SO_PRIORITY | libc::SO_MARK | libc::SO_BUSY_POLL => (NATURAL, 0),
+            libc::SO_RCVLOWAT | libc::SO_SNDLOWAT => (NON_NEGATIVE, 1),
+            libc::SO_PRIORITY | libc::SO_MARK | libc::SO_BUSY_POLL => (NON_NEGATIVE, 0),
             _ => return None,
         },
         IPPROTO_IP => match name {
@@ -63,7 +63,7 @@ const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32
             libc::IPV6_V6ONLY | libc::IPV6_RECVERR | libc::IPV6_DONTFRAG => (Flag, 0),
             libc::IPV6_RECVPKTINFO | libc::IPV6_RECVHOPLIMIT | libc::IPV6_RECVTCLASS => (Flag, 0),
             libc::IPV6_MULTICAST_LOOP | libc::IPV6_MULTICAST_ALL => (Flag, 1),
-            libc::IPV6_MULTICAST_IF => (NATURAL, 0),
+            libc::IPV6_MULTICAST_IF => (NON_NEGATIVE, 0),
             libc::IPV6_TCLASS => (Byte, 0),
             libc::IPV6_UNICAST_HOPS => (Byte, 64),
             libc::IPV6_MULTICAST_HOPS => (Byte, 1),
@@ -80,8 +80,10 @@ const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32
             libc::TCP_SYNCNT => (Range(1, 127), 6),
             libc::TCP_MAXSEG => (Range(0, 32_767), 536),
             libc::TCP_LINGER2 => (Range(i32::MIN, i32::MAX), 60),
-            libc::TCP_USER_TIMEOUT | libc::TCP_DEFER_ACCEPT | libc::TCP_FASTOPEN => (NATURAL, 0),
-            libc::TCP_NOTSENT_LOWAT | libc::TCP_WINDOW_CLAMP => (NATURAL, 0),
+            libc::TCP_USER_TIMEOUT | libc::TCP_DEFER_ACCEPT | libc::TCP_FASTOPEN => {
+                (NON_NEGATIVE, 0)
+            }
+            libc::TCP_NOTSENT_LOWAT | libc::TCP_WINDOW_CLAMP => (NON_NEGATIVE, 0),
             _ => return None,
         },
         _ => return None,
@@ -99,19 +101,20 @@ pub(super) struct Options {
     pub linger: Option<i32>,
 }
 
-impl Common {
+impl SocketCommon {
     /// The value of an option that the program has set.
-    pub(super) fn chosen(&self, level: i32, name: i32) -> Option<i32> {
+    pub(super) fn explicit_option(&self, level: i32, name: i32) -> Option<i32> {
         self.options.borrow().numbers.get(&(level, name)).copied()
     }
 
-    pub(super) fn number(&self, level: i32, name: i32) -> i32 {
-        let (_, default) = describe(self, level, name).expect("the option is a number");
-        self.chosen(level, name).unwrap_or(default)
+    /// The value of an option that is an `int`, or its default.
+    pub(super) fn int_option(&self, level: i32, name: i32) -> i32 {
+        let (_, default) = values_and_default(self, level, name).expect("the option is a number");
+        self.explicit_option(level, name).unwrap_or(default)
     }
 
     pub(super) fn is_on(&self, level: i32, name: i32) -> bool {
-        self.number(level, name) != 0
+        self.int_option(level, name) != 0
     }
 
     pub(super) fn is_ipv6_only(&self) -> bool {
@@ -135,6 +138,7 @@ impl Common {
     pub(super) fn set_option(&self, level: i32, name: i32, value: &[u8]) -> Result {
         let error = if self.kind.domain == libc::AF_UNIX { EOPNOTSUPP } else { ENOPROTOOPT };
         ensure(self.has_level(level), error)?;
+
         match (level, name) {
             (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => self.set_timeout(name, value),
             (SOL_SOCKET, libc::SO_LINGER) => {
@@ -149,15 +153,18 @@ impl Common {
             }
             // In an `ip_mreq`, the address of the interface follows that of a group.
             (IPPROTO_IP, libc::IP_MULTICAST_IF) if value.len() >= 8 => {
-                self.set_number(level, name, &value[4..])
+                self.set_int_option(level, name, &value[4..])
             }
-            _ => self.set_number(level, name, value),
+            _ => self.set_int_option(level, name, value),
         }
     }
 
     fn set_timeout(&self, name: i32, value: &[u8]) -> Result {
+        // The value is a `timeval`.
         ensure(value.len() >= 16, EINVAL)?;
-        ensure((0..1_000_000).contains(&i64::decode(&value[8..])), EDOM)?;
+        let micros = i64::decode(&value[8..]);
+        ensure((0..1_000_000).contains(&micros), EDOM)?;
+
         let timeouts = &mut self.options.borrow_mut().timeouts;
         match Structure(value.to_vec()).timeval(0) {
             Ok(Duration::ZERO) => timeouts.remove(&name),
@@ -167,27 +174,30 @@ impl Common {
         Ok(())
     }
 
-    fn set_number(&self, level: i32, name: i32, value: &[u8]) -> Result {
-        let (values, default) = describe(self, level, name).ok_or(ENOPROTOOPT)?;
+    fn set_int_option(&self, level: i32, name: i32, value: &[u8]) -> Result {
+        let (values, default) = values_and_default(self, level, name).ok_or(ENOPROTOOPT)?;
         let number = match value {
             [_, _, _, _, ..] => i32::decode(value),
             [byte, ..] if level == IPPROTO_IP => (*byte).into(),
             _ => return Err(EINVAL),
         };
+
         let number = match values {
             Values::Flag => (number != 0).into(),
-            Values::Range(least, most) if (least..=most).contains(&number) => number,
+            Values::Range(min, max) if (min..=max).contains(&number) => number,
             Values::Byte if number == -1 => default,
             Values::Byte if (0..=255).contains(&number) => number,
-            Values::Buffer(least) => least.max(2 * (number as u32).min(BUFFER_MAX as u32) as i32),
+            Values::Buffer(min) => min.max(2 * (number as u32).min(BUFFER_MAX as u32) as i32),
             Values::Range(..) | Values::Byte => return Err(EINVAL),
         };
+
         self.options.borrow_mut().numbers.insert((level, name), number);
         Ok(())
     }
 
     pub(super) fn option(&self, level: i32, name: i32) -> Result<Vec<u8>> {
         ensure(self.has_level(level), EOPNOTSUPP)?;
+
         let number = match (level, name) {
             (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => {
                 let timeout = self.timeout(name).unwrap_or_default();
@@ -203,10 +213,10 @@ impl Common {
             }
             (IPPROTO_TCP, libc::TCP_CONGESTION) => return Ok(CONGESTION.to_vec()),
             (SOL_SOCKET, libc::SO_DOMAIN) => self.kind.domain,
-            (SOL_SOCKET, libc::SO_TYPE) => self.kind.style,
+            (SOL_SOCKET, libc::SO_TYPE) => self.kind.socket_type,
             (SOL_SOCKET, libc::SO_PROTOCOL) => self.kind.protocol,
             (SOL_SOCKET, libc::SO_ERROR) => self.take_error().err().map_or(0, Errno::number),
-            _ if describe(self, level, name).is_some() => self.number(level, name),
+            _ if values_and_default(self, level, name).is_some() => self.int_option(level, name),
             _ => return Err(ENOPROTOOPT),
         };
         Ok(number.to_le_bytes().to_vec())

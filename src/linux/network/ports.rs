@@ -8,7 +8,7 @@ use std::ops::Range;
 use elara_base::primitives::random::Stream;
 use nix::libc;
 
-use super::common::Common;
+use super::common::SocketCommon;
 
 /// `net.ipv4.ip_local_port_range`
 const EPHEMERAL: Range<u16> = 32_768..61_000;
@@ -44,11 +44,19 @@ impl Ports {
         self.holders.remove(&(port, id));
     }
 
-    /// The next ephemeral port that is usable. They take turns.
+    /// The next ephemeral port that is usable, in round-robin order.
     pub fn ephemeral(&self, is_usable: impl Fn(u16) -> bool) -> Option<u16> {
         let count = EPHEMERAL.len() as u16;
-        let next = |_| EPHEMERAL.start + self.next.replace((self.next.get() + 1) % count);
-        (0..count).map(next).find(|&port| is_usable(port))
+        for _ in 0..count {
+            let index = self.next.get();
+            self.next.set((index + 1) % count);
+
+            let port = EPHEMERAL.start + index;
+            if is_usable(port) {
+                return Some(port);
+            }
+        }
+        None
     }
 
     /// The next ephemeral port that no socket holds.
@@ -60,31 +68,37 @@ impl Ports {
 /// A socket at an address, which may be the unspecified one.
 #[derive(Clone, Copy)]
 pub(super) struct Binding<'a> {
-    pub common: &'a Common,
+    pub common: &'a SocketCommon,
     pub ip: IpAddr,
 }
 
 impl Binding<'_> {
     /// Whether it gets the packets for this address.
     pub fn covers(self, ip: IpAddr) -> bool {
-        let has_family = || self.ip.is_ipv4() == ip.is_ipv4() || self.is_dual();
-        self.ip == ip || self.ip.is_unspecified() && has_family()
+        if self.ip == ip {
+            return true;
+        }
+        self.ip.is_unspecified() && (self.ip.is_ipv4() == ip.is_ipv4() || self.is_dual_stack())
     }
 
-    fn is_dual(self) -> bool {
+    fn is_dual_stack(self) -> bool {
         self.ip.is_ipv6() && !self.common.is_ipv6_only()
     }
 
-    /// Among the sockets that cover an address, one with the highest rank gets the packet.
+    /// Among the sockets that cover an address, one with the highest rank gets the packet: a
+    /// specific address wins over the unspecified one, and then IPv4 over IPv6.
     pub fn rank(self) -> (bool, bool) {
         (!self.ip.is_unspecified(), self.ip.is_ipv4())
     }
 
     /// Whether the two cannot have the same port. `SO_REUSEADDR` does not help against a listener.
     pub fn excludes(self, other: Self, is_other_listening: bool) -> bool {
-        let both = |name| [self, other].iter().all(|it| it.common.is_on(libc::SOL_SOCKET, name));
-        let may_share = both(libc::SO_REUSEPORT) || both(libc::SO_REUSEADDR) && !is_other_listening;
-        (self.covers(other.ip) || other.covers(self.ip)) && !may_share
+        let both_have =
+            |name| [self, other].iter().all(|binding| binding.common.is_on(libc::SOL_SOCKET, name));
+        let may_share =
+            both_have(libc::SO_REUSEPORT) || (both_have(libc::SO_REUSEADDR) && !is_other_listening);
+        let overlaps = self.covers(other.ip) || other.covers(self.ip);
+        overlaps && !may_share
     }
 }
 
@@ -92,10 +106,12 @@ impl Binding<'_> {
 /// `SO_REUSEPORT` promises.
 pub(super) fn choose<Rank: Ord + Copy>(
     candidates: impl Iterator<Item = (Rank, SocketId)>,
-    sender: u16,
+    sender_port: u16,
 ) -> Option<SocketId> {
     let mut candidates: Vec<_> = candidates.collect();
     let (highest, _) = *candidates.iter().max()?;
     candidates.retain(|(rank, _)| *rank == highest);
-    Some(candidates[usize::from(sender) % candidates.len()].1)
+
+    let (_, id) = candidates[usize::from(sender_port) % candidates.len()];
+    Some(id)
 }

@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use elara_base::primitives::time::LocalTime;
 use nix::libc::{self, MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
 
-use super::common::Common;
+use super::common::SocketCommon;
 use super::interfaces;
 use super::message::{Outgoing, Received};
 use crate::buffers::Buffers;
@@ -24,7 +24,7 @@ const BACKLOG_MAX: u32 = 4_096;
 /// The operations of one kind of socket. Addresses are encoded, as the program has them. Dropping
 /// it closes the socket.
 pub(crate) trait Protocol: Debug {
-    fn common(&self) -> &Common;
+    fn common(&self) -> &SocketCommon;
 
     fn bind(&self, call: &mut Call<'_>, address: &[u8]) -> Result;
 
@@ -53,7 +53,7 @@ pub(crate) trait Protocol: Debug {
 
     fn peer_address(&self) -> Result<Vec<u8>>;
 
-    /// When the peer was last heard, if the socket has an open TCP connection.
+    /// When the last segment of the peer arrived, if the socket has an open TCP connection.
     fn heard_at(&self) -> Option<LocalTime> {
         None
     }
@@ -91,20 +91,23 @@ pub(crate) struct Socket {
 
 impl Socket {
     fn is_stream(&self) -> bool {
-        self.protocol.common().kind.style == libc::SOCK_STREAM
+        self.protocol.common().kind.socket_type == libc::SOCK_STREAM
     }
 
-    /// Blocks the call, or gives `EAGAIN` if it may wait no longer. `timeout` is the option that
-    /// limits the wait.
-    fn wait(&self, call: &mut Call<'_>, timeout: i32, flags: i32) -> Errno {
+    /// Blocks the call, or returns `EAGAIN` if it may wait no longer. `timeout_option` is
+    /// `SO_RCVTIMEO` to wait for input, or `SO_SNDTIMEO` to wait for room.
+    fn wait(&self, call: &mut Call<'_>, timeout_option: i32, flags: i32) -> Errno {
         let common = self.protocol.common();
-        let deadline = common.timeout(timeout).map(|timeout| call.deadline(timeout));
+        let deadline = common.timeout(timeout_option).map(|timeout| call.deadline(timeout));
         if flags & MSG_DONTWAIT != 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
             return EAGAIN;
         }
+
         let Queues { readable, writable } = &common.queues;
+        let queue = if timeout_option == SO_RCVTIMEO { readable } else { writable };
+        // A call with a timeout is never restarted after a signal.
         let on_signal = if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart };
-        call.block([if timeout == SO_RCVTIMEO { readable } else { writable }], deadline, on_signal)
+        call.block([queue], deadline, on_signal)
     }
 
     pub fn listen(&self, call: &Call<'_>, backlog: u32) -> Result {
@@ -119,15 +122,16 @@ impl Socket {
     }
 
     pub fn connect(&self, call: &mut Call<'_>, address: &[u8], flags: i32) -> Result {
-        match self.protocol.connect(call, address) {
-            Err(pending @ (EINPROGRESS | EALREADY | EAGAIN)) => {
-                match self.wait(call, SO_SNDTIMEO, flags) {
-                    EAGAIN if pending == EALREADY && call.progress.has_blocked => Err(EINPROGRESS),
-                    EAGAIN => Err(pending),
-                    error => Err(error),
-                }
-            }
-            result => result,
+        let pending = match self.protocol.connect(call, address) {
+            Err(pending @ (EINPROGRESS | EALREADY | EAGAIN)) => pending,
+            result => return result,
+        };
+
+        match self.wait(call, SO_SNDTIMEO, flags) {
+            // A blocking call has timed out. It sees `EALREADY` only because it has run again.
+            EAGAIN if pending == EALREADY && call.progress.has_blocked => Err(EINPROGRESS),
+            EAGAIN => Err(pending),
+            error => Err(error),
         }
     }
 
@@ -143,6 +147,7 @@ impl Socket {
             return Err(call.refuse("`MSG_OOB` or `MSG_FASTOPEN`", EOPNOTSUPP));
         }
         self.protocol.common().check_budget()?;
+
         // Another thread may have shortened the buffers while this one was blocked.
         *done = message.buffers.len().min(*done);
         let error = loop {
@@ -156,6 +161,7 @@ impl Socket {
             }
             assert!(self.is_stream(), "a datagram is sent as a whole");
         };
+
         if *done > 0 && error != BLOCKED {
             return Ok(*done);
         }
@@ -177,18 +183,22 @@ impl Socket {
         // There is never urgent data, and errors are not queued.
         ensure(flags & libc::MSG_OOB == 0, EINVAL)?;
         ensure(flags & libc::MSG_ERRQUEUE == 0, EAGAIN)?;
-        let enough = if flags & libc::MSG_WAITALL == 0 {
-            buffers.len().min(self.protocol.common().number(SOL_SOCKET, libc::SO_RCVLOWAT) as usize)
+
+        let wanted = if flags & libc::MSG_WAITALL == 0 {
+            buffers
+                .len()
+                .min(self.protocol.common().int_option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize)
         } else {
             buffers.len()
         };
         *done = buffers.len().min(*done);
+
         let error = loop {
             match self.protocol.receive(buffers, *done, flags) {
                 Ok(received) => {
                     *done += received.count;
                     let is_last = received.count == 0 || !received.envelope.rights.is_empty();
-                    if !self.is_stream() || is_last || *done >= enough {
+                    if !self.is_stream() || is_last || *done >= wanted {
                         return Ok(Received { count: *done, ..received });
                     }
                 }
@@ -196,6 +206,7 @@ impl Socket {
                 Err(error) => break error,
             }
         };
+
         if *done > 0 && error != BLOCKED { Ok(Received::bytes(*done)) } else { Err(error) }
     }
 
@@ -215,21 +226,21 @@ impl Socket {
         if (level, name) == (SOL_SOCKET, libc::SO_ACCEPTCONN) {
             return Ok(i32::from(self.protocol.is_listening()).to_le_bytes().to_vec());
         }
-        self.protocol
-            .option(level, name)
-            .map_or_else(|| self.protocol.common().option(level, name), Ok)
+        match self.protocol.option(level, name) {
+            Some(value) => Ok(value),
+            None => self.protocol.common().option(level, name),
+        }
     }
 
     pub fn set_option(&self, call: &mut Call<'_>, level: i32, name: i32, value: &[u8]) -> Result {
         let common = self.protocol.common();
-        match common.set_option(level, name, value) {
-            Err(ENOPROTOOPT) => {
-                return Err(
-                    call.refuse(format!("the socket option {name} of level {level}"), ENOPROTOOPT)
-                );
-            }
-            result => result?,
+        let result = common.set_option(level, name, value);
+        if result == Err(ENOPROTOOPT) {
+            let option = format!("the socket option {name} of level {level}");
+            return Err(call.refuse(option, ENOPROTOOPT));
         }
+        result?;
+
         if (level, name) == (SOL_SOCKET, libc::SO_SNDBUF) {
             common.queues.writable.wake();
         }
@@ -255,13 +266,16 @@ impl File for Socket {
         if transfer.buffers.len() == 0 {
             return Ok(0);
         }
-        let (buffers, flags) = (transfer.buffers, flags_of(transfer));
-        Ok(Self::alone(call, |call, done| self.receive(call, buffers, flags, done))?.count)
+
+        let flags = flags_of(transfer);
+        let received =
+            Self::alone(call, |call, done| self.receive(call, transfer.buffers, flags, done))?;
+        Ok(received.count)
     }
 
     fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
-        let (buffers, flags) = (transfer.buffers, flags_of(transfer));
-        let message = Outgoing { buffers, to: None, control: Vec::new(), flags };
+        let flags = flags_of(transfer);
+        let message = Outgoing { buffers: transfer.buffers, to: None, control: Vec::new(), flags };
         Self::alone(call, |call, done| self.send(call, &message, done))
     }
 
@@ -269,6 +283,7 @@ impl File for Socket {
         const SIOCINQ: u32 = libc::FIONREAD as u32;
         const SIOCOUTQ: u32 = libc::TIOCOUTQ as u32;
         const SIOCATMARK: u32 = 0x8905;
+
         match request {
             SIOCINQ => call.memory.set(argument, self.protocol.unread()? as i32)?,
             SIOCOUTQ => call.memory.set(argument, self.protocol.unsent() as i32)?,

@@ -1,4 +1,4 @@
-//! TCP: the table of a node's sockets and connections, and the way of segments to and from them.
+//! TCP: the table of a node's sockets and connections, and the routing of their segments.
 //!
 //! A connection within the node is like any other, but its segments arrive after the system call
 //! that caused them. Those for other nodes are made at the end of the step, so that the writes of a
@@ -29,7 +29,7 @@ use elara_tcp::segment::{Content, TcpSegment};
 use self::endpoint::{Endpoint, Owner};
 pub(super) use self::socket::TcpSocket;
 use super::address::{IpHost, Route};
-use super::common::Common;
+use super::common::SocketCommon;
 use super::listing::ListedSocket;
 use super::ports::{Ports, SocketId};
 
@@ -84,7 +84,7 @@ impl Tcp {
         self.endpoints.values().filter_map(Endpoint::listed).collect()
     }
 
-    fn add(&mut self, common: Rc<Common>) -> SocketId {
+    fn add(&mut self, common: Rc<SocketCommon>) -> SocketId {
         self.next_id += 1;
         self.endpoints.insert(self.next_id, Endpoint::new(common));
         self.next_id
@@ -94,16 +94,19 @@ impl Tcp {
         self.endpoints.get_mut(&id).expect("an endpoint is removed with all references to it")
     }
 
-    /// Follows each change of an endpoint. It wakes the socket, and plans the next segments or
-    /// releases what has ended.
-    fn settle(&mut self, id: SocketId) {
+    /// Must follow each change of an endpoint. It wakes the socket. Then it schedules a live
+    /// connection for sending, or releases the route, the port and the timer of a closed one.
+    fn after_change(&mut self, id: SocketId) {
         let endpoint = self.endpoints.get_mut(&id).expect("only this function removes it");
         endpoint.notify();
+
         match &endpoint.connection {
             Some(connection) if connection.phase != Phase::Closed => {
-                let is_local = self.host.owns(connection.route.to.ip());
-                if is_local { &mut self.changed_local } else { &mut self.changed_remote }
-                    .insert(id);
+                if self.host.owns(connection.route.to.ip()) {
+                    self.changed_local.insert(id);
+                } else {
+                    self.changed_remote.insert(id);
+                }
                 return;
             }
             Some(connection) => {
@@ -117,11 +120,13 @@ impl Tcp {
             }
             None => {}
         }
+
         if let Some(at) = endpoint.timer.take() {
             self.timers.remove(&(at, id));
         }
         self.changed_local.remove(&id);
         self.changed_remote.remove(&id);
+
         if matches!(endpoint.owner, Owner::Nobody | Owner::Handshake(_)) {
             self.ports.release(endpoint.local.port(), id);
             self.endpoints.remove(&id);
@@ -134,12 +139,17 @@ impl Tcp {
         while let Some(segment) = self.endpoint(id).connected().next(now) {
             self.transmit(segment);
         }
+
         let endpoint = self.endpoint(id);
         let next = endpoint.connected().next_timeout();
         let before = std::mem::replace(&mut endpoint.timer, next);
         if before != next {
-            before.map(|at| self.timers.remove(&(at, id)));
-            self.timers.extend(next.map(|at| (at, id)));
+            if let Some(at) = before {
+                self.timers.remove(&(at, id));
+            }
+            if let Some(at) = next {
+                self.timers.insert((at, id));
+            }
         }
     }
 
@@ -180,14 +190,14 @@ impl Tcp {
             if is_open && !self.host.owns(to.ip()) {
                 self.abort(id);
                 self.endpoint(id).connected().error = Some(ErrorKind::ConnectionReset);
-                self.settle(id);
+                self.after_change(id);
                 count += 1;
             }
         }
         count
     }
 
-    /// Ends a connection with a reset. The caller settles the endpoint.
+    /// Ends a connection with a reset. The caller must then call `after_change`.
     fn abort(&mut self, id: SocketId) {
         let now = self.now;
         for segment in self.endpoint(id).connected().abort(now) {
@@ -195,13 +205,16 @@ impl Tcp {
         }
     }
 
-    /// The program has closed a socket.
+    /// Handles the close of a socket. Its connection lives on as an orphan until it has ended.
     fn close(&mut self, id: SocketId) {
         self.stop_listening(id);
         let endpoint = self.endpoint(id);
         endpoint.owner = Owner::Nobody;
+
         let is_in_order = endpoint.closes_in_order();
-        if let Some(connection) = endpoint.connection.as_mut().filter(|it| !it.has_ended()) {
+        if let Some(connection) = &mut endpoint.connection
+            && !connection.has_ended()
+        {
             connection.is_orphan = true;
             if is_in_order {
                 connection.close();
@@ -209,7 +222,7 @@ impl Tcp {
                 self.abort(id);
             }
         }
-        self.settle(id);
+        self.after_change(id);
     }
 
     pub fn receive(&mut self, segment: TcpSegment, now: LocalTime) {
@@ -217,34 +230,41 @@ impl Tcp {
         let Some(&id) = self.routes.get(&segment.route.reversed()) else {
             return self.receive_unknown(&segment);
         };
+
         let connection = self.endpoint(id).connected();
         match (connection.phase, &segment.content) {
             _ if connection.owns(&segment) => self.receive_known(id, segment),
             (Phase::TimeWait, Content::Open) => {
                 self.endpoint(id).connected().forget();
-                self.settle(id);
+                self.after_change(id);
                 return self.receive_unknown(&segment);
             }
-            // The peer may have restarted. If so, its reset makes way for its next request.
+            // The peer may have restarted. If so, it answers the probe with a reset, which frees
+            // the route for its next SYN.
             (Phase::HalfOpen | Phase::Open, Content::Open) => connection.challenge(),
             _ => self.refuse(&segment),
         }
-        self.settle(id);
+        self.after_change(id);
     }
 
+    /// Handles a segment that belongs to the connection of endpoint `id`.
     fn receive_known(&mut self, id: SocketId, segment: TcpSegment) {
-        let is_confirmation = matches!(segment.content, Content::Data { .. });
+        let completes_handshake = matches!(segment.content, Content::Data { .. });
         if let Owner::Handshake(listener) = self.endpoint(id).owner
-            && is_confirmation
+            && completes_handshake
             && !self.enqueue(id, listener)
         {
             return;
         }
-        let (now, endpoint) = (self.now, self.endpoint(id));
+
+        let now = self.now;
+        let endpoint = self.endpoint(id);
         let is_read_shut = endpoint.common.is_read_shut.get();
         let connection = endpoint.connected();
-        let is_deaf = connection.is_orphan || is_read_shut && connection.sender.is_closed();
-        if is_deaf && connection.has_new_bytes(&segment) {
+
+        // As in Linux, data that nobody will read resets the connection.
+        let has_no_reader = connection.is_orphan || (is_read_shut && connection.sender.is_closed());
+        if has_no_reader && connection.has_new_bytes(&segment) {
             self.abort(id);
             self.endpoint(id).connected().error = Some(ErrorKind::ConnectionReset);
         } else {
@@ -252,6 +272,7 @@ impl Tcp {
         }
     }
 
+    /// Answers a segment of an unknown connection with a reset, if it calls for one.
     fn refuse(&mut self, segment: &TcpSegment) {
         if segment.is_refused() {
             self.transmit(segment.refusal());
@@ -261,13 +282,17 @@ impl Tcp {
     /// Handles the timeouts that have passed, and the segments within the node.
     pub fn advance(&mut self, now: LocalTime) {
         self.now = self.now.max(now);
-        while let Some(&(at, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
+
+        while let Some(&(at, id)) = self.timers.first()
+            && at <= now
+        {
             self.timers.remove(&(at, id));
             let endpoint = self.endpoint(id);
             endpoint.timer = None;
             endpoint.connected().on_timeout(now);
-            self.settle(id);
+            self.after_change(id);
         }
+
         loop {
             if let Some(segment) = self.loopback.pop_front() {
                 self.receive(segment, now);

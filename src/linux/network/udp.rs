@@ -17,10 +17,10 @@ use nix::libc;
 
 pub(super) use self::socket::UdpSocket;
 use super::address::{self, IpHost, Route};
-use super::common::Common;
+use super::common::SocketCommon;
 use super::dns;
 use super::listing::{ListedSocket, SocketState};
-use super::message::{Envelope, Queued};
+use super::message::{Envelope, QueuedMessage};
 use super::ports::{Binding, Ports, SocketId, choose};
 use crate::errno::{EADDRINUSE, ECONNREFUSED, Result, ensure};
 
@@ -30,13 +30,13 @@ const OUTPUT_MAX: usize = 1_000;
 
 #[derive(Debug)]
 struct Endpoint {
-    common: Rc<Common>,
+    common: Rc<SocketCommon>,
     local: SocketAddr,
     /// The address that the program has asked of `bind`. A socket returns to it when it is
     /// disconnected.
     requested: SocketAddr,
     peer: Option<SocketAddr>,
-    queue: VecDeque<Queued>,
+    queue: VecDeque<QueuedMessage>,
 }
 
 impl Endpoint {
@@ -73,32 +73,39 @@ impl Udp {
 
     /// The sockets that have a port.
     pub fn list(&self) -> Vec<ListedSocket> {
-        let listed = |it: &Endpoint| ListedSocket {
-            domain: it.common.kind.domain,
-            state: if it.peer.is_some() { SocketState::Established } else { SocketState::Closed },
-            local: it.local,
-            peer: it.peer,
-            unread: it.common.held(),
+        let listed = |endpoint: &Endpoint| ListedSocket {
+            domain: endpoint.common.kind.domain,
+            state: if endpoint.peer.is_some() {
+                SocketState::Established
+            } else {
+                SocketState::Closed
+            },
+            local: endpoint.local,
+            peer: endpoint.peer,
+            unread: endpoint.common.charged_bytes(),
             unsent: 0,
-            inode: it.common.inode.get(),
-            is_ipv6_only: it.common.is_ipv6_only(),
+            inode: endpoint.common.inode.get(),
+            is_ipv6_only: endpoint.common.is_ipv6_only(),
         };
-        self.endpoints.values().filter(|it| it.local.port() != 0).map(listed).collect()
+        self.endpoints.values().filter(|endpoint| endpoint.local.port() != 0).map(listed).collect()
     }
 
     fn endpoint(&mut self, id: SocketId) -> &mut Endpoint {
         self.endpoints.get_mut(&id).expect("a socket has its endpoint until it is closed")
     }
 
-    /// Port 0 means any.
+    /// Gives a socket an address. Port 0 means any.
     fn bind(&mut self, id: SocketId, mut address: SocketAddr) -> Result {
         assert!(self.endpoints[&id].local.port() == 0, "a socket has one port");
         if address.port() == 0 {
             address.set_port(self.ports.unused().ok_or(EADDRINUSE)?);
         }
+
         let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
-        let excludes = |other| own.excludes(self.endpoints[&other].binding(), false);
+        let is_listening = false;
+        let excludes = |other| own.excludes(self.endpoints[&other].binding(), is_listening);
         ensure(!self.ports.holders(address.port()).any(excludes), EADDRINUSE)?;
+
         self.ports.hold(address.port(), id);
         self.endpoint(id).local = address;
         Ok(())
@@ -110,10 +117,12 @@ impl Udp {
         if local.port() == 0 {
             self.bind(id, local)?;
         }
+
+        // The name server answers at every address, so a query needs no route to a node.
         let local = self.endpoint(id).local;
         let route = self.host.complete(local, to);
-        let is_query = to.port() == dns::PORT && route.from.is_ipv4() == to.is_ipv4();
-        if is_query { Ok(route) } else { Ok(self.host.route(local, to)?) }
+        let is_dns_query = to.port() == dns::PORT && route.from.is_ipv4() == to.is_ipv4();
+        if is_dns_query { Ok(route) } else { Ok(self.host.route(local, to)?) }
     }
 
     fn send(&mut self, datagram: Datagram) {
@@ -151,6 +160,7 @@ impl Udp {
         if self.deliver(datagram) {
             return;
         }
+
         if self.host.owns(route.from.ip()) {
             self.capture(|| IpPayload::Unreachable(Box::new(route)));
             self.on_unreachable(route);
@@ -171,26 +181,29 @@ impl Udp {
                 control: ancillary::control(&datagram, common),
                 rights: Vec::new(),
             };
-            queue.push_back(Queued::new(datagram.bytes, envelope, common));
+            queue.push_back(QueuedMessage::new(datagram.bytes, envelope, common));
             common.queues.readable.wake();
         }
         true
     }
 
+    /// The socket that gets the datagrams of a route. A connected socket comes first.
     fn receiver(&self, Route { from, to }: Route) -> Option<SocketId> {
         let candidate = |id| {
             let endpoint = &self.endpoints[&id];
-            let fits =
-                endpoint.binding().covers(to.ip()) && endpoint.peer.is_none_or(|it| it == from);
-            fits.then(|| ((endpoint.peer.is_some(), endpoint.binding().rank()), id))
+            let is_match =
+                endpoint.binding().covers(to.ip()) && endpoint.peer.is_none_or(|peer| peer == from);
+            let rank = (endpoint.peer.is_some(), endpoint.binding().rank());
+            is_match.then_some((rank, id))
         };
         choose(self.ports.holders(to.port()).filter_map(candidate), from.port())
     }
 
     /// No socket has taken a datagram of this node. Only a connected sender gets the error.
     pub fn on_unreachable(&self, route: Route) {
-        let sender = self.receiver(route.reversed()).map(|id| &self.endpoints[&id]);
-        if let Some(sender) = sender.filter(|sender| sender.peer.is_some()) {
+        let Some(id) = self.receiver(route.reversed()) else { return };
+        let sender = &self.endpoints[&id];
+        if sender.peer.is_some() {
             sender.common.fail(ECONNREFUSED);
         }
     }

@@ -20,8 +20,8 @@ use nix::libc;
 
 pub(super) use self::socket::UnixSocket;
 use super::address;
-use super::common::Common;
-use super::message::Queued;
+use super::common::SocketCommon;
+use super::message::QueuedMessage;
 use crate::call::Call;
 use crate::errno::{EADDRINUSE, ECONNREFUSED, ECONNRESET, EINVAL, EPROTOTYPE, Result, ensure};
 use crate::files;
@@ -36,18 +36,33 @@ const DATAGRAMS_MAX: usize = 10;
 #[derive(Debug)]
 pub(super) struct Unix {
     /// The open sockets. A file in the tree refers to its socket by this id.
-    ends: RefCell<BTreeMap<u64, Weak<End>>>,
+    ends: RefCell<BTreeMap<u64, Weak<UnixEndpoint>>>,
     /// The first is random, so that a file from before a restart leads to no socket.
     next_id: Cell<u64>,
     /// The ids of the sockets with names that begin with a zero.
     abstract_names: RefCell<BTreeMap<Vec<u8>, u64>>,
-    discarded: RefCell<Vec<Queued>>,
+    discarded: RefCell<Vec<QueuedMessage>>,
 }
 
-struct End {
+/// A socket as its peers see it. It outlives the socket as long as a peer refers to it.
+struct UnixEndpoint {
     id: u64,
-    common: Rc<Common>,
+    common: Rc<SocketCommon>,
     state: RefCell<State>,
+}
+
+/// The connections that a listener has not accepted.
+#[derive(Default)]
+struct UnixBacklog {
+    limit: usize,
+    queue: VecDeque<UnixSocket>,
+}
+
+impl UnixBacklog {
+    /// Linux takes one more than the limit.
+    fn is_full(&self) -> bool {
+        self.queue.len() > self.limit
+    }
 }
 
 #[derive(Default)]
@@ -55,19 +70,19 @@ struct State {
     /// A path without its final zero, or an abstract name with its first; empty if it has none.
     name: Vec<u8>,
     /// It stays when the peer is closed.
-    peer: Option<Rc<End>>,
+    peer: Option<Rc<UnixEndpoint>>,
     /// The process that has made the other end, or for a listener this one.
     peer_process: Option<Pid>,
-    /// The limit of a listener, and the connections that it has not accepted.
-    backlog: Option<(usize, VecDeque<UnixSocket>)>,
-    queue: VecDeque<Queued>,
+    /// `Some` for a listener.
+    backlog: Option<UnixBacklog>,
+    queue: VecDeque<QueuedMessage>,
     /// The sockets that wait for room in the backlog or in the queue, by id.
     waiting: BTreeMap<u64, WaitQueue>,
     is_closed: bool,
 }
 
-/// It leaves out the peer, which refers back.
-impl fmt::Debug for End {
+/// It leaves out the peer, which refers back to it.
+impl fmt::Debug for UnixEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("End").field("id", &self.id).finish_non_exhaustive()
     }
@@ -83,18 +98,19 @@ impl Unix {
         }
     }
 
-    fn add(&self, common: Rc<Common>) -> Rc<End> {
+    fn add(&self, common: Rc<SocketCommon>) -> Rc<UnixEndpoint> {
         let id = self.next_id.replace(self.next_id.get() + 1);
-        let end = Rc::new(End { id, common, state: RefCell::default() });
+        let end = Rc::new(UnixEndpoint { id, common, state: RefCell::default() });
         self.ends.borrow_mut().insert(id, Rc::downgrade(&end));
         end
     }
 
     /// Gives a socket a name. For an empty one, it chooses an abstract name of five hexadecimal
     /// digits.
-    fn bind(&self, call: &mut Call<'_>, end: &End, mut name: Vec<u8>) -> Result {
+    fn bind(&self, call: &mut Call<'_>, end: &UnixEndpoint, mut name: Vec<u8>) -> Result {
         assert!(end.state.borrow().name.is_empty(), "a socket has one name");
-        if name.first().is_some_and(|&first| first != 0) {
+
+        if is_path(&name) {
             files::bind_socket(call, &name, end.id)?;
         } else {
             let mut names = self.abstract_names.borrow_mut();
@@ -106,40 +122,52 @@ impl Unix {
             ensure(!names.contains_key(&name), EADDRINUSE)?;
             names.insert(name.clone(), end.id);
         }
+
         end.state.borrow_mut().name = name;
         Ok(())
     }
 
     /// The socket at an address, which must have the same type as `own`.
-    fn find(&self, call: &mut Call<'_>, own: &End, address: &[u8]) -> Result<Rc<End>> {
+    fn find(
+        &self,
+        call: &mut Call<'_>,
+        own: &UnixEndpoint,
+        address: &[u8],
+    ) -> Result<Rc<UnixEndpoint>> {
         let name = decode(address)?;
         let id = match name.first() {
             None => return Err(EINVAL),
             Some(0) => *self.abstract_names.borrow().get(&name).ok_or(ECONNREFUSED)?,
             Some(_) => files::find_socket(call, &name)?,
         };
+
         let end = self.ends.borrow().get(&id).and_then(Weak::upgrade).ok_or(ECONNREFUSED)?;
-        ensure(end.common.kind.style == own.common.kind.style, EPROTOTYPE)?;
+        ensure(end.common.kind.socket_type == own.common.kind.socket_type, EPROTOTYPE)?;
         Ok(end)
     }
 
     /// `is_abrupt` is whether the peer gets an error even if all was read.
-    fn close(&self, end: &End, is_abrupt: bool) {
+    fn close(&self, end: &UnixEndpoint, is_abrupt: bool) {
         let name = end.state.borrow().name.clone();
         let mut state = end.state.replace(State { name, is_closed: true, ..State::default() });
         assert!(!state.is_closed, "a socket is closed once");
+
         self.ends.borrow_mut().remove(&end.id);
         // An accepted socket has the name of its listener.
         if self.abstract_names.borrow().get(&state.name) == Some(&end.id) {
             self.abstract_names.borrow_mut().remove(&state.name);
         }
+
         state.wake_waiting();
-        if let Some(peer) = state.peer.filter(|_| end.has_connections()) {
-            peer.common.shut(true, true);
+        if let Some(peer) = state.peer
+            && end.is_connection_oriented()
+        {
+            peer.common.shut_both();
             if is_abrupt || !state.queue.is_empty() {
                 peer.common.fail(ECONNRESET);
             }
         }
+
         self.discarded.borrow_mut().extend(state.queue);
     }
 
@@ -161,13 +189,15 @@ impl Unix {
 
 impl State {
     fn wake_waiting(&mut self) {
-        std::mem::take(&mut self.waiting).values().for_each(WaitQueue::wake);
+        for queue in std::mem::take(&mut self.waiting).values() {
+            queue.wake();
+        }
     }
 }
 
-impl End {
-    fn has_connections(&self) -> bool {
-        self.common.kind.style != libc::SOCK_DGRAM
+impl UnixEndpoint {
+    fn is_connection_oriented(&self) -> bool {
+        self.common.kind.socket_type != libc::SOCK_DGRAM
     }
 
     fn peer(&self) -> Option<Rc<Self>> {
@@ -184,16 +214,17 @@ impl End {
     }
 
     /// Whether a datagram of `sender` must wait. If so, the sender is woken when there is room.
-    fn holds_back(&self, sender: &Self) -> bool {
+    fn blocks_sender(&self, sender: &Self) -> bool {
         let is_full =
             self.state.borrow().queue.len() > DATAGRAMS_MAX && !self.is_connected_to(sender);
         if is_full {
-            self.wake_later(sender);
+            self.wake_when_room(sender);
         }
         is_full
     }
 
-    fn wake_later(&self, other: &Self) {
+    /// Registers `other` to be woken when this socket's backlog or queue may have room.
+    fn wake_when_room(&self, other: &Self) {
         let waiting = &mut self.state.borrow_mut().waiting;
         waiting.retain(|_, queue| !queue.is_abandoned());
         waiting.insert(other.id, other.common.queues.writable.clone());
@@ -202,15 +233,22 @@ impl End {
     /// Its encoded address.
     fn address(&self) -> Vec<u8> {
         let name = &self.state.borrow().name;
-        let end: &[u8] = if name.first().is_some_and(|&first| first != 0) { &[0] } else { &[] };
-        [&(libc::AF_UNIX as u16).to_le_bytes(), &name[..], end].concat()
+        let terminator: &[u8] = if is_path(name) { &[0] } else { &[] };
+        [&(libc::AF_UNIX as u16).to_le_bytes(), &name[..], terminator].concat()
     }
+}
+
+/// Whether a name is in the file tree, and so neither empty nor abstract.
+fn is_path(name: &[u8]) -> bool {
+    name.first().is_some_and(|&first| first != 0)
 }
 
 /// The name in a `sockaddr_un`.
 fn decode(address: &[u8]) -> Result<Vec<u8>> {
     ensure(address::family(address)? == libc::AF_UNIX, EINVAL)?;
     ensure(address.len() <= size_of::<libc::sockaddr_un>(), EINVAL)?;
+
+    // A path ends at its first zero. An abstract name begins with one, and has the full length.
     let name = &address[2..];
     let path_end = name.iter().position(|&byte| byte == 0).filter(|&index| index > 0);
     Ok(name[..path_end.unwrap_or(name.len())].to_vec())

@@ -14,7 +14,7 @@ use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 use crate::descriptors::{Events, READABLE, WRITABLE};
 use crate::memory::Structure;
 use crate::network::address;
-use crate::network::common::{Common, events_if};
+use crate::network::common::{SocketCommon, events_if};
 use crate::network::listing::{ListedSocket, SocketState};
 use crate::network::ports::{Binding, SocketId};
 
@@ -48,7 +48,7 @@ impl Backlog {
 
 /// The state of a connection at the last wake-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Notified {
+struct WakeUpState {
     is_open: bool,
     has_ended: bool,
     received: u64,
@@ -57,7 +57,7 @@ struct Notified {
 
 #[derive(Debug)]
 pub(super) struct Endpoint {
-    pub common: Rc<Common>,
+    pub common: Rc<SocketCommon>,
     pub owner: Owner,
     pub local: SocketAddr,
     /// The address that the program has asked of `bind`. A socket returns to it when it is
@@ -71,11 +71,11 @@ pub(super) struct Endpoint {
     pub is_connecting: bool,
     /// Its entry in the timers of the table.
     pub timer: Option<LocalTime>,
-    notified: Notified,
+    notified: WakeUpState,
 }
 
 impl Endpoint {
-    pub fn new(common: Rc<Common>) -> Self {
+    pub fn new(common: Rc<SocketCommon>) -> Self {
         let local = address::unspecified(common.kind.domain);
         Self {
             common,
@@ -86,7 +86,7 @@ impl Endpoint {
             connection: None,
             is_connecting: false,
             timer: None,
-            notified: Notified::default(),
+            notified: WakeUpState::default(),
         }
     }
 
@@ -106,30 +106,36 @@ impl Endpoint {
     /// Makes it ready for another connection.
     pub fn reset(&mut self) {
         assert!(self.phase() == Phase::Closed, "the caller has ended the connection");
-        (self.connection, self.is_connecting, self.local) = (None, false, self.requested);
-        self.notified = Notified::default();
+
+        self.connection = None;
+        self.is_connecting = false;
+        self.local = self.requested;
+        self.notified = WakeUpState::default();
         self.common.is_read_shut.set(false);
         self.common.is_write_shut.set(false);
-        self.common.set_held(0);
+        self.common.set_charged_bytes(0);
     }
 
-    /// `is_remote` is whether the peer is on another node.
+    /// The settings of a connection, from the socket's options. `is_remote` is whether the peer is
+    /// on another node.
     pub fn settings(&self, is_remote: bool) -> Settings {
-        let number = |name| self.common.number(IPPROTO_TCP, name) as u32;
-        let seconds = |name| Duration::from_secs(number(name).into());
+        let option = |name| self.common.int_option(IPPROTO_TCP, name) as u32;
+        let seconds = |name| Duration::from_secs(option(name).into());
         let keepalive = || Keepalive {
             idle: seconds(libc::TCP_KEEPIDLE),
             interval: seconds(libc::TCP_KEEPINTVL),
-            probes: number(libc::TCP_KEEPCNT),
+            probes: option(libc::TCP_KEEPCNT),
         };
-        // Linux doubles the wait for each request, up to two minutes.
-        let waits = (0..=number(libc::TCP_SYNCNT)).map(|index| 120.min(1 << index.min(7)));
-        let user_timeout = Duration::from_millis(number(libc::TCP_USER_TIMEOUT).into());
-        let buffer = self.common.chosen(SOL_SOCKET, libc::SO_RCVBUF);
+
+        // Linux doubles the wait after each SYN, up to two minutes.
+        let syn_waits = (0..=option(libc::TCP_SYNCNT)).map(|retry| 120.min(1 << retry.min(7)));
+        let user_timeout = Duration::from_millis(option(libc::TCP_USER_TIMEOUT).into());
+        let buffer = self.common.explicit_option(SOL_SOCKET, libc::SO_RCVBUF);
+
         Settings {
             window: buffer.map_or(RECEIVE_BUFFER, |bytes| bytes as usize),
-            connect_timeout: Duration::from_secs(waits.sum()),
-            user_timeout: Some(user_timeout).filter(|timeout| !timeout.is_zero()),
+            connect_timeout: Duration::from_secs(syn_waits.sum()),
+            user_timeout: (!user_timeout.is_zero()).then_some(user_timeout),
             keepalive: self.common.is_on(SOL_SOCKET, libc::SO_KEEPALIVE).then(keepalive),
             is_remote,
         }
@@ -154,7 +160,7 @@ impl Endpoint {
 
     /// The free space in the send buffer, in bytes.
     pub fn room(&self) -> usize {
-        let buffer = self.common.chosen(SOL_SOCKET, libc::SO_SNDBUF);
+        let buffer = self.common.explicit_option(SOL_SOCKET, libc::SO_SNDBUF);
         buffer.map_or(SEND_BUFFER, |bytes| bytes as usize).saturating_sub(self.unsent())
     }
 
@@ -166,23 +172,36 @@ impl Endpoint {
     /// Passes the changes of the connection on to the socket. An edge-triggered `epoll` reports
     /// each wake-up.
     pub fn notify(&mut self) {
-        let (has_room, held) = (self.has_room(), OVERHEAD + self.unsent() + self.unread());
-        let (common, Some(connection)) = (&self.common, &mut self.connection) else { return };
-        let (is_open, has_ended) = (connection.phase == Phase::Open, connection.has_ended());
-        let now = Notified { is_open, has_ended, received: connection.receiver.next, has_room };
+        let has_room = self.has_room();
+        let charged_bytes = OVERHEAD + self.unsent() + self.unread();
+        let common = &self.common;
+        let Some(connection) = &mut self.connection else { return };
+
+        let now = WakeUpState {
+            is_open: connection.phase == Phase::Open,
+            has_ended: connection.has_ended(),
+            received: connection.receiver.next,
+            has_room,
+        };
         let before = std::mem::replace(&mut self.notified, now);
-        common.set_held(held);
+
+        common.set_charged_bytes(charged_bytes);
         if let Some(error) = connection.error.take() {
             common.fail(error.into());
         }
-        if has_ended && !before.has_ended {
-            common.shut(true, true);
-        } else if now.received > before.received && connection.receiver.is_finished() {
-            common.shut(true, false);
-        } else if now.received > before.received {
+
+        let has_received = now.received > before.received;
+        if now.has_ended && !before.has_ended {
+            common.shut_both();
+        } else if has_received && connection.receiver.is_finished() {
+            common.shut_reading();
+        } else if has_received {
             common.queues.readable.wake();
         }
-        if is_open && has_room && !(before.is_open && before.has_room) {
+
+        let is_writable = now.is_open && now.has_room;
+        let was_writable = before.is_open && before.has_room;
+        if is_writable && !was_writable {
             common.queues.writable.wake();
         }
     }
@@ -191,9 +210,11 @@ impl Endpoint {
         if let Some(backlog) = &self.backlog {
             return events_if(!backlog.queue.is_empty(), READABLE);
         }
+
         let Some(connection) = &self.connection else { return WRITABLE | libc::POLLHUP };
-        let enough = self.common.number(SOL_SOCKET, libc::SO_RCVLOWAT) as usize;
-        let is_readable = self.unread() >= enough.clamp(1, connection.settings.window / 2);
+
+        let low_water_mark = self.common.int_option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize;
+        let is_readable = self.unread() >= low_water_mark.clamp(1, connection.settings.window / 2);
         let is_writable = self.common.is_write_shut.get() || self.has_room();
         events_if(is_readable, READABLE)
             | events_if(is_writable && connection.phase != Phase::Opening, WRITABLE)
@@ -206,8 +227,13 @@ impl Endpoint {
             Phase::TimeWait => SocketState::TimeWait,
             _ => self.state(),
         };
+
+        if state == SocketState::Closed {
+            return None;
+        }
+
         let has_socket = self.owner == Owner::Socket && state != SocketState::TimeWait;
-        (state != SocketState::Closed).then(|| ListedSocket {
+        Some(ListedSocket {
             domain: self.common.kind.domain,
             state,
             local: self.local,
@@ -220,9 +246,12 @@ impl Endpoint {
     }
 
     fn state(&self) -> SocketState {
-        let Some(connection) = self.connection.as_ref().filter(|it| !it.has_ended()) else {
-            return if self.backlog.is_some() { SocketState::Listen } else { SocketState::Closed };
+        let connection = match &self.connection {
+            Some(connection) if !connection.has_ended() => connection,
+            _ if self.backlog.is_some() => return SocketState::Listen,
+            _ => return SocketState::Closed,
         };
+
         match (connection.sender.is_closed(), connection.receiver.is_finished()) {
             _ if connection.phase == Phase::Opening => SocketState::SynSent,
             (false, false) => SocketState::Established,
@@ -236,17 +265,28 @@ impl Endpoint {
 
     /// The value of `TCP_INFO`: the state, the timeout, the sizes of packets, the backlog and the
     /// round-trip time.
-    pub fn information(&self) -> Vec<u8> {
-        let mut information = Structure::zeroed(232);
-        information.set(0, self.state() as u8);
+    pub fn tcp_info(&self) -> Vec<u8> {
+        const SIZE: usize = 232;
+        const TCPI_STATE: usize = 0;
+        const TCPI_RTO: usize = 8;
+        const TCPI_SND_MSS: usize = 16;
+        const TCPI_RCV_MSS: usize = 20;
+        const TCPI_UNACKED: usize = 24;
+        const TCPI_SACKED: usize = 28;
+        const TCPI_RTT: usize = 68;
+
+        let mut fields = Structure::zeroed(SIZE);
+        fields.set(TCPI_STATE, self.state() as u8);
+        // For a listener, Linux reuses these two fields.
         if let Some(backlog) = &self.backlog {
-            information.set(24, backlog.queue.len() as u32).set(28, backlog.limit as u32);
+            fields.set(TCPI_UNACKED, backlog.queue.len() as u32);
+            fields.set(TCPI_SACKED, backlog.limit as u32);
         }
         if let Some(connection) = &self.connection {
-            information.set(8, connection.timeout().as_micros() as u32);
-            information.set(16, PACKET_BYTES as u32).set(20, PACKET_BYTES as u32);
-            information.set(68, connection.round_trip.as_micros() as u32);
+            fields.set(TCPI_RTO, connection.timeout().as_micros() as u32);
+            fields.set(TCPI_SND_MSS, PACKET_BYTES as u32).set(TCPI_RCV_MSS, PACKET_BYTES as u32);
+            fields.set(TCPI_RTT, connection.round_trip.as_micros() as u32);
         }
-        information.0
+        fields.0
     }
 }

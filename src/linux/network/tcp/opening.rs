@@ -9,7 +9,7 @@ use elara_tcp::connection::Connection;
 use elara_tcp::segment::{Content, TcpSegment};
 
 use super::Tcp;
-use super::endpoint::{Backlog, Owner};
+use super::endpoint::{Backlog, Endpoint, Owner};
 use crate::errno::{EADDRINUSE, EADDRNOTAVAIL, Result, ensure};
 use crate::network::address::Route;
 use crate::network::ports::{Binding, SocketId, choose};
@@ -20,12 +20,14 @@ impl Tcp {
         if address.port() == 0 {
             address.set_port(self.ports.unused().ok_or(EADDRINUSE)?);
         }
+
         let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
         let others = self.ports.holders(address.port()).filter(|&other| other != id);
         let is_taken = others
             .map(|other| &self.endpoints[&other])
             .any(|other| own.excludes(other.binding(), other.backlog.is_some()));
         ensure(!is_taken, EADDRINUSE)?;
+
         self.ports.hold(address.port(), id);
         self.endpoint(id).local = address;
         Ok(())
@@ -38,10 +40,12 @@ impl Tcp {
             backlog.limit = limit;
             return Ok(());
         }
+
         // Two sockets with `SO_REUSEADDR` can have the same address, but only one of them can
         // listen.
         let local = endpoint.local;
         self.bind(id, local)?;
+
         let endpoint = self.endpoint(id);
         endpoint.backlog = Some(Backlog { limit, queue: VecDeque::new() });
         let port = endpoint.local.port();
@@ -56,21 +60,24 @@ impl Tcp {
         endpoint.common.queues.wake_both();
         let port = endpoint.local.port();
         self.listeners.remove(&(port, id));
+
         for child in backlog.queue {
             self.abort(child);
             self.endpoint(child).owner = Owner::Nobody;
-            self.settle(child);
+            self.after_change(child);
         }
     }
 
-    /// Sends a request.
+    /// Opens a connection, which begins with a SYN.
     pub(super) fn connect(&mut self, id: SocketId, to: SocketAddr) -> Result {
         let mut route = self.host.route(self.endpoints[&id].local, to)?;
         if route.from.port() == 0 {
             route.from.set_port(self.port_for(route).ok_or(EADDRNOTAVAIL)?);
         }
         ensure(!self.routes.contains_key(&route), EADDRNOTAVAIL)?;
-        let settings = self.endpoints[&id].settings(!self.host.owns(route.to.ip()));
+
+        let is_remote = !self.host.owns(route.to.ip());
+        let settings = self.endpoints[&id].settings(is_remote);
         let connection = Connection::open(route, self.random.word(), settings, self.now);
         self.attach(id, connection);
         Ok(())
@@ -86,55 +93,68 @@ impl Tcp {
         })
     }
 
+    /// Gives an endpoint a new connection, and registers its route and its port.
     fn attach(&mut self, id: SocketId, connection: Connection) {
         let route = connection.route;
         let earlier = self.routes.insert(route, id);
         assert!(earlier.is_none(), "a route has one connection");
         self.ports.hold(route.from.port(), id);
+
         let endpoint = self.endpoint(id);
-        (endpoint.local, endpoint.connection) = (route.from, Some(Box::new(connection)));
-        self.settle(id);
+        endpoint.local = route.from;
+        endpoint.connection = Some(Box::new(connection));
+        self.after_change(id);
     }
 
     fn listener_for(&self, Route { from, to }: Route) -> Option<SocketId> {
-        let listeners = self.listeners.range((to.port(), 0)..=(to.port(), SocketId::MAX));
-        let bindings = listeners.map(|&(_, id)| (self.endpoints[&id].binding(), id));
-        let fitting = bindings.filter(|(binding, _)| binding.covers(to.ip()));
-        choose(fitting.map(|(binding, id)| (binding.rank(), id)), from.port())
+        let candidates = self
+            .listeners
+            .range((to.port(), 0)..=(to.port(), SocketId::MAX))
+            .filter_map(|&(_, id)| {
+                let binding = self.endpoints[&id].binding();
+                binding.covers(to.ip()).then(|| (binding.rank(), id))
+            });
+        choose(candidates, from.port())
     }
 
     /// Handles a segment whose route has no connection.
     pub(super) fn receive_unknown(&mut self, segment: &TcpSegment) {
-        let listener =
-            self.listener_for(segment.route).filter(|_| segment.content == Content::Open);
-        let Some(listener) = listener else { return self.refuse(segment) };
+        if segment.content != Content::Open {
+            return self.refuse(segment);
+        }
+        let Some(listener) = self.listener_for(segment.route) else { return self.refuse(segment) };
+
+        // Without room, the SYN is dropped, and the client sends it again.
         let endpoint = &self.endpoints[&listener];
-        // The request is dropped, and the client sends it again.
         if endpoint.backlog.as_ref().is_some_and(Backlog::is_full)
             || endpoint.common.check_budget().is_err()
         {
             return;
         }
-        let settings = endpoint.settings(!self.host.owns(segment.route.from.ip()));
+
+        let is_remote = !self.host.owns(segment.route.from.ip());
+        let settings = endpoint.settings(is_remote);
         let id = self.add(endpoint.common.child());
         self.endpoint(id).owner = Owner::Handshake(listener);
         let connection = Connection::accept(segment, self.random.word(), settings, self.now);
         self.attach(id, connection);
     }
 
-    /// Completes a handshake, and returns whether that was possible. If the queue is full, the
-    /// handshake is repeated later.
+    /// Moves a connection to the accept queue of its listener, and returns whether that was
+    /// possible. If the queue is full, the handshake is repeated later.
     pub(super) fn enqueue(&mut self, id: SocketId, listener: SocketId) -> bool {
-        let listener = self.endpoints.get_mut(&listener);
-        let Some((backlog, common)) =
-            listener.and_then(|it| Some((it.backlog.as_mut()?, &it.common)))
+        let Some(Endpoint { backlog: Some(backlog), common, .. }) =
+            self.endpoints.get_mut(&listener)
         else {
+            // The socket no longer listens.
             self.abort(id);
             return false;
         };
+
         if backlog.is_full() {
             return false;
         }
+
         backlog.queue.push_back(id);
         common.queues.readable.wake();
         self.endpoint(id).owner = Owner::Listener;

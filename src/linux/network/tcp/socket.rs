@@ -15,7 +15,7 @@ use crate::descriptors::Events;
 use crate::errno::{EAGAIN, EALREADY, ECONNABORTED, ECONNRESET, EINPROGRESS, EINVAL, EISCONN};
 use crate::errno::{ENOTCONN, EPIPE, Result, ensure};
 use crate::network::address;
-use crate::network::common::Common;
+use crate::network::common::SocketCommon;
 use crate::network::message::{Outgoing, Received};
 use crate::network::ports::SocketId;
 use crate::network::socket::Protocol;
@@ -24,11 +24,11 @@ use crate::network::socket::Protocol;
 pub(in crate::network) struct TcpSocket {
     tcp: Rc<RefCell<Tcp>>,
     id: SocketId,
-    common: Rc<Common>,
+    common: Rc<SocketCommon>,
 }
 
 impl TcpSocket {
-    pub fn new(tcp: &Rc<RefCell<Tcp>>, common: Rc<Common>) -> Self {
+    pub fn new(tcp: &Rc<RefCell<Tcp>>, common: Rc<SocketCommon>) -> Self {
         let id = tcp.borrow_mut().add(Rc::clone(&common));
         Self { tcp: Rc::clone(tcp), id, common }
     }
@@ -37,8 +37,8 @@ impl TcpSocket {
         RefMut::map(self.tcp.borrow_mut(), |tcp| tcp.endpoint(self.id))
     }
 
-    fn settle(&self) {
-        self.tcp.borrow_mut().settle(self.id);
+    fn after_change(&self) {
+        self.tcp.borrow_mut().after_change(self.id);
     }
 
     /// Ends its connection or its listening, so that it is like a new socket.
@@ -47,8 +47,9 @@ impl TcpSocket {
         tcp.stop_listening(self.id);
         if tcp.endpoint(self.id).connection.is_some() {
             tcp.abort(self.id);
-            tcp.settle(self.id);
+            tcp.after_change(self.id);
         }
+
         let Endpoint { local, requested, .. } = *tcp.endpoint(self.id);
         if requested.port() == 0 {
             tcp.ports.release(local.port(), self.id);
@@ -60,24 +61,28 @@ impl TcpSocket {
     fn finish_connecting(&self) -> Result {
         let phase = self.endpoint().phase();
         ensure(phase != Phase::Opening, EALREADY)?;
+
         self.endpoint().is_connecting = false;
         if phase == Phase::Open {
             return Ok(());
         }
+
         self.disconnect();
-        self.common.take_error().and(Err(ECONNABORTED))
+        self.common.take_error()?;
+        Err(ECONNABORTED)
     }
 }
 
 impl Protocol for TcpSocket {
-    fn common(&self) -> &Common {
+    fn common(&self) -> &SocketCommon {
         &self.common
     }
 
     fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
         let mut tcp = self.tcp.borrow_mut();
-        let address = address::decode_own(tcp.host, &self.common, address)?;
+        let address = address::decode_local(tcp.host, &self.common, address)?;
         ensure(tcp.endpoint(self.id).local.port() == 0, EINVAL)?;
+
         tcp.bind(self.id, address)?;
         tcp.endpoint(self.id).requested = address;
         Ok(())
@@ -91,10 +96,12 @@ impl Protocol for TcpSocket {
         if self.endpoint().is_connecting {
             return self.finish_connecting();
         }
+
         ensure(!self.is_listening(), EISCONN)?;
         ensure(self.endpoint().connection.is_none(), EISCONN)?;
         let to = address::decode_peer(&self.common, address)?;
         self.common.check_budget()?;
+
         // An error of an earlier attempt must not fail this one.
         _ = self.common.take_error();
         self.tcp.borrow_mut().connect(self.id, to)?;
@@ -112,16 +119,17 @@ impl Protocol for TcpSocket {
     }
 
     fn accept(&self) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
-        let id = self.endpoint().backlog.as_mut().ok_or(EINVAL)?.queue.pop_front().ok_or(EAGAIN)?;
         let mut tcp = self.tcp.borrow_mut();
+        let backlog = tcp.endpoint(self.id).backlog.as_mut().ok_or(EINVAL)?;
+        let id = backlog.queue.pop_front().ok_or(EAGAIN)?;
+
         let child = tcp.endpoint(id);
         assert!(child.owner == Owner::Listener, "a connection is accepted once");
         child.owner = Owner::Socket;
+
         let peer = address::encode(self.common.kind.domain, child.connected().route.to);
-        Ok((
-            Box::new(Self { tcp: Rc::clone(&self.tcp), id, common: Rc::clone(&child.common) }),
-            peer,
-        ))
+        let socket = Self { tcp: Rc::clone(&self.tcp), id, common: Rc::clone(&child.common) };
+        Ok((Box::new(socket), peer))
     }
 
     fn shut_down(&self, reading: bool, writing: bool) -> Result {
@@ -131,7 +139,7 @@ impl Protocol for TcpSocket {
                 self.common.shut(reading, writing);
                 if writing {
                     self.endpoint().connected().close();
-                    self.settle();
+                    self.after_change();
                 }
                 self.endpoint().is_connecting = false;
             }
@@ -166,14 +174,16 @@ impl Protocol for TcpSocket {
         if start == 0 {
             self.common.take_error()?;
         }
+
         let mut endpoint = self.endpoint();
         ensure(endpoint.phase() != Phase::Opening, EAGAIN)?;
         ensure(endpoint.phase() == Phase::Open && !self.common.is_write_shut.get(), EPIPE)?;
         ensure(endpoint.room() > 0 || message.buffers.len() == 0, EAGAIN)?;
+
         let bytes = message.buffers.gather(start, endpoint.room())?;
         endpoint.connected().sender.write(&bytes);
         drop(endpoint);
-        self.settle();
+        self.after_change();
         Ok(bytes.len())
     }
 
@@ -181,9 +191,12 @@ impl Protocol for TcpSocket {
         let is_peek = flags & libc::MSG_PEEK != 0;
         let skipped = if is_peek { start } else { 0 };
         let mut endpoint = self.endpoint();
+
         if endpoint.unread() <= skipped {
-            let is_finished =
-                endpoint.connection.as_ref().is_some_and(|it| it.receiver.is_finished());
+            let is_finished = endpoint
+                .connection
+                .as_ref()
+                .is_some_and(|connection| connection.receiver.is_finished());
             if start == 0 && !is_finished {
                 self.common.take_error()?;
             }
@@ -191,16 +204,18 @@ impl Protocol for TcpSocket {
             ensure(self.common.is_read_shut.get(), EAGAIN)?;
             return Ok(Received::bytes(0));
         }
+
         let connection = endpoint.connected();
         let bytes = connection.receiver.peek(skipped, buffers.len() - start);
         // With TCP, this flag discards the bytes.
         if flags & libc::MSG_TRUNC == 0 {
             buffers.scatter(start, &bytes)?;
         }
+
         if !is_peek {
             connection.consume(bytes.len());
             drop(endpoint);
-            self.settle();
+            self.after_change();
         }
         Ok(Received::bytes(bytes.len()))
     }
@@ -219,17 +234,19 @@ impl Protocol for TcpSocket {
     }
 
     fn option(&self, level: i32, name: i32) -> Option<Vec<u8>> {
-        ((level, name) == (libc::IPPROTO_TCP, libc::TCP_INFO))
-            .then(|| self.endpoint().information())
+        let is_tcp_info = level == libc::IPPROTO_TCP && name == libc::TCP_INFO;
+        is_tcp_info.then(|| self.endpoint().tcp_info())
     }
 
     fn on_option(&self) {
         let mut tcp = self.tcp.borrow_mut();
-        let (host, endpoint) = (tcp.host, tcp.endpoint(self.id));
-        if let Some(peer) = endpoint.connection.as_ref().map(|connection| connection.route.to) {
-            endpoint.connected().settings = endpoint.settings(!host.owns(peer.ip()));
-            tcp.settle(self.id);
-        }
+        let host = tcp.host;
+        let endpoint = tcp.endpoint(self.id);
+        let Some(connection) = &endpoint.connection else { return };
+
+        let is_remote = !host.owns(connection.route.to.ip());
+        endpoint.connected().settings = endpoint.settings(is_remote);
+        tcp.after_change(self.id);
     }
 }
 

@@ -10,7 +10,7 @@ use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 use super::*;
 use crate::errno::{ECONNRESET, ETIMEDOUT, Result};
 use crate::network::address_of;
-use crate::network::common::{Budget, Kind};
+use crate::network::common::{MemoryBudget, SocketKind};
 
 const CLIENT: usize = 0;
 const SERVER: usize = 1;
@@ -31,29 +31,30 @@ struct Pair {
 fn node(index: usize, seed: u64) -> (Tcp, SocketId) {
     let host = IpHost { node: NodeId(index as u32), nodes: 2 };
     let mut tcp = Tcp::new(host, Stream::new(seed, Purpose::Node, index as u64, 0));
-    let kind = Kind { domain: libc::AF_INET, style: libc::SOCK_STREAM, protocol: IPPROTO_TCP };
-    let id = tcp.add(Common::new(kind, &Budget::default()));
+    let kind =
+        SocketKind { domain: libc::AF_INET, socket_type: libc::SOCK_STREAM, protocol: IPPROTO_TCP };
+    let id = tcp.add(SocketCommon::new(kind, &MemoryBudget::default()));
     (tcp, id)
 }
 
 impl Pair {
     fn connecting(seed: u64, loss: u64) -> Self {
         let [(mut client, socket), (mut server, listener)] =
-            [CLIENT, SERVER].map(|it| node(it, seed));
+            [CLIENT, SERVER].map(|side| node(side, seed));
+
         let address = SocketAddr::from((address_of(NodeId(1)), 80));
         server.bind(listener, address).unwrap();
         server.listen(listener, 8).unwrap();
         client.connect(socket, address).unwrap();
-        let (in_flight, history) = (Vec::new(), Vec::new());
-        let (random, now) = (Stream::new(seed, Purpose::Node, 2, 0), LocalTime::ZERO);
+
         Self {
             nodes: [client, server],
             sockets: [socket, listener],
-            in_flight,
-            history,
+            in_flight: Vec::new(),
+            history: Vec::new(),
             loss,
-            random,
-            now,
+            random: Stream::new(seed, Purpose::Node, 2, 0),
+            now: LocalTime::ZERO,
         }
     }
 
@@ -79,7 +80,7 @@ impl Pair {
         change: impl FnOnce(&mut connection::Connection) -> T,
     ) -> T {
         let result = change(self.end(side).connected());
-        self.nodes[side].settle(self.sockets[side]);
+        self.nodes[side].after_change(self.sockets[side]);
         result
     }
 
@@ -95,11 +96,12 @@ impl Pair {
 
     fn set_option(&mut self, side: usize, level: i32, name: i32, value: i32) {
         self.end(side).common.set_option(level, name, &value.to_le_bytes()).unwrap();
-        let settings = self.end(side).settings(true);
+        let is_remote = true;
+        let settings = self.end(side).settings(is_remote);
         self.change(side, |connection| connection.settings = settings);
     }
 
-    /// Lets milliseconds pass, and delivers some segment.
+    /// Lets time pass, sends the output of both nodes, and delivers one random segment.
     fn step(&mut self, milliseconds: u64) {
         self.now = self.now + Duration::from_millis(milliseconds);
         for node in &mut self.nodes {
@@ -109,11 +111,12 @@ impl Pair {
                 let is_lost = self.random.below(100) < self.loss;
                 let copies =
                     if is_lost { 0 } else { 1 + usize::from(self.random.below(200) < self.loss) };
-                self.history.push((to.index(), *segment));
-                self.in_flight
-                    .extend(std::iter::repeat_n(self.history.last().unwrap().clone(), copies));
+                let sent = (to.index(), *segment);
+                self.in_flight.extend(std::iter::repeat_n(sent.clone(), copies));
+                self.history.push(sent);
             }
         }
+
         if !self.in_flight.is_empty() {
             let index = self.random.below(self.in_flight.len() as u64) as usize;
             let (to, segment) = self.in_flight.swap_remove(index);
@@ -122,14 +125,16 @@ impl Pair {
     }
 
     fn run(&mut self, seconds: u64) {
-        (0..100 * seconds).for_each(|_| self.step(10));
+        for _ in 0..100 * seconds {
+            self.step(10);
+        }
     }
 
     fn error(&mut self, side: usize) -> Result {
         self.end(side).common.take_error()
     }
 
-    fn fails_after(&mut self, seconds: u64) {
+    fn assert_times_out_after(&mut self, seconds: u64) {
         self.run(seconds - 1);
         assert_eq!(self.error(CLIENT), Ok(()));
         self.run(2);
@@ -142,7 +147,9 @@ fn all_bytes_arrive_once_and_in_order_and_nothing_is_left() {
     for seed in 0..20 {
         let mut pair = Pair::connected(seed, 20);
         pair.set_option(SERVER, SOL_SOCKET, libc::SO_RCVBUF, 1 << (10 + seed % 8));
-        let (mut written, mut arrived) = ([vec![], vec![]], [vec![], vec![]]);
+        let mut written = [vec![], vec![]];
+        let mut arrived = [vec![], vec![]];
+
         for round in 0..100_000_u64 {
             let side = pair.random.below(2) as usize;
             if round < 400 {
@@ -154,20 +161,24 @@ fn all_bytes_arrive_once_and_in_order_and_nothing_is_left() {
                 for side in [CLIENT, SERVER] {
                     pair.change(side, connection::Connection::close);
                 }
-            } else if [CLIENT, SERVER].iter().all(|&it| pair.end(it).connected().has_ended()) {
+            } else if [CLIENT, SERVER].iter().all(|&side| pair.end(side).connected().has_ended()) {
                 break;
             }
+
             arrived[side].extend(pair.read(side));
             pair.step(5);
         }
+
         for side in [CLIENT, SERVER] {
             arrived[side].extend(pair.read(side));
             assert!(arrived[side] == written[1 - side], "seed {seed}");
             pair.nodes[side].close(pair.sockets[side]);
         }
+
+        // After TIME-WAIT, only the listener is left.
         pair.run(70);
-        assert_eq!(pair.nodes.each_ref().map(|it| it.endpoints.len()), [0, 1], "seed {seed}");
-        assert!(pair.nodes.iter().all(|it| it.routes.is_empty() && it.timers.is_empty()));
+        assert_eq!(pair.nodes.each_ref().map(|tcp| tcp.endpoints.len()), [0, 1], "seed {seed}");
+        assert!(pair.nodes.iter().all(|tcp| tcp.routes.is_empty() && tcp.timers.is_empty()));
     }
 }
 
@@ -175,20 +186,23 @@ fn all_bytes_arrive_once_and_in_order_and_nothing_is_left() {
 fn a_request_and_its_response_are_two_segments() {
     let mut pair = Pair::connected(1, 0);
     pair.history.clear();
+
     for side in [CLIENT, SERVER].repeat(10) {
         pair.write(side, b"hello");
         pair.step(1);
         assert_eq!(pair.read(1 - side), b"hello");
     }
+
     assert_eq!(pair.history.len(), 20);
 }
 
 #[test]
-fn a_reader_may_pause_for_ever_and_its_window_update_may_be_lost() {
+fn a_connection_survives_a_long_zero_window_and_a_lost_window_update() {
     let mut pair = Pair::connected(1, 0);
     pair.write(CLIENT, &vec![1; 300 << 10]);
     pair.run(1_000);
     assert_eq!(pair.read(SERVER).len(), 256 << 10);
+
     pair.loss = 100;
     pair.step(1);
     pair.loss = 0;
@@ -201,10 +215,12 @@ fn late_duplicates_do_not_deliver_a_request_again() {
     let mut pair = Pair::connected(1, 0);
     pair.write(CLIENT, b"once");
     pair.run(1);
+
     pair.nodes[SERVER].close(pair.sockets[SERVER]);
     for (to, segment) in pair.history.clone() {
         pair.nodes[to].receive(segment, pair.now);
     }
+
     pair.run(2);
     assert_eq!(pair.nodes[SERVER].endpoints.len(), 1, "only the listener is left");
 }
@@ -212,9 +228,12 @@ fn late_duplicates_do_not_deliver_a_request_again() {
 #[test]
 fn a_restarted_node_resets_the_connection() {
     let mut pair = Pair::connected(1, 0);
-    pair.nodes[SERVER] = node(SERVER, 2).0;
+    let (restarted, _) = node(SERVER, 2);
+    pair.nodes[SERVER] = restarted;
+
     pair.write(CLIENT, b"hello");
     pair.run(1);
+
     assert_eq!(pair.error(CLIENT), Err(ECONNRESET));
 }
 
@@ -223,32 +242,37 @@ fn a_reset_that_overtakes_the_last_response_waits_for_it() {
     let mut pair = Pair::connected(1, 0);
     pair.write(CLIENT, b"unread");
     pair.run(1);
+
     pair.write(SERVER, b"too long");
     pair.nodes[SERVER].close(pair.sockets[SERVER]);
+
+    // Hold the response and the reset back, and deliver them in reverse order.
     pair.history.clear();
     pair.loss = 100;
     pair.step(1);
     for (to, segment) in pair.history.drain(..).rev() {
         pair.nodes[to].receive(segment, pair.now);
     }
+
     pair.loss = 0;
     pair.run(1);
-    assert_eq!((pair.read(CLIENT), pair.error(CLIENT)), (b"too long".to_vec(), Err(ECONNRESET)));
+    assert_eq!(pair.read(CLIENT), b"too long");
+    assert_eq!(pair.error(CLIENT), Err(ECONNRESET));
 }
 
 #[test]
-fn silence_ends_a_connection_after_the_times_of_linux() {
-    Pair::connecting(1, 100).fails_after(127);
-    let cut = || Pair { loss: 100, ..Pair::connected(1, 0) };
+fn a_connection_to_a_silent_peer_times_out_when_it_would_in_linux() {
+    Pair::connecting(1, 100).assert_times_out_after(127);
+    let partitioned = || Pair { loss: 100, ..Pair::connected(1, 0) };
 
-    let mut writing = cut();
+    let mut writing = partitioned();
     writing.write(CLIENT, b"hello");
-    writing.fails_after(925);
+    writing.assert_times_out_after(925);
 
-    let mut impatient = cut();
-    impatient.set_option(CLIENT, IPPROTO_TCP, libc::TCP_USER_TIMEOUT, 5_000);
-    impatient.write(CLIENT, b"hello");
-    impatient.fails_after(5);
+    let mut with_user_timeout = partitioned();
+    with_user_timeout.set_option(CLIENT, IPPROTO_TCP, libc::TCP_USER_TIMEOUT, 5_000);
+    with_user_timeout.write(CLIENT, b"hello");
+    with_user_timeout.assert_times_out_after(5);
 }
 
 #[test]
@@ -258,8 +282,9 @@ fn keepalive_ends_only_a_connection_whose_peer_is_silent() {
         pair.set_option(CLIENT, SOL_SOCKET, libc::SO_KEEPALIVE, 1);
         pair.set_option(CLIENT, IPPROTO_TCP, libc::TCP_KEEPIDLE, 10);
         pair.set_option(CLIENT, IPPROTO_TCP, libc::TCP_KEEPINTVL, 2);
+
         if loss == 100 {
-            pair.fails_after(10 + 9 * 2);
+            pair.assert_times_out_after(10 + 9 * 2);
         } else {
             pair.run(100);
             assert_eq!(pair.end(CLIENT).phase(), Phase::Open);

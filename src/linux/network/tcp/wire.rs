@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use elara_base::primitives::digest::Digest;
+use elara_tcp::address::Route;
 use elara_tcp::segment::{Content, TcpSegment};
 use etherparse::TcpHeader;
 use etherparse::TcpOptionElement::{MaximumSegmentSize, Noop, WindowScale};
@@ -17,7 +18,8 @@ const WINDOW_SHIFT: u8 = 3;
 pub(in crate::network) fn pieces(segment: &TcpSegment) -> impl Iterator<Item = (TcpHeader, &[u8])> {
     let bytes = segment.bytes();
     (0..bytes.len().max(1)).step_by(PIECE_MAX).map(move |start| {
-        let (mut header, end) = (header(segment), bytes.len().min(start + PIECE_MAX));
+        let end = bytes.len().min(start + PIECE_MAX);
+        let mut header = header(segment);
         header.sequence_number = header.sequence_number.wrapping_add(start as u32);
         header.fin &= end == bytes.len();
         (header, &bytes[start..end])
@@ -25,14 +27,18 @@ pub(in crate::network) fn pieces(segment: &TcpSegment) -> impl Iterator<Item = (
 }
 
 fn header(segment: &TcpSegment) -> TcpHeader {
-    let (from, to) = (segment.route.from, segment.route.to);
+    let Route { from, to } = segment.route;
     let is_syn = matches!(segment.content, Content::Open | Content::Accept);
-    // A SYN comes before the first byte. An empty probe gets its response by an old number.
+
+    // A SYN has the number before the first byte. An empty probe also uses an old number, which
+    // makes the peer respond.
     let is_behind = is_syn || (segment.is_probe && segment.length() == 0);
     let sequence = wire_number(segment, from, segment.sequence).wrapping_sub(is_behind.into());
+
     let room = segment.window_end.saturating_sub(segment.received);
     let window = if is_syn { room } else { room.div_ceil(1 << WINDOW_SHIFT) };
     let window = window.try_into().unwrap_or(u16::MAX);
+
     let mut header = TcpHeader::new(from.port(), to.port(), sequence, window);
     header.syn = is_syn;
     header.psh = !segment.bytes().is_empty();
@@ -44,6 +50,7 @@ fn header(segment: &TcpSegment) -> TcpHeader {
         Content::Reset => segment.window_end > 0 || segment.incarnation.acceptor.is_none(),
         Content::Accept | Content::Data { .. } => true,
     };
+
     if header.ack {
         header.acknowledgment_number = wire_number(segment, to, segment.received);
     }

@@ -10,26 +10,33 @@ use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6};
 use crate::errno::{EINVAL, Result, ensure};
 use crate::memory::Integer;
 use crate::network::address::mapped;
-use crate::network::common::Common;
+use crate::network::common::SocketCommon;
 use crate::network::interfaces::index_of;
 use crate::network::message::Control;
 
-/// The ancillary data of a datagram overrides the options of its socket.
-pub(super) fn header(common: &Common, is_ipv4: bool, control: &[Control]) -> Result<Header> {
+/// The header of an outgoing datagram. Its ancillary data overrides the options of its socket.
+pub(super) fn header(common: &SocketCommon, is_ipv4: bool, control: &[Control]) -> Result<Header> {
     let field = |level, option, kind| {
-        let default = common.number(level, option) as u8;
-        let Some(item) = control.iter().rfind(|it| (it.level, it.kind) == (level, kind)) else {
+        let default = common.int_option(level, option) as u8;
+        let Some(item) = control.iter().rfind(|item| item.level == level && item.kind == kind)
+        else {
             return Ok(default);
         };
-        if let (libc::IP_TOS, &[byte]) = (kind, &item.data[..]) {
+
+        // The value is an `int`, but `IP_TOS` may also be a single byte.
+        if kind == libc::IP_TOS
+            && let [byte] = item.data[..]
+        {
             return Ok(byte);
         }
+
         ensure(item.data.len() == 4, EINVAL)?;
         match i32::decode(&item.data) {
             -1 => Ok(default),
             value => u8::try_from(value).or(Err(EINVAL)),
         }
     };
+
     Ok(if is_ipv4 {
         Header {
             hop_limit: field(IPPROTO_IP, libc::IP_TTL, libc::IP_TTL)?,
@@ -44,35 +51,37 @@ pub(super) fn header(common: &Common, is_ipv4: bool, control: &[Control]) -> Res
 }
 
 /// The ancillary data for which the receiver has asked, in the order of Linux.
-pub(super) fn control(datagram: &Datagram, receiver: &Common) -> Vec<Control> {
+pub(super) fn control(datagram: &Datagram, receiver: &SocketCommon) -> Vec<Control> {
     let mut control = Vec::new();
-    let mut offer = |level, option, kind, parts: &[&[u8]]| {
+    let mut add_if_enabled = |level, option, kind, parts: &[&[u8]]| {
         if receiver.is_on(level, option) {
             control.push(Control { level, kind, data: parts.concat() });
         }
     };
+
     let to = datagram.route.to.ip();
     let interface = index_of(to).to_le_bytes();
     let hop_limit = i32::from(datagram.header.hop_limit).to_le_bytes();
     let class = i32::from(datagram.header.traffic_class).to_le_bytes();
-    offer(
+
+    add_if_enabled(
         IPPROTO_IPV6,
         libc::IPV6_RECVPKTINFO,
         libc::IPV6_PKTINFO,
         &[&mapped(to).octets(), &interface],
     );
     if let IpAddr::V4(to) = to {
-        offer(
+        add_if_enabled(
             IPPROTO_IP,
             libc::IP_PKTINFO,
             libc::IP_PKTINFO,
             &[&interface, &to.octets(), &to.octets()],
         );
-        offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hop_limit]);
-        offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&class[..1]]);
+        add_if_enabled(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hop_limit]);
+        add_if_enabled(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&class[..1]]);
     } else {
-        offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hop_limit]);
-        offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
+        add_if_enabled(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hop_limit]);
+        add_if_enabled(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
     }
     control
 }

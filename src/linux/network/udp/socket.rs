@@ -12,29 +12,38 @@ use crate::call::Call;
 use crate::descriptors::{Events, READABLE, WRITABLE};
 use crate::errno::{EDESTADDRREQ, EINVAL, EMSGSIZE, ENOTCONN, EPIPE, Result, ensure};
 use crate::network::address;
-use crate::network::common::{Common, events_if};
+use crate::network::common::{SocketCommon, events_if};
 use crate::network::message::{Outgoing, Received, receive_datagram};
 use crate::network::ports::SocketId;
 use crate::network::socket::Protocol;
 
 /// The greatest length of a datagram with IPv4, and with IPv6.
-const LENGTH_MAX: (usize, usize) = (65_507, 65_527);
+const IPV4_LENGTH_MAX: usize = 65_507;
+const IPV6_LENGTH_MAX: usize = 65_527;
 
 #[derive(Debug)]
 pub(in crate::network) struct UdpSocket {
     udp: Rc<RefCell<Udp>>,
     id: SocketId,
-    common: Rc<Common>,
+    common: Rc<SocketCommon>,
 }
 
 impl UdpSocket {
-    pub fn new(udp: &Rc<RefCell<Udp>>, common: Rc<Common>) -> Self {
-        let (mut table, local) = (udp.borrow_mut(), address::unspecified(common.kind.domain));
+    pub fn new(udp: &Rc<RefCell<Udp>>, common: Rc<SocketCommon>) -> Self {
+        let local = address::unspecified(common.kind.domain);
+        let endpoint = Endpoint {
+            common: Rc::clone(&common),
+            local,
+            requested: local,
+            peer: None,
+            queue: VecDeque::new(),
+        };
+
+        let mut table = udp.borrow_mut();
         table.next_id += 1;
-        let (id, queue) = (table.next_id, VecDeque::new());
-        let endpoint =
-            Endpoint { common: Rc::clone(&common), local, requested: local, peer: None, queue };
+        let id = table.next_id;
         table.endpoints.insert(id, endpoint);
+
         Self { udp: Rc::clone(udp), id, common }
     }
 
@@ -46,6 +55,7 @@ impl UdpSocket {
         let mut udp = self.udp.borrow_mut();
         let endpoint = udp.endpoint(self.id);
         endpoint.peer = None;
+
         let before = std::mem::replace(&mut endpoint.local, endpoint.requested);
         if endpoint.local.port() == 0 {
             udp.ports.release(before.port(), self.id);
@@ -54,14 +64,15 @@ impl UdpSocket {
 }
 
 impl Protocol for UdpSocket {
-    fn common(&self) -> &Common {
+    fn common(&self) -> &SocketCommon {
         &self.common
     }
 
     fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
         let mut udp = self.udp.borrow_mut();
-        let address = address::decode_own(udp.host, &self.common, address)?;
+        let address = address::decode_local(udp.host, &self.common, address)?;
         ensure(udp.endpoint(self.id).local.port() == 0, EINVAL)?;
+
         udp.bind(self.id, address)?;
         udp.endpoint(self.id).requested = address;
         Ok(())
@@ -72,10 +83,12 @@ impl Protocol for UdpSocket {
             self.disconnect();
             return Ok(());
         }
+
         let to = address::decode_peer(&self.common, address)?;
         let route = self.udp.borrow_mut().route(self.id, to)?;
         let mut endpoint = self.endpoint();
-        (endpoint.local, endpoint.peer) = (route.from, Some(route.to));
+        endpoint.local = route.from;
+        endpoint.peer = Some(route.to);
         Ok(())
     }
 
@@ -99,12 +112,16 @@ impl Protocol for UdpSocket {
             None => self.endpoint().peer.ok_or(EDESTADDRREQ)?,
         };
         ensure(to.port() != 0, EINVAL)?;
+
         let header = ancillary::header(&self.common, to.is_ipv4(), &message.control)?;
         let route = self.udp.borrow_mut().route(self.id, to)?;
+
         let length = message.buffers.len();
-        ensure(length <= if to.is_ipv4() { LENGTH_MAX.0 } else { LENGTH_MAX.1 }, EMSGSIZE)?;
+        let length_max = if to.is_ipv4() { IPV4_LENGTH_MAX } else { IPV6_LENGTH_MAX };
+        ensure(length <= length_max, EMSGSIZE)?;
         self.common.take_error()?;
         ensure(!self.common.is_write_shut.get(), EPIPE)?;
+
         let bytes = message.buffers.gather(0, length)?;
         self.udp.borrow_mut().send(Datagram { route, bytes, header });
         Ok(length)

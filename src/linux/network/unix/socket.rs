@@ -1,11 +1,10 @@
 //! The operations of a Unix socket.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 use nix::libc;
 
-use super::{End, Unix, credentials, decode};
+use super::{Unix, UnixBacklog, UnixEndpoint, credentials, decode};
 use crate::buffers::Buffers;
 use crate::call::Call;
 use crate::descriptors::{Events, READABLE, WRITABLE};
@@ -13,7 +12,7 @@ use crate::errno::{
     EAGAIN, ECONNREFUSED, EINVAL, EISCONN, ENOTCONN, EOPNOTSUPP, EPERM, Result, ensure,
 };
 use crate::network::address;
-use crate::network::common::{Common, events_if};
+use crate::network::common::{SocketCommon, events_if};
 use crate::network::message::{Outgoing, Received};
 use crate::network::socket::Protocol;
 use crate::processes::Pid;
@@ -21,13 +20,13 @@ use crate::processes::Pid;
 #[derive(Debug)]
 pub(in crate::network) struct UnixSocket {
     pub(super) unix: Rc<Unix>,
-    pub(super) end: Rc<End>,
+    pub(super) end: Rc<UnixEndpoint>,
     /// Whether it is in the backlog of a listener.
     is_pending: bool,
 }
 
 impl UnixSocket {
-    pub fn new(unix: &Rc<Unix>, common: Rc<Common>) -> Self {
+    pub fn new(unix: &Rc<Unix>, common: Rc<SocketCommon>) -> Self {
         Self { unix: Rc::clone(unix), end: unix.add(common), is_pending: false }
     }
 
@@ -36,39 +35,41 @@ impl UnixSocket {
         for (one, other) in [(self, other), (other, self)] {
             let mut state = one.end.state.borrow_mut();
             assert!(state.peer.is_none(), "a socket has one connection");
-            (state.peer, state.peer_process) = (Some(Rc::clone(&other.end)), Some(owner));
+            state.peer = Some(Rc::clone(&other.end));
+            state.peer_process = Some(owner);
         }
     }
 
     fn is_stream(&self) -> bool {
-        self.end.common.kind.style == libc::SOCK_STREAM
+        self.end.common.kind.socket_type == libc::SOCK_STREAM
     }
 
     /// Puts a new connection into the backlog of a listener.
-    fn connect_to_listener(&self, listener: &End, caller: Pid) -> Result {
-        let is_full =
-            listener.state.borrow().backlog.as_ref().map(|(limit, queue)| queue.len() > *limit);
-        ensure(is_full.is_some() && !listener.common.is_read_shut.get(), ECONNREFUSED)?;
-        if is_full == Some(true) {
-            listener.wake_later(&self.end);
+    fn connect_to_listener(&self, listener: &UnixEndpoint, caller: Pid) -> Result {
+        let is_full = listener.state.borrow().backlog.as_ref().ok_or(ECONNREFUSED)?.is_full();
+        ensure(!listener.common.is_read_shut.get(), ECONNREFUSED)?;
+        if is_full {
+            listener.wake_when_room(&self.end);
             return Err(EAGAIN);
         }
         ensure(self.end.peer().is_none(), EISCONN)?;
         ensure(!self.is_listening(), EINVAL)?;
+
         let mut accepted = Self::new(&self.unix, listener.common.child());
         accepted.is_pending = true;
         self.pair_with(&accepted, caller);
+
         let mut state = listener.state.borrow_mut();
         accepted.end.state.borrow_mut().name.clone_from(&state.name);
         self.end.state.borrow_mut().peer_process = state.peer_process;
-        state.backlog.as_mut().expect("it listens").1.push_back(accepted);
+        state.backlog.as_mut().expect("it listens").queue.push_back(accepted);
         listener.common.queues.readable.wake();
         Ok(())
     }
 }
 
 impl Protocol for UnixSocket {
-    fn common(&self) -> &Common {
+    fn common(&self) -> &SocketCommon {
         &self.end.common
     }
 
@@ -81,24 +82,27 @@ impl Protocol for UnixSocket {
     }
 
     fn connect(&self, call: &mut Call<'_>, address: &[u8]) -> Result {
-        if !self.end.has_connections() && address::family(address)? == libc::AF_UNSPEC {
+        if !self.end.is_connection_oriented() && address::family(address)? == libc::AF_UNSPEC {
             self.end.state.borrow_mut().peer = None;
             return Ok(());
         }
+
         let other = self.unix.find(call, &self.end, address)?;
-        if self.end.has_connections() {
+        if self.end.is_connection_oriented() {
             return self.connect_to_listener(&other, call.pid);
         }
+
         ensure(other.admits(&self.end), EPERM)?;
         self.end.state.borrow_mut().peer = Some(other);
         Ok(())
     }
 
     fn listen(&self, call: &Call<'_>, backlog: usize) -> Result {
-        ensure(self.end.has_connections(), EOPNOTSUPP)?;
+        ensure(self.end.is_connection_oriented(), EOPNOTSUPP)?;
         let mut state = self.end.state.borrow_mut();
         ensure(!state.name.is_empty() && state.peer.is_none(), EINVAL)?;
-        state.backlog.get_or_insert((0, VecDeque::new())).0 = backlog;
+
+        state.backlog.get_or_insert_with(UnixBacklog::default).limit = backlog;
         state.peer_process = Some(call.pid);
         state.wake_waiting();
         Ok(())
@@ -109,11 +113,13 @@ impl Protocol for UnixSocket {
     }
 
     fn accept(&self) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
-        ensure(self.end.has_connections(), EOPNOTSUPP)?;
+        ensure(self.end.is_connection_oriented(), EOPNOTSUPP)?;
         let mut state = self.end.state.borrow_mut();
-        let next = state.backlog.as_mut().ok_or(EINVAL)?.1.pop_front();
-        let mut accepted =
-            next.ok_or(if self.end.common.is_read_shut.get() { EINVAL } else { EAGAIN })?;
+        let backlog = state.backlog.as_mut().ok_or(EINVAL)?;
+        let Some(mut accepted) = backlog.queue.pop_front() else {
+            return Err(if self.end.common.is_read_shut.get() { EINVAL } else { EAGAIN });
+        };
+
         accepted.is_pending = false;
         state.wake_waiting();
         let peer = accepted.peer_address().expect("it is connected");
@@ -122,7 +128,10 @@ impl Protocol for UnixSocket {
 
     fn shut_down(&self, reading: bool, writing: bool) -> Result {
         self.end.common.shut(reading, writing);
-        if let Some(peer) = self.end.peer().filter(|_| self.end.has_connections()) {
+        if self.end.is_connection_oriented()
+            && let Some(peer) = self.end.peer()
+        {
+            // For the peer, the directions are swapped.
             peer.common.shut(writing, reading);
         }
         Ok(())
@@ -150,6 +159,7 @@ impl Protocol for UnixSocket {
         } else {
             self.receive_datagram(buffers, flags)?
         };
+
         if !self.end.common.is_on(libc::SOL_SOCKET, libc::SO_PASSCRED) {
             received.envelope.control.clear();
         }
@@ -157,29 +167,34 @@ impl Protocol for UnixSocket {
     }
 
     fn events(&self) -> Events {
-        let (end, peer) = (&self.end, self.end.peer());
-        if let Some((_, queue)) = &end.state.borrow().backlog {
-            return events_if(!queue.is_empty(), READABLE);
+        let end = &self.end;
+        if let Some(backlog) = &end.state.borrow().backlog {
+            return events_if(!backlog.queue.is_empty(), READABLE);
         }
-        let is_held_back = peer.as_ref().is_some_and(|peer| peer.holds_back(end));
+
+        let peer = end.peer();
+        let is_peer_full = peer.as_ref().is_some_and(|peer| peer.blocks_sender(end));
         events_if(!end.state.borrow().queue.is_empty(), READABLE)
-            | events_if(end.common.has_much_room() && !is_held_back, WRITABLE | libc::POLLWRBAND)
-            | events_if(end.has_connections() && peer.is_none(), libc::POLLHUP)
+            | events_if(end.common.is_mostly_free() && !is_peer_full, WRITABLE | libc::POLLWRBAND)
+            | events_if(end.is_connection_oriented() && peer.is_none(), libc::POLLHUP)
     }
 
     fn unread(&self) -> Result<usize> {
         ensure(!self.is_listening(), EINVAL)?;
-        let count = if self.end.has_connections() { usize::MAX } else { 1 };
-        Ok(self.end.state.borrow().queue.iter().take(count).map(|it| it.unread().len()).sum())
+
+        // A datagram socket reports only the size of its next message.
+        let count = if self.end.is_connection_oriented() { usize::MAX } else { 1 };
+        let state = self.end.state.borrow();
+        Ok(state.queue.iter().take(count).map(|message| message.unread().len()).sum())
     }
 
     fn unsent(&self) -> usize {
-        self.end.common.held()
+        self.end.common.charged_bytes()
     }
 
     fn option(&self, level: i32, name: i32) -> Option<Vec<u8>> {
-        let is_asked = (level, name) == (libc::SOL_SOCKET, libc::SO_PEERCRED);
-        is_asked.then(|| credentials(self.end.state.borrow().peer_process))
+        let is_peer_credentials = level == libc::SOL_SOCKET && name == libc::SO_PEERCRED;
+        is_peer_credentials.then(|| credentials(self.end.state.borrow().peer_process))
     }
 }
 
