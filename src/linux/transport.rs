@@ -1,5 +1,5 @@
-//! The way to a program's real threads, with `ptrace`: resume one until it stops, and have it make
-//! a system call.
+//! Controls a program's real threads with `ptrace`: resumes one until it stops, and has it make a
+//! system call.
 //!
 //! A seccomp filter stops a thread at each call that is not [native](crate::table). The real kernel
 //! then skips the call. Only elara decides which real calls a thread makes: `mmap` of a file,
@@ -13,6 +13,7 @@
 mod arch;
 mod debugging;
 mod decoder;
+mod elf;
 mod filter;
 mod patching;
 mod pinning;
@@ -73,8 +74,8 @@ pub(crate) enum Halt {
     Call(Request),
     /// It cannot execute an instruction.
     Fault(Box<siginfo_t>),
-    /// It is in a loop that changes nothing, so only another thread or a signal can end that. It
-    /// has not moved if it was parked in this loop, and has only gone round once more.
+    /// It is in a loop that changes nothing, which only another thread or a signal can end.
+    /// `has_moved` is false if it was already parked in this loop, and has only repeated it.
     Spins {
         has_moved: bool,
     },
@@ -109,7 +110,7 @@ pub(crate) struct Tracee {
     registers: Registers,
     /// Whether it is stopped at the entry of a system call.
     is_in_call: bool,
-    /// The states of its next round, if it is parked in a loop.
+    /// If it is parked in a loop: the register states of the next iteration.
     cycle: Option<Vec<arch::State>>,
 }
 
@@ -146,7 +147,7 @@ impl Tracee {
 #[derive(Debug)]
 pub(crate) struct Tracer {
     group: RealPid,
-    /// The processes that have not been reaped. Only their ids are sure not to be somebody else's.
+    /// The processes that have not been reaped. Any other id may have been reused.
     living: BTreeSet<RealPid>,
     /// Those among them that elara has killed.
     killed: BTreeSet<RealPid>,
@@ -154,7 +155,7 @@ pub(crate) struct Tracer {
     /// and lent only for the first.
     lent: BTreeMap<RealPid, real_calls::FileKey>,
     /// A new thread whose first stop came before its parent's report.
-    newborn: Option<RealPid>,
+    new_thread: Option<RealPid>,
     control: UnixDatagram,
     stub: Stub,
     watch: Watch,
@@ -175,7 +176,8 @@ impl Tracer {
     pub fn charge_to(&mut self, account: TimeAccount) {
         let total = self.ended_time + self.living.iter().copied().map(processor_time).sum();
         usage::charge(self.account, total.saturating_sub(self.charged_time));
-        (self.account, self.charged_time) = (account, total);
+        self.account = account;
+        self.charged_time = total;
     }
 
     /// Runs a thread until it needs the kernel.
@@ -186,6 +188,7 @@ impl Tracer {
         halt.unwrap_or(Halt::Gone)
     }
 
+    /// Fails if the thread no longer exists.
     fn try_resume(&mut self, tracee: &mut Tracee) -> Result<Halt> {
         self.leave_call(tracee)?;
         ptrace::setregs(tracee.id, tracee.registers)?;
@@ -194,6 +197,7 @@ impl Tracer {
         {
             return Ok(halt);
         }
+
         let mut computation = None;
         loop {
             ptrace::cont(tracee.id, None)?;
@@ -203,6 +207,7 @@ impl Tracer {
             } else {
                 self.wait_for(tracee.id)?
             };
+
             if let Some(halt) = tracee.halt_at(status)? {
                 return Ok(halt);
             }
@@ -230,31 +235,29 @@ impl Tracer {
         self.wait_for(RealPid::from_raw(-self.group.as_raw()))
     }
 
-    /// `threads` is the first argument of `waitpid`.
+    /// Waits for the next stop or end among `threads`, which is the first argument of `waitpid`.
+    /// Keeps track of the processes that end and the threads that begin.
     fn wait_for(&mut self, threads: RealPid) -> Result<WaitStatus> {
-        loop {
+        let status = loop {
             match waitpid(threads, Some(WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD)) {
                 Err(nix::Error::EINTR) => {}
-                Err(error) => return Err(error.into()),
-                Ok(status) => {
-                    usage::count_stop();
-                    match status {
-                        WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..) => {
-                            let is_unexpected = self.living.remove(&id) && !self.killed.remove(&id);
-                            if is_unexpected
-                                && matches!(status, WaitStatus::Signaled(_, Signal::SIGKILL, _))
-                            {
-                                host_error::report(host_error::KILLED);
-                            }
-                            self.lent.remove(&id);
-                        }
-                        WaitStatus::Stopped(id, Signal::SIGSTOP) => self.newborn = Some(id),
-                        _ => {}
-                    }
-                    return Ok(status);
-                }
+                result => break result?,
             }
+        };
+        usage::count_stop();
+
+        match status {
+            WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..) => {
+                let is_unexpected = self.living.remove(&id) && !self.killed.remove(&id);
+                if is_unexpected && matches!(status, WaitStatus::Signaled(_, Signal::SIGKILL, _)) {
+                    host_error::report(host_error::KILLED);
+                }
+                self.lent.remove(&id);
+            }
+            WaitStatus::Stopped(id, Signal::SIGSTOP) => self.new_thread = Some(id),
+            _ => {}
         }
+        Ok(status)
     }
 
     /// Makes sure that the real kernel will not execute the call at which a thread has stopped.
@@ -285,13 +288,18 @@ impl Tracer {
     ) -> Result<u64> {
         let mut request = Request { number, arguments: [0; 6] };
         request.arguments[..arguments.len()].copy_from_slice(arguments);
-        // This saves the stop at the entry of the real call.
-        let in_place =
-            arch::in_place_of_call(tracee.registers, gadget + arch::CALL_LENGTH, &request);
-        let in_place = in_place.filter(|_| tracee.is_in_call);
+
+        // Replacing the call at which the thread has stopped saves a stop at the entry of the new
+        // one.
+        let replaced_call = if tracee.is_in_call {
+            arch::in_place_of_call(tracee.registers, gadget + arch::CALL_LENGTH, &request)
+        } else {
+            None
+        };
         self.leave_call(tracee)?;
         let from_gadget = || arch::with_request(tracee.registers, gadget, &request);
-        ptrace::setregs(tracee.id, in_place.unwrap_or_else(from_gadget))?;
+        ptrace::setregs(tracee.id, replaced_call.unwrap_or_else(from_gadget))?;
+
         let registers = self.run_to_trap(tracee, Some(&request), None)?;
         match arch::result(&registers) {
             error @ -4_095..0 => Err(Errno::from_number(-error as i32)),
@@ -300,8 +308,8 @@ impl Tracer {
     }
 
     /// Runs a thread in the stub until it traps or has loaded a program, and returns its real
-    /// registers. It may make no call but `request`: a program can overwrite its stub. It first
-    /// gets `signal`.
+    /// registers. It first gets `signal`. A program can overwrite its stub, so the process is
+    /// killed if the thread faults, or makes any call but `request`.
     fn run_to_trap(
         &mut self,
         tracee: &mut Tracee,
@@ -314,7 +322,8 @@ impl Tracer {
                 WaitStatus::Stopped(_, Signal::SIGTRAP) => return Ok(ptrace::getregs(tracee.id)?),
                 WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXEC) => {
                     assert_eq!(id, tracee.leader, "only the running thread loads a program");
-                    (tracee.id, tracee.stub) = (id, Pointer::NULL);
+                    tracee.id = id;
+                    tracee.stub = Pointer::NULL;
                     self.lent.remove(&id);
                     return Ok(arch::with_result(ptrace::getregs(id)?, 0));
                 }
@@ -328,16 +337,20 @@ impl Tracer {
                 _ => return Err(ESRCH),
             }
         }
+
         self.kill(tracee.memory());
         Err(ESRCH)
     }
 
     fn send_kill(&mut self, leader: RealPid) {
         self.ended_time += processor_time(leader);
-        // Only SIGKILL takes a thread out of its stop. So if this fails, somebody else was first.
+
+        // Only SIGKILL takes a thread out of its stop. So if this fails, somebody else has already
+        // killed the process.
         if ptrace::getevent(leader).map_err(Errno::from).is_ok() {
             self.killed.insert(leader);
         }
+
         // It fails only if the process is already dying.
         let _ = kill(leader, Signal::SIGKILL);
     }
@@ -357,12 +370,14 @@ impl Tracee {
         self.stub + stub::CODE + arch::CALL_LENGTH
     }
 
-    /// Takes over the registers after a stop. `None` if the program has not caused the stop.
+    /// Reads the registers after a stop, and returns its reason. `None` if the program has not
+    /// caused the stop.
     fn halt_at(&mut self, status: WaitStatus) -> Result<Option<Halt>> {
         self.registers = ptrace::getregs(self.id)?;
         if arch::clear_trap_flag(&mut self.registers) {
             ptrace::setregs(self.id, self.registers)?;
         }
+
         Ok(match status {
             WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP) => {
                 self.is_in_call = true;

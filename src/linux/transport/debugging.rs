@@ -18,8 +18,10 @@ impl Tracer {
             let _ = self.execute(tracee, libc::SYS_prctl, &[libc::PR_SET_PTRACER as u64, u64::MAX]);
             let _ = ptrace::setregs(tracee.id, tracee.registers);
         }
-        // Without a tracer, their end no longer shows who has caused it.
+
+        // Without a tracer, elara cannot tell who kills them, so it expects their end.
         self.killed.clone_from(&self.living);
+
         // The first signal stops a whole process, so all calls come before it.
         for tracee in tracees {
             let _ = ptrace::detach(tracee.id, Signal::SIGSTOP);

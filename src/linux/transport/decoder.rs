@@ -44,9 +44,16 @@ pub(super) struct Instruction<'a> {
 /// The first instruction of the code. `None` if it is invalid or incomplete.
 pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
     let code = &code[..code.len().min(LENGTH_MAX)];
-    let (prefixes, rest) =
-        code.split_at(code.iter().position(|&byte| FORMS[0][usize::from(byte)] != b'p')?);
-    let rex = prefixes.last().filter(|&byte| byte >> 4 == 4).map_or(0, |byte| byte & 15);
+    let prefix_count = code.iter().position(|&byte| FORMS[0][usize::from(byte)] != b'p')?;
+    let (prefixes, rest) = code.split_at(prefix_count);
+    // A REX prefix is `40` to `4f`, and counts only directly before the opcode.
+    let rex = match prefixes.last() {
+        Some(byte @ 0x40..=0x4f) => byte & 15,
+        _ => 0,
+    };
+
+    // The escape bytes select the opcode map. `c5` and `c4` begin a VEX prefix, and `62` an EVEX
+    // prefix.
     let (opcode_length, map, rex) = match *rest {
         [0x0f, 0x38, ..] => (3, 2, rex),
         [0x0f, 0x3a, ..] => (3, 3, rex),
@@ -56,6 +63,7 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
         [0x62, bits, ..] => (5, bits & 7, !bits >> 5),
         _ => (1, 0, rex),
     };
+
     let (opcode, rest) = rest.split_at_checked(opcode_length)?;
     let form = match map {
         0 | 1 => FORMS[usize::from(map)][usize::from(*opcode.last()?)],
@@ -63,7 +71,9 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
         3 => b'b',
         _ => return None,
     };
-    let operand = rest.get(..if b"mbZtT".contains(&form) { operand_length(rest)? } else { 0 })?;
+    let has_operand = b"mbZtT".contains(&form);
+    let operand = if has_operand { rest.get(..operand_length(rest)?)? } else { &[] };
+
     let mut instruction = Instruction { length: 0, prefixes, opcode, operand, rex };
     let immediate = match form {
         b'.' | b'm' => 0,
@@ -74,19 +84,24 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
         b'1'..=b'8' => usize::from(form - b'0'),
         _ => return None,
     };
+
     instruction.length = prefixes.len() + opcode.len() + operand.len() + immediate;
     (instruction.length <= code.len()).then_some(instruction)
 }
 
+/// The length of the ModR/M byte, the SIB byte and the displacement at the start of `code`.
 fn operand_length(code: &[u8]) -> Option<usize> {
-    let mode = code.first()? >> 6;
-    let sib = usize::from(mode != 3 && code[0] & 7 == 4);
-    let displacement = match (mode, code.get(sib)? & 7) {
+    let modrm = *code.first()?;
+    let mode = modrm >> 6;
+    let has_sib = mode != 3 && modrm & 7 == 4;
+
+    let base = if has_sib { code.get(1)? & 7 } else { modrm & 7 };
+    let displacement = match (mode, base) {
         (0, 5) | (2, _) => 4,
         (1, _) => 1,
         _ => 0,
     };
-    Some(1 + sib + displacement)
+    Some(1 + usize::from(has_sib) + displacement)
 }
 
 impl Instruction<'_> {
@@ -101,22 +116,31 @@ impl Instruction<'_> {
 
     /// The number of the register in the lowest bits of its ModR/M or SIB byte.
     pub fn base_register(&self, byte: u8) -> usize {
-        usize::from(byte & 7 | (self.rex & 1) << 3)
+        usize::from((byte & 7) | ((self.rex & 1) << 3))
     }
 
     /// The offset of its operand in its segment, if it is at the address `at`. EVEX scales a short
     /// displacement, which this does not.
     pub fn address(&self, at: u64, registers: &[u64; 16]) -> Option<u64> {
-        let mode = self.operand.first().filter(|&&byte| byte < 0xc0)? >> 6;
-        let has_sib = self.operand[0] & 7 == 4;
+        let modrm = *self.operand.first()?;
+        let mode = modrm >> 6;
+        // In mode 3 the operand is a register.
+        if mode == 3 {
+            return None;
+        }
+
+        // `byte` names the base: it is the SIB byte if there is one, and otherwise the ModR/M byte.
+        let has_sib = modrm & 7 == 4;
         let (&byte, displacement) = self.operand[usize::from(has_sib)..].split_first()?;
+
         let base = match (mode, byte & 7) {
             (0, 5) if has_sib => 0,
             (0, 5) => at + self.length as u64,
             _ => registers[self.base_register(byte)],
         };
-        let index = usize::from(byte >> 3 & 7 | (self.rex & 2) << 2);
-        let index = if has_sib && index != 4 { registers[index] << (byte >> 6) } else { 0 };
+        let index_register = usize::from(((byte >> 3) & 7) | ((self.rex & 2) << 2));
+        let has_index = has_sib && index_register != 4;
+        let index = if has_index { registers[index_register] << (byte >> 6) } else { 0 };
         let displacement = match *displacement {
             [short] => i32::from(short as i8),
             _ => displacement.try_into().map_or(0, i32::from_le_bytes),
@@ -136,18 +160,26 @@ mod tests {
     #[test]
     fn lengths_and_relative_addresses_in_the_c_library_are_those_of_objdump() {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
-        let library = maps.split_whitespace().find(|it| it.contains("/libc.so")).unwrap();
+        let library = maps.split_whitespace().find(|word| word.contains("/libc.so")).unwrap();
         let listing = Command::new("objdump").args(["-d", "--insn-width=15", library]).output();
         let listing = String::from_utf8(listing.expect("binutils is installed").stdout).unwrap();
         let number = |text: &str| u64::from_str_radix(text.trim_matches([' ', ':']), 16).unwrap();
+
         let mut count = 0;
         for line in listing.lines() {
             let [at, code, text] = line.split('\t').collect::<Vec<_>>()[..] else { continue };
-            let code: Vec<u8> = code.split_ascii_whitespace().map(|it| number(it) as u8).collect();
+            let code: Vec<u8> =
+                code.split_ascii_whitespace().map(|byte| number(byte) as u8).collect();
+
             // `objdump` joins `fwait` with the next instruction.
             let length = if code[0] == 0x9b { 1 } else { code.len() };
-            let instruction = decode(&code).filter(|it| it.length == length).expect(line);
-            if let Some((target, _)) = text.split_once("# ").and_then(|it| it.1.split_once(' ')) {
+            let instruction = decode(&code).expect(line);
+            assert_eq!(instruction.length, length, "{line}");
+
+            // A comment has the target of an address that is relative to the instruction.
+            if let Some((_, comment)) = text.split_once("# ")
+                && let Some((target, _)) = comment.split_once(' ')
+            {
                 assert_eq!(
                     instruction.address(number(at), &[0; 16]),
                     Some(number(target)),

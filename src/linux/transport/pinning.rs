@@ -38,15 +38,22 @@ impl Pinning {
 
     fn new() -> Option<Self> {
         let allowed = sched_getaffinity(THIS_THREAD).ok()?;
-        let (mut taken, current) = (taken(), sched_getcpu().ok());
-        // If it can, the thread stays where the kernel has put it. Otherwise all processes of elara
-        // would choose alike.
-        let cost =
-            |it: &usize| (taken.iter().filter(|other| *other == it).count(), Some(*it) != current);
-        let processor =
-            (0..CpuSet::count()).filter(|&it| allowed.is_set(it) == Ok(true)).min_by_key(cost)?;
+        let mut taken = taken();
+        let current = sched_getcpu().ok();
+
+        // Choose the least used processor. In a tie, the thread stays where the kernel has put it.
+        // Otherwise all processes of elara would choose alike.
+        let cost = |&processor: &usize| {
+            let users = taken.iter().filter(|&&other| other == processor).count();
+            (users, Some(processor) != current)
+        };
+        let processor = (0..CpuSet::count())
+            .filter(|&processor| allowed.is_set(processor) == Ok(true))
+            .min_by_key(cost)?;
+
         let mut only = CpuSet::new();
-        only.set(processor).and_then(|()| sched_setaffinity(THIS_THREAD, &only)).ok()?;
+        only.set(processor).ok()?;
+        sched_setaffinity(THIS_THREAD, &only).ok()?;
         taken.push(processor);
         Some(Self { processor, allowed })
     }
@@ -55,8 +62,9 @@ impl Pinning {
 impl Drop for Pinning {
     fn drop(&mut self) {
         let mut taken = taken();
-        let place = taken.iter().position(|it| *it == self.processor);
-        taken.swap_remove(place.expect("each pinning has an entry"));
+        let index = taken.iter().position(|&processor| processor == self.processor);
+        taken.swap_remove(index.expect("each pinning has an entry"));
+
         // It fails only if the thread has lost these processors, and then the kernel has given it
         // others.
         let _ = sched_setaffinity(THIS_THREAD, &self.allowed);
@@ -74,8 +82,10 @@ mod tests {
     fn a_thread_is_pinned_only_while_it_has_programs() {
         let before = sched_getaffinity(THIS_THREAD).unwrap();
         let [first, second] = [(); 2].map(|()| Tracer::start().unwrap());
+
         drop(first);
         assert_eq!(available_parallelism().unwrap().get(), 1);
+
         drop(second);
         assert_eq!(sched_getaffinity(THIS_THREAD).unwrap(), before);
     }

@@ -20,11 +20,20 @@ use crate::identity::{GROUP, USER};
 use crate::memory::{Pointer, Structure};
 use crate::transport::{CONTROL_FD, LENT_FD, Mapping, STUB_FD, Tracee, Tracer, arch, stub};
 
+/// The size of a `msghdr`, and the offsets of two of its fields.
+const MSGHDR_SIZE: usize = 56;
+const MSG_CONTROL: usize = 32;
+const MSG_CONTROLLEN: usize = 40;
+
+/// The size of the ancillary data with one descriptor.
+const ONE_FD_CONTROL_SIZE: u64 = 24;
+
 /// The device, the inode and the flags of a real file. While it is open, no other file has them.
 pub(super) type FileKey = (u64, u64, i32);
 
-/// Reports a call that the filter of the real machine has refused: threads inherit that from elara.
-fn noted(error: Errno) -> Errno {
+/// Reports a call that the seccomp filter of the real machine has refused: threads inherit that
+/// filter from elara. Returns the error unchanged.
+fn report_if_forbidden(error: Errno) -> Errno {
     if [EPERM, ENOSYS].contains(&error) {
         host_error::report(host_error::FORBIDDEN);
     }
@@ -36,19 +45,18 @@ impl Tracer {
     /// program.
     fn lend(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>) -> Result {
         let status = fstat(file).map_err(std::io::Error::from)?;
-        let key = (
-            status.st_dev,
-            status.st_ino,
-            fcntl(file, FcntlArg::F_GETFL).map_err(std::io::Error::from)?,
-        );
+        let file_flags = fcntl(file, FcntlArg::F_GETFL).map_err(std::io::Error::from)?;
+        let key = (status.st_dev, status.st_ino, file_flags);
         if self.lent.get(&tracee.leader) == Some(&key) {
             return Ok(());
         }
+
         if self.lent.remove(&tracee.leader).is_some() {
             self.execute(tracee, libc::SYS_close, &[LENT_FD])?;
         }
-        let (files, mut space) =
-            ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+
+        let files = [file];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut rights = SendAncillaryBuffer::new(&mut space);
         assert!(rights.push(SendAncillaryMessage::ScmRights(&files)), "there is room for one");
         rustix::net::sendmsg(
@@ -58,12 +66,17 @@ impl Tracer {
             SendFlags::DONTWAIT,
         )
         .map_err(std::io::Error::from)?;
-        // A `msghdr` with only a control buffer, which follows it.
+
+        // The process receives it with a `msghdr` that has only a control buffer, which follows it.
         let header = tracee.stub + stub::SCRATCH;
-        self.stub
-            .write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
+        let control_buffer = header + MSGHDR_SIZE;
+        let mut fields = Structure::zeroed(MSGHDR_SIZE);
+        fields.set(MSG_CONTROL, control_buffer.0).set(MSG_CONTROLLEN, ONE_FD_CONTROL_SIZE);
+        self.stub.write_scratch(&fields.0)?;
         let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
-        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags]).map_err(noted)?;
+        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])
+            .map_err(report_if_forbidden)?;
+
         self.lent.insert(tracee.leader, key);
         Ok(())
     }
@@ -85,6 +98,7 @@ impl Tracer {
         let Mapping { address, length, protection, flags, offset } = mapping;
         let arguments =
             [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
+
         self.lend(tracee, file)?;
         let address = Pointer(self.execute(tracee, libc::SYS_mmap, &arguments)?);
         tracee.patch_mapping(file, Mapping { address, ..mapping })?;
@@ -110,27 +124,33 @@ impl Tracer {
         } else {
             libc::CLONE_PARENT | libc::SIGCHLD
         };
-        let flags = flags & (libc::CLONE_VM | libc::CLONE_SETTLS) | kind;
-        self.newborn = None;
+        let flags = (flags & (libc::CLONE_VM | libc::CLONE_SETTLS)) | kind;
+
+        self.new_thread = None;
         // The processors differ in whether the thread pointer is the fourth or the fifth argument.
         let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls]);
         // The limits of the node were checked before, so these are the real machine's.
-        let id = id.map_err(noted).inspect_err(|&error| match error {
+        let id = id.map_err(report_if_forbidden).inspect_err(|&error| match error {
             EAGAIN => host_error::report(host_error::NO_PROCESSES),
             ENOMEM => host_error::report(host_error::NO_MEMORY),
             _ => {}
         })?;
+
         let id = RealPid::from_raw(id as i32);
         // The program may have forged the result. But only a real child of elara stops.
         ensure(id.as_raw() > 0, ESRCH)?;
-        if self.newborn != Some(id) {
+        if self.new_thread != Some(id) {
             ensure(!self.living.contains(&id), ESRCH)?;
             ensure(self.wait_for(id)? == WaitStatus::Stopped(id, Signal::SIGSTOP), ESRCH)?;
         }
+
         if !is_thread {
             self.living.insert(id);
-            self.lent.extend(self.lent.get(&parent.leader).map(|&key| (id, key)));
+            if let Some(&key) = self.lent.get(&parent.leader) {
+                self.lent.insert(id, key);
+            }
         }
+
         Ok(Tracee {
             id,
             leader: if is_thread { parent.leader } else { id },
@@ -151,31 +171,37 @@ impl Tracer {
         random: &[u8],
     ) -> Result {
         self.lend(tracee, file)?;
+
         let vectors = tracee.stub + stub::SCRATCH;
         self.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
         // The zero that ends the first vector is also the empty path.
         let path = vectors + 8 * arguments.len();
-        let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
-        self.execute(tracee, libc::SYS_execveat, &call).map_err(noted)?;
+        let environment_vector = path + 8;
+        let call = [LENT_FD, path.0, vectors.0, environment_vector.0, libc::AT_EMPTY_PATH as u64];
+        self.execute(tracee, libc::SYS_execveat, &call).map_err(report_if_forbidden)?;
+
         tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
         self.map_stub(tracee)?;
+
         // The stack has the number of arguments, the two vectors with their zeros, and then the
-        // auxiliary vector.
+        // auxiliary vector. Replace the entries of that which come from the real machine.
         let stack = arch::stack_pointer(&tracee.registers);
         let mut at = stack + 8 * (arguments.len() + environment.len() + 3);
         let memory = tracee.memory();
         loop {
             let entry = memory.structure(at, 16)?;
+            let value: u64 = entry.get(8);
+            let value_at = at + 8;
             match entry.get(0) {
                 libc::AT_NULL => return Ok(()),
-                libc::AT_SYSINFO_EHDR => memory.set(at + 8, tracee.stub.0)?,
+                libc::AT_SYSINFO_EHDR => memory.set(value_at, tracee.stub.0)?,
                 // The real one names the lent descriptor. The first argument is mostly the path.
-                libc::AT_EXECFN => memory.set::<u64>(at + 8, memory.get(stack + 8)?)?,
-                libc::AT_ENTRY => tracee.patch_program(file, Pointer(entry.get(8)))?,
-                libc::AT_HWCAP2 => memory.set(at + 8, entry.get::<u64>(8) & !arch::HWCAP2_RNG)?,
-                libc::AT_RANDOM => memory.write(Pointer(entry.get(8)), random)?,
-                libc::AT_UID | libc::AT_EUID => memory.set(at + 8, u64::from(USER))?,
-                libc::AT_GID | libc::AT_EGID => memory.set(at + 8, u64::from(GROUP))?,
+                libc::AT_EXECFN => memory.set::<u64>(value_at, memory.get(stack + 8)?)?,
+                libc::AT_ENTRY => tracee.patch_program(file, Pointer(value))?,
+                libc::AT_HWCAP2 => memory.set(value_at, value & !arch::HWCAP2_RNG)?,
+                libc::AT_RANDOM => memory.write(Pointer(value), random)?,
+                libc::AT_UID | libc::AT_EUID => memory.set(value_at, u64::from(USER))?,
+                libc::AT_GID | libc::AT_EGID => memory.set(value_at, u64::from(GROUP))?,
                 _ => {}
             }
             at = at + 16;
@@ -186,18 +212,22 @@ impl Tracer {
     /// instructions.
     pub(super) fn map_stub(&mut self, tracee: &mut Tracee) -> Result {
         assert!(tracee.stub.is_null(), "a process has one stub");
+
         let at = arch::program_counter(&tracee.registers);
         let instructions = ptrace::read(tracee.id, at.0 as AddressType)?;
         let gadget =
             i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
         ptrace::write(tracee.id, at.0 as AddressType, gadget)?;
+
         // The thread may still be within `execve`, whose result would replace a register.
         let trapping = arch::with_program_counter(tracee.registers, at + arch::CALL_LENGTH);
         ptrace::setregs(tracee.id, trapping)?;
         self.run_to_trap(tracee, None, None)?;
+
         let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let map = [0, stub::SIZE as u64, protection, libc::MAP_SHARED as u64, STUB_FD, 0];
         tracee.stub = Pointer(self.execute_at(tracee, at, libc::SYS_mmap, &map)?);
+
         ptrace::write(tracee.id, at.0 as AddressType, instructions)
             .map_err(Errno::from)
             .or(Err(EFAULT))

@@ -38,8 +38,9 @@ impl Tracer {
     /// Makes a thread continue in a handler. If its stack has no room for the frame, the real
     /// process is killed.
     pub fn enter_handler(&mut self, tracee: &mut Tracee, frame: &SignalFrame<'_>) -> Result {
-        let flags = frame.flags & (libc::SA_ONSTACK as u64 | SA_RESTORER)
-            | (libc::SA_SIGINFO | libc::SA_NODEFER) as u64;
+        // Install the carrier's `struct sigaction`: its handler, its flags and its restorer.
+        let inherited_flags = frame.flags & (libc::SA_ONSTACK as u64 | SA_RESTORER);
+        let flags = inherited_flags | (libc::SA_SIGINFO | libc::SA_NODEFER) as u64;
         let mut action = Structure::zeroed(32);
         action.set(0, tracee.trap().0).set(8, flags).set(16, frame.restorer.0);
         self.stub.write_scratch(&action.0)?;
@@ -48,12 +49,13 @@ impl Tracer {
 
         // The thread has stopped for the trap's signal, which the carrier replaces.
         ptrace::setregs(tracee.id, tracee.registers)?;
-        if let Some(&(mut fault)) = frame.fault {
+        if let Some(mut fault) = frame.fault.copied() {
             fault.si_signo = CARRIER as i32;
             ptrace::setsiginfo(tracee.id, &fault)?;
         }
         tracee.registers = self.run_to_trap(tracee, None, Some(CARRIER))?;
         tracee.cycle = None;
+
         let (information, context) =
             arch::call_handler(&mut tracee.registers, frame.handler, frame.signal);
         tracee.memory().write(information, frame.information)?;
@@ -67,10 +69,12 @@ impl Tracer {
         let memory = tracee.memory();
         let mask = memory.get(context + arch::CONTEXT_MASK)?;
         let next = Pointer(memory.get(context + arch::CONTEXT_PROGRAM_COUNTER)?);
+
         // The thread returns to the trap, because the next signal may be due before its next
         // instruction.
         memory.set(context + arch::CONTEXT_MASK, 0_u64)?;
         memory.set(context + arch::CONTEXT_PROGRAM_COUNTER, tracee.trap().0)?;
+
         // This call's "result" is an old register, so it may look like an error.
         let _ = self.execute(tracee, libc::SYS_rt_sigreturn, &[]);
         tracee.registers = arch::with_program_counter(ptrace::getregs(tracee.id)?, next);

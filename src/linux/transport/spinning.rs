@@ -2,8 +2,8 @@
 //!
 //! A spin lock is correct on a real machine, where threads are preempted. Here a thread may be
 //! preempted only at a point that is the same in each run, and no processor offers every user an
-//! exact count of instructions. But a thread that only waits needs none. It goes round a cycle of
-//! states, so it does not matter how often:
+//! exact count of instructions. But a thread that only waits needs no such count. It repeats a
+//! cycle of states, so the number of iterations does not matter:
 //!
 //! ```text
 //!   runs -------> interrupted, at any time
@@ -86,7 +86,7 @@ struct Steps {
 }
 
 impl Tracer {
-    /// Looks at an interrupted thread. `None` if it should go on.
+    /// Checks an interrupted thread for limits and for a spin loop. `None` if it should go on.
     pub(super) fn check_computation(
         &mut self,
         tracee: &mut Tracee,
@@ -98,6 +98,7 @@ impl Tracer {
         if used.saturating_sub(computation.started_at) >= LIMIT.get() {
             return Ok(Some(Halt::Computes(LIMIT.get())));
         }
+
         computation.samples += 1;
         let samples = computation.samples;
         if samples.is_multiple_of(SAMPLES_PER_MEMORY_CHECK)
@@ -105,17 +106,20 @@ impl Tracer {
         {
             return Ok(Some(Halt::Exceeds(excess)));
         }
+
         // Without the program counter, a tight loop repeats at once.
-        let is_new = computation.seen.insert(Digest::of(&&arch::state(&tracee.registers)[1..]));
+        let without_program_counter = &arch::state(&tracee.registers)[1..];
+        let is_new = computation.seen.insert(Digest::of(&without_program_counter));
         if is_new || samples < computation.next_search {
             return Ok(None);
         }
+
         computation.next_search = samples + samples.min(BACKOFF_MAX);
         self.search_cycle(tracee, (samples * STEPS_PER_SAMPLE).min(2 * PERIOD_MAX))
     }
 
-    /// Resumes a parked thread for one round, since it will mostly still spin. `None` if it should
-    /// go on.
+    /// Resumes a parked thread for one iteration of its loop, since it will mostly still spin.
+    /// `None` if it should go on.
     pub(super) fn check_known_loop(
         &mut self,
         tracee: &mut Tracee,
@@ -125,36 +129,49 @@ impl Tracer {
         if round.states != cycle {
             return Ok(round.halt);
         }
+
         tracee.cycle = Some(cycle);
         Ok(Some(Halt::Spins { has_moved: false }))
     }
 
+    /// Looks for a cycle within this many single steps, and parks the thread in it. `None` if the
+    /// thread should go on.
     fn search_cycle(&mut self, tracee: &mut Tracee, steps: usize) -> Result<Option<Halt>> {
         let Steps { states, operands, halt } = self.single_steps(tracee, steps)?;
         let is_period =
             |&period: &usize| states.len() == steps && states.starts_with(&states[period..]);
         let Some(period) = (1..=steps / 2).find(is_period) else { return Ok(halt) };
-        // A state can occur twice in a cycle, but all rotations differ.
+
+        // Step to the start of the least rotation, which is the same point in each run. A state can
+        // occur twice in a cycle, but all rotations differ.
         let rotations = states[steps - 2 * period..].windows(period).zip(0..period);
         let (cycle, distance) = rotations.min().expect("a period is positive");
         if let Some(halt) = self.single_steps(tracee, distance)?.halt {
             return Ok(Some(halt));
         }
-        let addresses = cycle.as_flattened().iter().chain(&operands);
-        let near = addresses.flat_map(|&it| [it.wrapping_sub(PAGE), it, it.wrapping_add(PAGE)]);
-        let pages = near.map(|address| address / PAGE * PAGE).collect();
+
+        // Any register or operand may point to or near memory that the loop changes.
+        let mut pages = BTreeSet::new();
+        for &address in cycle.as_flattened().iter().chain(&operands) {
+            let page = address / PAGE * PAGE;
+            pages.extend([page.wrapping_sub(PAGE), page, page.wrapping_add(PAGE)]);
+        }
+
+        // The thread only waits if one more iteration changes nothing.
         let before = tracee.fingerprint(&pages)?;
         let round = self.single_steps(tracee, period)?;
         if round.states != cycle || tracee.fingerprint(&pages)? != before {
             return Ok(round.halt);
         }
+
         tracee.cycle = Some(round.states);
         Ok(Some(Halt::Spins { has_moved: true }))
     }
 
-    /// Makes this many single steps, or as many as it can. The program cannot tell.
+    /// Makes this many single steps, or as many as it can. The program cannot detect them.
     fn single_steps(&mut self, tracee: &mut Tracee, count: usize) -> Result<Steps> {
-        let (mut steps, memory) = (Steps::default(), tracee.memory());
+        let memory = tracee.memory();
+        let mut steps = Steps::default();
         while steps.states.len() < count
             && steps.halt.is_none()
             && let Some(step) = arch::SingleStep::at(&tracee.registers, memory)
@@ -163,10 +180,11 @@ impl Tracer {
             ptrace::step(tracee.id, None)?;
             let status = self.wait(tracee.id)?;
             steps.halt = tracee.halt_at(status)?;
+
             if step.conceal(&mut tracee.registers, memory) {
                 ptrace::setregs(tracee.id, tracee.registers)?;
             }
-            // Another interruption is no step.
+            // A stop for the watchdog's signal is not a step.
             if steps.halt.is_none() && matches!(status, WaitStatus::Stopped(_, Signal::SIGTRAP)) {
                 steps.states.push(arch::state(&tracee.registers));
                 steps.operands.extend(step.operand);
@@ -178,23 +196,26 @@ impl Tracer {
     /// A clause if the processes together use more memory than a node has. Pages of real files do
     /// not count, and shared memory counts once.
     pub fn check_memory(&self) -> Option<String> {
-        let sizes = |file: &str, field: &str| {
-            let size = |process| {
-                let text = checked(fs::read_to_string(format!("/proc/{process}/{file}")))?;
-                let kibibytes =
-                    text.lines().find_map(|it| it.strip_prefix(field)?.strip_suffix("kB"))?;
-                Some(kibibytes.trim().parse::<u64>().ok()? << 10)
-            };
-            self.living.iter().filter_map(size).collect::<Vec<u64>>()
-        };
-        let shared = sizes("status", "RssShmem:").into_iter().max().unwrap_or(0);
-        if shared + sizes("status", "RssAnon:").iter().sum::<u64>() <= MEMORY_BYTES {
+        let shared = self.memory_sizes("status", "RssShmem:").max().unwrap_or(0);
+        let upper_bound = shared + self.memory_sizes("status", "RssAnon:").sum::<u64>();
+        if upper_bound <= MEMORY_BYTES {
             return None;
         }
-        // This is slower, but counts a page once that a child has in common with its parent.
-        let total = shared + sizes("smaps_rollup", "Pss_Anon:").iter().sum::<u64>();
+
+        // This is slower, but a page that a child has in common with its parent counts only once.
+        let total = shared + self.memory_sizes("smaps_rollup", "Pss_Anon:").sum::<u64>();
         (total > MEMORY_BYTES)
             .then(|| format!("it used more than {} GiB of memory", MEMORY_BYTES >> 30))
+    }
+
+    /// For each process, the value of a field in its file in `/proc`, in bytes.
+    fn memory_sizes(&self, file: &str, field: &str) -> impl Iterator<Item = u64> {
+        self.living.iter().filter_map(move |process| {
+            let text = checked(fs::read_to_string(format!("/proc/{process}/{file}")))?;
+            let kibibytes =
+                text.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"))?;
+            Some(kibibytes.trim().parse::<u64>().ok()? << 10)
+        })
     }
 }
 
@@ -204,19 +225,21 @@ impl Tracee {
         let vector_registers = format!("{:?}", ptrace::getregset::<NT_PRFPREG>(self.id)?);
         let maps =
             checked(fs::read_to_string(format!("/proc/{}/maps", self.leader))).unwrap_or_default();
-        let writable = maps.lines().filter_map(|line| {
-            let (range, rest) = line.split_once(' ')?;
+
+        // The regions to compare, as addresses and lengths.
+        let small_writable = maps.lines().filter_map(|line| {
+            let (range, permissions) = line.split_once(' ')?;
             let (start, end) = range.split_once('-')?;
-            let (start, end) =
-                (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
-            (rest.starts_with("rw") && end - start <= COMPARED_MAX).then_some((start, end - start))
+            let start = u64::from_str_radix(start, 16).ok()?;
+            let length = u64::from_str_radix(end, 16).ok()? - start;
+            (permissions.starts_with("rw") && length <= COMPARED_MAX).then_some((start, length))
         });
         let pointed_to = pages.iter().map(|&page| (page, PAGE));
-        let digest =
-            |(at, length)| Digest::of(&self.memory().bytes(Pointer(at), length as usize).ok());
-        Ok(Digest::of(&(
-            vector_registers,
-            writable.chain(pointed_to).map(digest).collect::<Vec<u64>>(),
-        )))
+
+        let digests: Vec<u64> = small_writable
+            .chain(pointed_to)
+            .map(|(at, length)| Digest::of(&self.memory().bytes(Pointer(at), length as usize).ok()))
+            .collect();
+        Ok(Digest::of(&(vector_registers, digests)))
     }
 }

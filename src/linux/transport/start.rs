@@ -50,12 +50,14 @@ const NEEDED_LIMITS: [(Resource, u64, &str, char); 4] = [
 pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
     // An error is not kept, because a shortage may pass.
     static HAS_FIXED_ADDRESSES: OnceLock<bool> = OnceLock::new();
+
     let has_fixed_addresses = if let Some(&known) = HAS_FIXED_ADDRESSES.get() {
         known
     } else {
         let found = try_machine()?;
         *HAS_FIXED_ADDRESSES.get_or_init(|| found)
     };
+
     Ok((!has_fixed_addresses).then_some(
         "this machine forbids `personality`, so the addresses of a program differ from run to run, \
          and a run that depends on them may not repeat; in Docker, add `--security-opt \
@@ -66,7 +68,9 @@ pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
 /// Starts a process. Returns whether its addresses are the same in each run.
 fn try_machine() -> std::result::Result<bool, String> {
     for (resource, needed, name, option) in NEEDED_LIMITS {
-        if let Some(limit) = getrlimit(resource).maximum.filter(|&limit| limit < needed) {
+        if let Some(limit) = getrlimit(resource).maximum
+            && limit < needed
+        {
             return Err(format!(
                 "this machine limits {name} to {} KiB, which could make a correct program fail; \
                  run elara without the hard limit of `ulimit -{option}`",
@@ -74,24 +78,30 @@ fn try_machine() -> std::result::Result<bool, String> {
             ));
         }
     }
-    let (started, host_error) = catch_host_error(|| Tracer::start_confined().map(|it| it.2));
-    match (started, host_error) {
-        // A process that could not be traced always seems to have been killed by somebody else.
-        // And `problem` says better which call is forbidden.
-        (_, Some(error)) if ![host_error::KILLED, host_error::FORBIDDEN].contains(&&*error) => {
-            Err(error)
-        }
-        (started, _) => started.map_err(|problem| {
-            format!(
-                "elara cannot trace programs here, because {problem}; in a container, add \
-                `--cap-add SYS_PTRACE`"
-            )
-        }),
+
+    let (started, host_error) = catch_host_error(|| {
+        let (_, _, has_fixed_addresses) = Tracer::start_confined()?;
+        Ok(has_fixed_addresses)
+    });
+
+    // Two errors would mislead. A process that could not be traced always seems to have been killed
+    // by somebody else, and `problem` says better which call is forbidden.
+    if let Some(error) = host_error
+        && error != host_error::KILLED
+        && error != host_error::FORBIDDEN
+    {
+        return Err(error);
     }
+    started.map_err(|problem: String| {
+        format!(
+            "elara cannot trace programs here, because {problem}; in a container, add \
+                `--cap-add SYS_PTRACE`"
+        )
+    })
 }
 
-/// Names the step of the start that has failed.
-fn failed<E: Into<Errno>>(step: &str) -> impl Fn(E) -> String {
+/// Returns a function that turns an error into a clause about this step of the start.
+fn step_failed<E: Into<Errno>>(step: &str) -> impl Fn(E) -> String {
     move |error| {
         let error = error.into();
         if error == EAGAIN {
@@ -119,30 +129,34 @@ impl Tracer {
         Ok((tracer, tracee, has_fixed_addresses))
     }
 
+    /// Starts the shell, and begins to trace it.
     fn attach() -> std::result::Result<(Self, Tracee), String> {
         let pinning = Pinning::of_this_thread();
+
         // Each real file that a program has open, and each that it has mapped, takes a descriptor
         // of elara. A mapped file of the node is a real file in memory.
         for resource in [Resource::Nofile, Resource::Fsize] {
             let maximum = getrlimit(resource).maximum;
             let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
         }
-        let watch = Watch::new().map_err(failed("the start of a thread"))?;
-        let stub = Stub::new().map_err(failed("`memfd_create`"))?;
-        let (control, other_end) = UnixDatagram::pair().map_err(failed("`socketpair`"))?;
+
+        let watch = Watch::new().map_err(step_failed("the start of a thread"))?;
+        let stub = Stub::new().map_err(step_failed("`memfd_create`"))?;
+        let (control, other_end) = UnixDatagram::pair().map_err(step_failed("`socketpair`"))?;
+
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", "kill -STOP $$"]).env_clear().current_dir("/").process_group(0);
         shell.stdin(OwnedFd::from(other_end)).stderr(Stdio::null());
-        shell.stdout(stub.file().try_clone().map_err(failed("`dup`"))?);
-        let id =
-            RealPid::from_raw(shell.spawn().map_err(failed("the start of /bin/sh"))?.id() as i32);
-        let living = BTreeSet::from([id]);
+        shell.stdout(stub.file().try_clone().map_err(step_failed("`dup`"))?);
+        let id = shell.spawn().map_err(step_failed("the start of /bin/sh"))?.id();
+        let id = RealPid::from_raw(id as i32);
+
         let mut tracer = Self {
             group: id,
-            living,
+            living: BTreeSet::from([id]),
             killed: BTreeSet::new(),
             lent: BTreeMap::new(),
-            newborn: None,
+            new_thread: None,
             control,
             stub,
             watch,
@@ -151,20 +165,23 @@ impl Tracer {
             charged_time: Duration::ZERO,
             _pinning: pinning,
         };
-        let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
+        let tracee = tracer.trace(id).map_err(step_failed("`ptrace`"))?;
         Ok((tracer, tracee))
     }
 
+    /// Attaches to a process when it has stopped itself, and maps the stub into it.
     fn trace(&mut self, id: RealPid) -> Result<Tracee> {
         waitpid(id, Some(WaitPidFlag::WUNTRACED))?;
         ptrace::attach(id)?;
         self.wait(id)?;
+
         let events = Options::PTRACE_O_TRACESECCOMP
             | Options::PTRACE_O_TRACEEXEC
             | Options::PTRACE_O_EXITKILL;
         let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK;
         ptrace::setoptions(id, events | children)?;
         kill(id, Signal::SIGCONT)?;
+
         let registers = ptrace::getregs(id)?;
         let registers = arch::with_program_counter(registers, arch::program_counter(&registers));
         let mut tracee = Tracee {
@@ -182,45 +199,58 @@ impl Tracer {
     /// Sets all that the processes of the node inherit. Returns whether their addresses are the
     /// same in each run.
     fn confine(&mut self, tracee: &mut Tracee) -> std::result::Result<bool, String> {
+        // This checks that elara can reach the memory. The zero is also the empty signal mask
+        // below.
         let scratch = tracee.stub + stub::SCRATCH;
         tracee.memory().set(scratch, 0_u64).map_err(|_| "`process_vm_writev` failed")?;
         tracee.memory().get::<u64>(scratch).map_err(|_| "`process_vm_readv` failed")?;
+
         set_limit(tracee.memory(), Resource::Stack, STACK_BYTES);
         set_limit(tracee.memory(), Resource::Core, 0);
         set_limit(tracee.memory(), Resource::As, u64::MAX);
         set_limit(tracee.memory(), Resource::Data, u64::MAX);
+
         let mut call = |number, arguments: &[u64]| self.execute(tracee, number, arguments);
-        call(libc::SYS_close, &[LENT_FD]).map_err(failed("`close`"))?;
+        call(libc::SYS_close, &[LENT_FD]).map_err(step_failed("`close`"))?;
         call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8])
-            .map_err(failed("`sigprocmask`"))?;
-        call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1]).map_err(failed("`prctl`"))?;
+            .map_err(step_failed("`sigprocmask`"))?;
+        call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1])
+            .map_err(step_failed("`prctl`"))?;
+
         // A read of the processor's time counter then faults, and is emulated. arm64 needs Linux
         // 6.12 for this.
         let _ = call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
         let has_fixed_addresses =
             call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]).is_ok();
-        // Not every kernel has this second wall.
+
+        // Landlock is a second line of defence, which not every kernel has.
         let _ = self.forbid_changes_of_files(tracee);
 
+        // A `struct sock_fprog`: the number of instructions and their address. They follow it.
         let filter = filter();
         let mut program = Structure::zeroed(16);
         program.set(0, filter.len() / 8).set(8, (scratch + 16).0);
-        self.stub.write_scratch(&[program.0, filter].concat()).map_err(failed("`pwrite`"))?;
+        self.stub.write_scratch(&[program.0, filter].concat()).map_err(step_failed("`pwrite`"))?;
+
         // Without this flag, older kernels turn on slow defences against speculation.
         let install =
             [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, scratch.0];
-        self.execute(tracee, libc::SYS_seccomp, &install).map_err(failed("`seccomp`"))?;
+        self.execute(tracee, libc::SYS_seccomp, &install).map_err(step_failed("`seccomp`"))?;
         Ok(has_fixed_addresses)
     }
 
     /// Takes away the rights to write, create and remove real files. Source: landlock(7).
     fn forbid_changes_of_files(&mut self, tracee: &mut Tracee) -> Result {
+        /// `LANDLOCK_ACCESS_FS_WRITE_FILE`, and all the `REMOVE_*` and `MAKE_*` rights.
         const CHANGES: u64 = 0x1ff2;
+
         self.stub.write_scratch(&CHANGES.to_le_bytes())?;
         let rights = tracee.stub + stub::SCRATCH;
         let rules = self.execute(tracee, libc::SYS_landlock_create_ruleset, &[rights.0, 8])?;
+
         let restricted = self.execute(tracee, libc::SYS_landlock_restrict_self, &[rules]);
-        self.execute(tracee, libc::SYS_close, &[rules]).and(restricted).map(drop)
+        self.execute(tracee, libc::SYS_close, &[rules])?;
+        restricted.map(drop)
     }
 }
 
@@ -228,10 +258,8 @@ impl Tracer {
 pub(crate) fn set_limit(Memory(process): Memory, resource: Resource, limit: u64) {
     let maximum = getrlimit(resource).maximum;
     let current = Some(limit.min(maximum.unwrap_or(u64::MAX)));
+    let pid = rustix::process::Pid::from_raw(process.as_raw());
+
     // It fails only if the process is gone, which its next resumption shows.
-    let _ = prlimit(
-        rustix::process::Pid::from_raw(process.as_raw()),
-        resource,
-        Rlimit { current, maximum },
-    );
+    let _ = prlimit(pid, resource, Rlimit { current, maximum });
 }

@@ -21,7 +21,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use crate::errno::Result;
 use crate::host_error::checked;
 use crate::memory::{Pointer, Structure};
-use crate::transport::arch;
+use crate::transport::{arch, elf};
 
 /// The offsets of its parts. The machine code in `arch` relies on the distance between the first
 /// two.
@@ -35,7 +35,7 @@ pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
 
 pub(super) const SIZE: usize = SCRATCH + ARGUMENTS_MAX + 8_192;
 
-/// The time that one read of a clock takes. The machine code repeats it.
+/// The time that one read of a clock takes. The machine code has the same number.
 const READ_TIME: Duration = Duration::from_nanos(50);
 
 /// After this many reads, the machine code makes a system call instead, until elara has written the
@@ -81,7 +81,8 @@ impl ClockPage {
         if self.shown != [monotonic, wall] || self.reads >= READS_MAX {
             let page = [0, nanos(monotonic), nanos(wall)].map(u64::to_le_bytes);
             checked(self.stub.write_all_at(page.as_flattened(), CLOCK as u64));
-            (self.reads, self.shown) = (0, [monotonic, wall]);
+            self.reads = 0;
+            self.shown = [monotonic, wall];
         }
     }
 
@@ -89,10 +90,13 @@ impl ClockPage {
     pub fn take_elapsed(&mut self) -> Duration {
         let mut reads = [0; 8];
         checked(self.stub.read_exact_at(&mut reads, CLOCK as u64));
+
         // A program may have overwritten the page.
         let reads = u64::from_le_bytes(reads).clamp(self.reads, READS_MAX + 1);
         let elapsed = READ_TIME * (reads - self.reads) as u32;
-        (self.reads, self.shown) = (reads, self.shown.map(|time| time + elapsed));
+
+        self.reads = reads;
+        self.shown = self.shown.map(|time| time + elapsed);
         elapsed
     }
 }
@@ -101,7 +105,9 @@ impl ClockPage {
 /// the address `at`.
 pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>]) -> Vec<u8> {
     let vectors_size = 8 * (first.len() + second.len() + 2);
-    let (mut vectors, mut strings) = (Vec::new(), Vec::new());
+    let mut vectors = Vec::new();
+    let mut strings = Vec::new();
+
     for vector in [first, second] {
         for string in vector {
             vectors.extend((at + vectors_size + strings.len()).0.to_le_bytes());
@@ -109,82 +115,114 @@ pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>])
         }
         vectors.extend([0; 8]);
     }
+
     assert_eq!(vectors.len(), vectors_size, "the strings follow the vectors");
     [vectors, strings].concat()
 }
 
-/// The offset of the versions of the symbols, between the strings and the code.
+/// The offsets of the parts of the ELF file, which all come before the code.
+const SEGMENTS: usize = 64;
+const DYNAMIC: usize = 192;
+const HASH: usize = 384;
+const SYMBOLS: usize = 448;
+const STRINGS: usize = 640;
 const VERSIONS: usize = 896;
+const DEFINITION: usize = VERSIONS + 32;
 
 /// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions.
-/// Returns the entries `DT_VERSYM` and `DT_VERDEF`.
-fn add_versions(file: &mut Structure, strings: &mut Vec<u8>) -> [(u64, usize); 2] {
-    const DEFINITION: usize = VERSIONS + 32;
+fn add_versions(file: &mut Structure, strings: &mut Vec<u8>) {
     const INDEX: u16 = 2;
     let (name, hash) = if cfg!(target_arch = "x86_64") {
         ("LINUX_2.6", 0x03ae_75f6_u32)
     } else {
         ("LINUX_2.6.39", 0x075f_cb89)
     };
+
     for symbol in 1..=arch::FUNCTIONS.len() {
         file.set(VERSIONS + 2 * symbol, INDEX);
     }
+
     // One `Elf64_Verdef`, and its `Elf64_Verdaux` with the name.
-    file.set(DEFINITION, 1_u16)
-        .set(DEFINITION + 4, INDEX)
-        .set(DEFINITION + 6, 1_u16)
-        .set(DEFINITION + 8, hash);
-    file.set(DEFINITION + 12, 20_u32).set(DEFINITION + 20, strings.len() as u32);
+    file.set(DEFINITION, 1_u16) // vd_version
+        .set(DEFINITION + 4, INDEX) // vd_ndx
+        .set(DEFINITION + 6, 1_u16) // vd_cnt
+        .set(DEFINITION + 8, hash) // vd_hash
+        .set(DEFINITION + 12, 20_u32) // vd_aux
+        .set(DEFINITION + 20, strings.len() as u32); // vda_name
     strings.extend(name.bytes().chain([0]));
-    [(0x6fff_fff0, VERSIONS), (0x6fff_fffc, DEFINITION)]
 }
 
-/// A shared library with the functions of `arch`.
-fn library() -> Structure {
-    const SEGMENTS: usize = 64;
-    const DYNAMIC: usize = 192;
-    const HASH: usize = 384;
-    const SYMBOLS: usize = 448;
-    const STRINGS: usize = 640;
-    const GLOBAL_FUNCTION: u8 = 0x12;
-    let mut file = Structure::zeroed(CLOCK);
+/// Writes the ELF header and the two program headers.
+fn add_headers(file: &mut Structure) {
+    // The identification: 64 bits, little-endian, version 1.
     file.set_bytes(0, b"\x7fELF\x02\x01\x01")
-        .set(16, libc::ET_DYN)
-        .set(18, arch::ELF_MACHINE)
-        .set(20, 1_u32);
-    file.set(32, SEGMENTS).set(52, 64_u16).set(54, 56_u16).set(56, 2_u16).set(58, 64_u16);
+        .set(elf::E_TYPE, libc::ET_DYN)
+        .set(elf::E_MACHINE, arch::ELF_MACHINE)
+        .set(elf::E_VERSION, 1_u32)
+        .set(elf::E_PHOFF, SEGMENTS)
+        .set(elf::E_EHSIZE, elf::HEADER_SIZE as u16)
+        .set(elf::E_PHENTSIZE, elf::PROGRAM_HEADER_SIZE as u16)
+        .set(elf::E_PHNUM, 2_u16)
+        .set(elf::E_SHENTSIZE, elf::SECTION_HEADER_SIZE as u16);
+
     let segments = [
         (libc::PT_LOAD, libc::PF_R | libc::PF_X, 0, CLOCK),
         (libc::PT_DYNAMIC, libc::PF_R, DYNAMIC, HASH - DYNAMIC),
     ];
-    for (at, (kind, flags, start, size)) in (SEGMENTS..).step_by(56).zip(segments) {
-        file.set(at, kind)
-            .set(at + 4, flags)
-            .set(at + 8, start)
-            .set(at + 16, start)
-            .set(at + 24, start);
-        file.set(at + 32, size).set(at + 40, size).set(at + 48, 8_u64);
+    for (index, (kind, flags, start, size)) in segments.into_iter().enumerate() {
+        let at = SEGMENTS + elf::PROGRAM_HEADER_SIZE * index;
+        file.set(at + elf::P_TYPE, kind)
+            .set(at + elf::P_FLAGS, flags)
+            .set(at + elf::P_OFFSET, start)
+            .set(at + elf::P_VADDR, start)
+            .set(at + elf::P_PADDR, start)
+            .set(at + elf::P_FILESZ, size)
+            .set(at + elf::P_MEMSZ, size)
+            .set(at + elf::P_ALIGN, 8_u64);
     }
-    let mut strings = b"\0linux-vdso.so.1\0".to_vec();
+}
+
+/// Writes a symbol for each function of `arch`, and their hash table.
+fn add_symbols(file: &mut Structure, strings: &mut Vec<u8>) {
+    const GLOBAL_FUNCTION: u8 = 0x12;
+
     // The hash table has one bucket. Its chain leads from the last symbol down to 0, which is none.
     let count = arch::FUNCTIONS.len() as u32;
     file.set(HASH, 1_u32).set(HASH + 4, count + 1).set(HASH + 8, count);
+
     for (index, (name, offset)) in (1..).zip(arch::FUNCTIONS) {
-        let at = SYMBOLS + 24 * index;
-        file.set(at, strings.len() as u32)
-            .set(at + 4, GLOBAL_FUNCTION)
-            .set(at + 6, 1_u16)
-            .set(at + 8, CODE + offset);
+        let at = SYMBOLS + elf::SYMBOL_SIZE * index;
+        file.set(at, strings.len() as u32) // st_name
+            .set(at + 4, GLOBAL_FUNCTION) // st_info
+            .set(at + 6, 1_u16) // st_shndx
+            .set(at + 8, CODE + offset); // st_value
         file.set(HASH + 12 + 4 * index, index as u32 - 1);
         strings.extend(name.bytes().chain([0]));
     }
-    let versions = add_versions(&mut file, &mut strings);
-    // `DT_HASH`, `DT_STRTAB`, `DT_SYMTAB`, `DT_STRSZ`, `DT_SYMENT` and `DT_SONAME`
-    let entries =
-        [(4_u64, HASH), (5, STRINGS), (6, SYMBOLS), (10, strings.len()), (11, 24), (14, 1)];
-    for (at, (tag, value)) in (DYNAMIC..).step_by(16).zip(entries.into_iter().chain(versions)) {
+}
+
+/// A shared library with the functions of `arch`.
+fn library() -> Structure {
+    let mut file = Structure::zeroed(CLOCK);
+    let mut strings = b"\0linux-vdso.so.1\0".to_vec();
+    add_headers(&mut file);
+    add_symbols(&mut file, &mut strings);
+    add_versions(&mut file, &mut strings);
+
+    let dynamic_entries = [
+        (elf::DT_HASH, HASH),
+        (elf::DT_STRTAB, STRINGS),
+        (elf::DT_SYMTAB, SYMBOLS),
+        (elf::DT_STRSZ, strings.len()),
+        (elf::DT_SYMENT, elf::SYMBOL_SIZE),
+        (elf::DT_SONAME, 1),
+        (elf::DT_VERSYM, VERSIONS),
+        (elf::DT_VERDEF, DEFINITION),
+    ];
+    for (at, (tag, value)) in (DYNAMIC..).step_by(16).zip(dynamic_entries) {
         file.set(at, tag).set(at + 8, value);
     }
+
     assert!(STRINGS + strings.len() <= VERSIONS, "the versions follow the strings");
     file.set_bytes(STRINGS, &strings).set_bytes(CODE, arch::CODE);
     file

@@ -20,7 +20,7 @@ use gimli::{
 use nix::libc;
 
 use crate::memory::{Memory, Pointer, Structure};
-use crate::transport::{Tracee, arch};
+use crate::transport::{Tracee, arch, elf};
 
 /// The greatest size of a file's tables, in bytes. A program can forge their size.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
@@ -29,7 +29,7 @@ const TABLE_BYTES_MAX: u64 = 256 << 20;
 const ADDRESS_BITS: u64 = (1 << 48) - 1;
 
 /// The registers of a frame that are known, by their numbers in DWARF.
-type Known = BTreeMap<u16, u64>;
+type KnownRegisters = BTreeMap<u16, u64>;
 
 /// A file that is mapped into a process.
 struct Module<'a> {
@@ -51,29 +51,34 @@ impl Tracee {
     /// Its innermost functions, as far as they can be found.
     pub fn backtrace(&self, frames_max: usize) -> Vec<StackFrame> {
         let maps = fs::read_to_string(format!("/proc/{}/maps", self.leader)).unwrap_or_default();
-        let (modules, memory) = (modules(&maps), self.memory());
-        let mut known = Known::from(arch::for_unwinding(&self.registers));
+        let modules = modules(&maps);
+        let memory = self.memory();
+
+        let mut known = KnownRegisters::from(arch::for_unwinding(&self.registers));
         let mut address = arch::program_counter(&self.registers).0;
-        let (mut frames, mut is_guess) = (Vec::new(), false);
-        // Code that was generated at run time has no file, and so no frame in the result.
+        let mut is_guess = false;
+        let mut frames = Vec::new();
         for _ in 0..frames_max {
-            let module = modules.iter().find(|it| it.mapping(address).is_some());
-            frames.extend(module.map(|it| StackFrame {
-                file: it.file.to_owned(),
-                address: address - it.bias(memory),
-                is_guess,
-                source: None,
-            }));
-            let tables =
-                module.and_then(|it| it.tables.get_or_init(|| it.read_tables(memory)).as_ref());
-            let caller =
-                tables.and_then(|it| it.caller(address, &known, memory)).unwrap_or_else(|| {
-                    is_guess = true;
-                    by_frame_pointer(&known, memory)
+            // Code that was generated at run time has no file, and so no frame in the result.
+            let module = modules.iter().find(|module| module.mapping(address).is_some());
+            if let Some(module) = module {
+                frames.push(StackFrame {
+                    file: module.file.to_owned(),
+                    address: address - module.bias(memory),
+                    is_guess,
+                    source: None,
                 });
+            }
+
+            let tables = module.and_then(|module| module.tables(memory));
+            let exact_caller = tables.and_then(|tables| tables.caller(address, &known, memory));
+            is_guess |= exact_caller.is_none();
+            let caller = exact_caller.unwrap_or_else(|| by_frame_pointer(&known, memory));
             let Caller::At(returns_to @ 1.., registers) = caller else { break };
+
             // A return address may belong to the line after the call.
-            (address, known) = ((returns_to - 1) & ADDRESS_BITS, registers);
+            address = (returns_to - 1) & ADDRESS_BITS;
+            known = registers;
         }
         frames
     }
@@ -81,19 +86,24 @@ impl Tracee {
 
 enum Caller {
     /// The return address, and the caller's registers.
-    At(u64, Known),
+    At(u64, KnownRegisters),
     None,
 }
 
-/// A frame pointer points to the caller's one, and the return address comes next.
-fn by_frame_pointer(known: &Known, memory: Memory) -> Caller {
-    let [stack, frame] = arch::DWARF_POINTERS;
-    let record = known.get(&frame).filter(|&record| Some(record) >= known.get(&stack));
-    let caller = record.and_then(|&record| {
-        let words = memory.structure(Pointer(record), 16).ok()?;
-        Some(Caller::At(words.get(8), [(stack, record + 16), (frame, words.get(0))].into()))
-    });
-    caller.unwrap_or(Caller::None)
+/// Guesses the caller. A frame pointer points to the caller's frame pointer, and the return address
+/// comes next.
+fn by_frame_pointer(known: &KnownRegisters, memory: Memory) -> Caller {
+    let [stack_pointer, frame_pointer] = arch::DWARF_POINTERS;
+    let Some(&record) = known.get(&frame_pointer) else { return Caller::None };
+    let is_below_stack = known.get(&stack_pointer).is_some_and(|&top| record < top);
+    if is_below_stack {
+        return Caller::None;
+    }
+
+    let Ok(words) = memory.structure(Pointer(record), 16) else { return Caller::None };
+    let registers =
+        KnownRegisters::from([(stack_pointer, record + 16), (frame_pointer, words.get(0))]);
+    Caller::At(words.get(8), registers)
 }
 
 /// The files in the text of `/proc/PID/maps`.
@@ -107,6 +117,7 @@ fn modules(maps: &str) -> Vec<Module<'_>> {
         let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
         Some((file, [device, inode], range))
     });
+
     let mut modules = Vec::<Module<'_>>::new();
     for (file, identity, range) in mappings {
         match modules.last_mut() {
@@ -124,7 +135,7 @@ fn modules(maps: &str) -> Vec<Module<'_>> {
 
 impl Module<'_> {
     fn mapping(&self, address: u64) -> Option<&Range<u64>> {
-        self.mappings.iter().find(|it| it.contains(&address))
+        self.mappings.iter().find(|mapping| mapping.contains(&address))
     }
 
     /// The address of its ELF header.
@@ -134,34 +145,47 @@ impl Module<'_> {
 
     /// The difference between its addresses in memory and those of its symbols.
     fn bias(&self, memory: Memory) -> u64 {
-        if memory.get(self.start() + 16) == Ok(libc::ET_EXEC) { 0 } else { self.start().0 }
+        let has_fixed_addresses = memory.get(self.start() + elf::E_TYPE) == Ok(libc::ET_EXEC);
+        if has_fixed_addresses { 0 } else { self.start().0 }
+    }
+
+    fn tables(&self, memory: Memory) -> Option<&Tables> {
+        self.tables.get_or_init(|| self.read_tables(memory)).as_ref()
     }
 
     fn read_tables(&self, memory: Memory) -> Option<Tables> {
-        let header = memory.structure(self.start(), 64).ok()?;
         let read =
             |at, length: u64| memory.bytes(Pointer(at), length.min(TABLE_BYTES_MAX) as usize).ok();
-        let first = self.start() + header.get::<usize>(32);
-        let mut segments = (0..header.get::<u16>(56).into())
-            .map_while(|index: usize| memory.structure(first + 56 * index, 56).ok());
-        let Some(segment) = segments.find(|it| it.get::<u32>(0) == libc::PT_GNU_EH_FRAME) else {
+
+        let header = memory.structure(self.start(), elf::HEADER_SIZE).ok()?;
+        let first_segment = self.start() + header.get::<usize>(elf::E_PHOFF);
+        let segment_count = usize::from(header.get::<u16>(elf::E_PHNUM));
+        let index_segment = (0..segment_count)
+            .map(|index| first_segment + elf::PROGRAM_HEADER_SIZE * index)
+            .map_while(|at| memory.structure(at, elf::PROGRAM_HEADER_SIZE).ok())
+            .find(|segment| segment.get::<u32>(elf::P_TYPE) == libc::PT_GNU_EH_FRAME);
+
+        let Some(segment) = index_segment else {
             // A static program may have no index.
             let section = section(self.file, b".eh_frame")?;
-            let at = self.bias(memory).checked_add(section.get(16))?;
-            let addresses = BaseAddresses::default().set_eh_frame(at);
+            let frames_at = self.bias(memory).checked_add(section.get(elf::SH_ADDR))?;
             return Some(Tables {
-                addresses,
+                addresses: BaseAddresses::default().set_eh_frame(frames_at),
                 index: Vec::new(),
-                frames: read(at, section.get(32))?,
+                frames: read(frames_at, section.get(elf::SH_SIZE))?,
             });
         };
-        let at = self.bias(memory).checked_add(segment.get(16))?;
-        let (index, addresses) =
-            (read(at, segment.get(40))?, BaseAddresses::default().set_eh_frame_hdr(at));
+
+        let index_at = self.bias(memory).checked_add(segment.get(elf::P_VADDR))?;
+        let index = read(index_at, segment.get(elf::P_MEMSZ))?;
+        let addresses = BaseAddresses::default().set_eh_frame_hdr(index_at);
+
+        // The index has the address of `.eh_frame` but not its size, so read the rest of the
+        // mapping.
         let parsed = EhFrameHdr::new(&index, LittleEndian).parse(&addresses, 8).ok()?;
-        let at = parsed.eh_frame_ptr().direct().ok()?;
-        let frames = read(at, self.mapping(at)?.end - at)?;
-        Some(Tables { addresses: addresses.set_eh_frame(at), index, frames })
+        let frames_at = parsed.eh_frame_ptr().direct().ok()?;
+        let frames = read(frames_at, self.mapping(frames_at)?.end - frames_at)?;
+        Some(Tables { addresses: addresses.set_eh_frame(frames_at), index, frames })
     }
 }
 
@@ -178,50 +202,66 @@ fn section(path: &str, name: &[u8]) -> Option<Structure> {
         let mut bytes = Structure::zeroed(length);
         file.read_exact_at(&mut bytes.0, at.checked_add(offset)?).ok().map(|()| bytes)
     };
-    let header = read(0, 0, 64)?;
-    let section = |index: u16| read(header.get(40), 64 * u64::from(index), 64);
-    let (names, wanted) = (section(header.get(62))?.get(24), [name, b"\0"].concat());
-    let has_name = |it: &Structure| {
-        read(names, it.get::<u32>(0).into(), wanted.len()).is_some_and(|it| it.0 == wanted)
+
+    let header = read(0, 0, elf::HEADER_SIZE)?;
+    let section_header = |index: u16| {
+        let offset = elf::SECTION_HEADER_SIZE as u64 * u64::from(index);
+        read(header.get(elf::E_SHOFF), offset, elf::SECTION_HEADER_SIZE)
     };
-    (0..header.get(60)).map_while(section).find(has_name)
+
+    let names_at = section_header(header.get(elf::E_SHSTRNDX))?.get(elf::SH_OFFSET);
+    let wanted = [name, b"\0"].concat();
+    let has_name = |section: &Structure| {
+        let name_offset = section.get::<u32>(elf::SH_NAME).into();
+        read(names_at, name_offset, wanted.len()).is_some_and(|found| found.0 == wanted)
+    };
+    (0..header.get(elf::E_SHNUM)).map_while(section_header).find(has_name)
 }
 
 impl Tables {
-    /// `None` if they do not tell.
-    fn caller(&self, address: u64, known: &Known, memory: Memory) -> Option<Caller> {
+    /// The caller of the function at `address`. `None` if the tables do not describe its frame.
+    fn caller(&self, address: u64, known: &KnownRegisters, memory: Memory) -> Option<Caller> {
         let mut frames = EhFrame::new(&self.frames, LittleEndian);
         frames.set_vendor(if cfg!(target_arch = "aarch64") {
             Vendor::AArch64
         } else {
             Vendor::Default
         });
-        let (addresses, common) = (&self.addresses, EhFrame::cie_from_offset);
+
+        let addresses = &self.addresses;
+        let get_cie = EhFrame::cie_from_offset;
         let entry = match EhFrameHdr::new(&self.index, LittleEndian).parse(addresses, 8) {
-            Ok(index) => index.table()?.fde_for_address(&frames, addresses, address, common),
-            Err(_) => frames.fde_for_address(addresses, address, common),
+            Ok(index) => index.table()?.fde_for_address(&frames, addresses, address, get_cie),
+            Err(_) => frames.fde_for_address(addresses, address, get_cie),
         };
         let entry = entry.ok()?;
+
+        // The canonical frame address (CFA) is the caller's stack pointer.
         let mut context = UnwindContext::new();
         let row =
             entry.unwind_info_for_address(&frames, &self.addresses, &mut context, address).ok()?;
         let CfaRule::RegisterAndOffset { register, offset } = row.cfa() else { return None };
-        let frame = known.get(&register.0)?.wrapping_add_signed(*offset);
+        let frame_address = known.get(&register.0)?.wrapping_add_signed(*offset);
+
         let mut registers = known.clone();
         for (register, rule) in row.registers() {
             let value = match rule {
                 RegisterRule::Offset(offset) => {
-                    memory.get(Pointer(frame.wrapping_add_signed(*offset))).ok()
+                    memory.get(Pointer(frame_address.wrapping_add_signed(*offset))).ok()
                 }
                 RegisterRule::Register(other) => known.get(&other.0).copied(),
                 RegisterRule::SameValue => known.get(&register.0).copied(),
                 _ => None,
             };
-            registers.remove(&register.0);
-            registers.extend(value.map(|value| (register.0, value)));
+            match value {
+                Some(value) => registers.insert(register.0, value),
+                None => registers.remove(&register.0),
+            };
         }
-        registers.insert(arch::DWARF_POINTERS[0], frame);
+        let [stack_pointer, _] = arch::DWARF_POINTERS;
+        registers.insert(stack_pointer, frame_address);
+
         let returns_to = registers.remove(&entry.cie().return_address_register().0);
-        Some(returns_to.map_or(Caller::None, |it| Caller::At(it, registers)))
+        Some(returns_to.map_or(Caller::None, |address| Caller::At(address, registers)))
     }
 }

@@ -21,14 +21,15 @@ const TICK: Duration = Duration::from_millis(5);
 const USED_MIN: Duration = Duration::from_millis(2);
 
 /// A node's [`Watch`], as the watchdog last saw it.
-struct Watched {
+struct WatchedNode {
     running: Weak<AtomicU64>,
+    /// The value of `running` when the watchdog last saw a process run.
     seen: u64,
     /// The processor time of the process when it was first seen, or last interrupted.
     used: Duration,
 }
 
-static WATCHED: Mutex<Vec<Watched>> = Mutex::new(Vec::new());
+static WATCHED: Mutex<Vec<WatchedNode>> = Mutex::new(Vec::new());
 
 /// Shows the watchdog which process of a node runs.
 #[derive(Debug)]
@@ -51,13 +52,15 @@ impl Watch {
                     WATCHED
                         .lock()
                         .unwrap_or_else(PoisonError::into_inner)
-                        .retain_mut(Watched::tick);
+                        .retain_mut(WatchedNode::tick);
                 }
             })?;
             *is_started = true;
         }
+
         let running = Arc::default();
-        let watched = Watched { running: Arc::downgrade(&running), seen: 0, used: Duration::ZERO };
+        let watched =
+            WatchedNode { running: Arc::downgrade(&running), seen: 0, used: Duration::ZERO };
         WATCHED.lock().unwrap_or_else(PoisonError::into_inner).push(watched);
         Ok(Self { running, resumptions: 0 })
     }
@@ -65,8 +68,8 @@ impl Watch {
     pub fn begin(&mut self, process: RealPid) {
         assert!(process.as_raw() > 0, "a signal to another id would reach many processes");
         self.resumptions = self.resumptions.wrapping_add(1);
-        self.running
-            .store(u64::from(self.resumptions) << 32 | process.as_raw() as u64, Ordering::Relaxed);
+        let running = (u64::from(self.resumptions) << 32) | process.as_raw() as u64;
+        self.running.store(running, Ordering::Relaxed);
     }
 
     pub fn end(&self) {
@@ -74,19 +77,21 @@ impl Watch {
     }
 }
 
-impl Watched {
-    /// Returns whether the node still exists.
+impl WatchedNode {
+    /// Interrupts the running thread if it has kept computing since an earlier tick. Returns
+    /// whether the node still exists.
     fn tick(&mut self) -> bool {
-        let Some(running) = self.running.upgrade().map(|it| it.load(Ordering::Relaxed)) else {
-            return false;
-        };
+        let Some(running) = self.running.upgrade() else { return false };
+        let running = running.load(Ordering::Relaxed);
         if running == 0 {
             return true;
         }
+
         let process = RealPid::from_raw(running as i32);
         let used = processor_time(process);
         if running != self.seen {
-            (self.seen, self.used) = (running, used);
+            self.seen = running;
+            self.used = used;
         } else if used >= self.used + USED_MIN {
             self.used = used;
             // All other threads are stopped, so the running one gets it. An untraced process would

@@ -168,7 +168,8 @@ pub(crate) const fn call_handler(
     handler: Pointer,
     signal: i32,
 ) -> (Pointer, Pointer) {
-    (registers.pc, registers.regs[0]) = (handler.0, signal as u64);
+    registers.pc = handler.0;
+    registers.regs[0] = signal as u64;
     (Pointer(registers.regs[1]), Pointer(registers.regs[2]))
 }
 
@@ -199,9 +200,11 @@ impl SingleStep {
     /// `None` at an exclusive store, which always fails as a single step.
     pub fn at(registers: &Registers, memory: Memory) -> Option<Self> {
         let instruction: u32 = memory.get(program_counter(registers)).unwrap_or(0);
-        (instruction & 0x3fc0_0000 != 0x0800_0000).then_some(Self { operand: None })
+        let is_exclusive_store = instruction & 0x3fc0_0000 == 0x0800_0000;
+        (!is_exclusive_store).then_some(Self { operand: None })
     }
 
+    /// A single step leaves no trace that a program could see.
     #[allow(clippy::unused_self, reason = "the functions of both processors are alike")]
     pub const fn conceal(&self, _: &mut Registers, _: Memory) -> bool {
         false
@@ -225,12 +228,14 @@ pub(crate) fn emulate_counter(
     const MRS_CNTFRQ: u32 = 0xd53b_e000;
     const MRS_CNTVCT: u32 = 0xd53b_e040;
     const MRS_CNTVCTSS: u32 = 0xd53b_e0c0;
+
     let instruction: u32 = memory.get(program_counter(registers)).ok()?;
     let value = match instruction & !DESTINATION {
         MRS_CNTFRQ => 1_000_000_000,
         MRS_CNTVCT | MRS_CNTVCTSS => counter,
         _ => return None,
     };
+
     // Register 31 discards the value.
     if let Some(destination) = registers.regs.get_mut((instruction & DESTINATION) as usize) {
         *destination = value;

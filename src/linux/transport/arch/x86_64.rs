@@ -159,7 +159,8 @@ pub(crate) const fn call_handler(
     handler: Pointer,
     signal: i32,
 ) -> (Pointer, Pointer) {
-    (registers.rip, registers.rdi) = (handler.0, signal as u64);
+    registers.rip = handler.0;
+    registers.rdi = signal as u64;
     (Pointer(registers.rsi), Pointer(registers.rdx))
 }
 
@@ -193,8 +194,8 @@ pub(crate) const fn state(registers: &Registers) -> State {
     ]
 }
 
-/// The general registers, by their numbers in instructions.
-const fn general(registers: &mut Registers) -> [&mut u64; 16] {
+/// The general-purpose registers, by their numbers in instructions.
+const fn general_registers(registers: &mut Registers) -> [&mut u64; 16] {
     let Registers { rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, .. } = registers;
     let Registers { r8, r9, r10, r11, r12, r13, r14, r15, .. } = registers;
     [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15]
@@ -203,7 +204,8 @@ const fn general(registers: &mut Registers) -> [&mut u64; 16] {
 /// The bytes of the next instruction, and maybe more. The page after it need not be mapped.
 fn next_code(registers: &Registers, memory: Memory) -> Vec<u8> {
     let read = |length| memory.bytes(program_counter(registers), length);
-    read(LENGTH_MAX).or_else(|_| read((PAGE - registers.rip % PAGE) as usize)).unwrap_or_default()
+    let rest_of_page = (PAGE - registers.rip % PAGE) as usize;
+    read(LENGTH_MAX).or_else(|_| read(rest_of_page)).unwrap_or_default()
 }
 
 /// Returns whether the flag was set. After a single step over `popf` or `iret`, Linux takes it for
@@ -229,11 +231,15 @@ impl SingleStep {
     pub fn at(registers: &Registers, memory: Memory) -> Option<Self> {
         let code = next_code(registers, memory);
         let Some(instruction) = decode(&code) else { return Some(Self::default()) };
-        let segment = if instruction.prefixes.contains(&0x64) { registers.fs_base } else { 0 };
-        let offset =
-            instruction.address(registers.rip, &general(&mut { *registers }).map(|it| *it));
+
+        let has_fs_prefix = instruction.prefixes.contains(&0x64);
+        let segment_base = if has_fs_prefix { registers.fs_base } else { 0 };
+        let mut copy = *registers;
+        let values = general_registers(&mut copy).map(|register| *register);
+        let offset = instruction.address(registers.rip, &values);
+
         Some(Self {
-            operand: offset.map(|it| it.wrapping_add(segment)),
+            operand: offset.map(|offset| offset.wrapping_add(segment_base)),
             opcode: instruction.opcode.to_vec(),
             end: registers.rip + instruction.length as u64,
         })
@@ -242,17 +248,27 @@ impl SingleStep {
     /// Takes the trap flag out of the copy of the flags that `pushf` or `syscall` has made. Returns
     /// whether that changes a register.
     pub fn conceal(&self, registers: &mut Registers, memory: Memory) -> bool {
-        let (stack, r11) = (stack_pointer(registers), registers.r11);
-        match self.opcode[..] {
-            _ if registers.rip != self.end => {}
-            // It fails only if the process is gone.
-            [0x9c] => {
-                _ = memory.get(stack).and_then(|it: u16| memory.set(stack, it & !TRAP_FLAG as u16));
+        const PUSHF: &[u8] = &[0x9c];
+        const SYSCALL: &[u8] = &[0x0f, 0x05];
+
+        let has_executed = registers.rip == self.end;
+        if !has_executed {
+            return false;
+        }
+
+        let r11_before = registers.r11;
+        match &self.opcode[..] {
+            PUSHF => {
+                // These accesses fail only if the process is gone.
+                let stack = stack_pointer(registers);
+                if let Ok(flags) = memory.get::<u16>(stack) {
+                    _ = memory.set(stack, flags & !TRAP_FLAG as u16);
+                }
             }
-            [0x0f, 0x05] => registers.r11 &= !TRAP_FLAG,
+            SYSCALL => registers.r11 &= !TRAP_FLAG,
             _ => {}
         }
-        registers.r11 != r11
+        registers.r11 != r11_before
     }
 }
 
@@ -266,19 +282,26 @@ pub(crate) fn emulate_patched(
     /// The carry flag reports success, and the other arithmetic flags are cleared.
     const CARRY: u64 = 1;
     const ARITHMETIC: u64 = 0x8d5;
+
     let code = next_code(registers, memory);
-    let instruction = decode(&code).filter(|it| it.opcode == [0x0f, PATCHED_OPCODE])?;
+    let instruction = decode(&code)?;
+    if instruction.opcode != [0x0f, PATCHED_OPCODE] {
+        return None;
+    }
     let &[operand @ 0xf0..=0xff] = instruction.operand else { return None };
+
     let is_rdpid = instruction.prefixes.contains(&0xf3);
-    let destination = general(registers).into_iter().nth(instruction.base_register(operand))?;
+    let destination =
+        general_registers(registers).into_iter().nth(instruction.base_register(operand))?;
     *destination = match instruction.operand_size() {
         _ if is_rdpid => 0,
-        2 => *destination & !0xffff | random() >> 48,
+        2 => (*destination & !0xffff) | (random() >> 48),
         4 => random() >> 32,
         _ => random(),
     };
+
     if !is_rdpid {
-        registers.eflags = registers.eflags & !ARITHMETIC | CARRY;
+        registers.eflags = (registers.eflags & !ARITHMETIC) | CARRY;
     }
     registers.rip += instruction.length as u64;
     Some(())
@@ -291,11 +314,17 @@ pub(crate) fn emulate_counter(
     counter: u64,
 ) -> Option<()> {
     match memory.bytes(program_counter(registers), 3).ok()?[..] {
+        // `rdtsc`
         [0x0f, 0x31, _] => registers.rip += 2,
-        // It also returns the number of the processor.
-        [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
+        // `rdtscp`, which also returns the number of the processor.
+        [0x0f, 0x01, 0xf9] => {
+            registers.rip += 3;
+            registers.rcx = 0;
+        }
         _ => return None,
     }
-    (registers.rax, registers.rdx) = (counter & u64::from(u32::MAX), counter >> 32);
+
+    registers.rax = counter & u64::from(u32::MAX);
+    registers.rdx = counter >> 32;
     Some(())
 }
