@@ -10,7 +10,12 @@ use crate::memory::{Memory, Pointer};
 /// The greatest number of bytes that one call transfers, as in Linux.
 const TRANSFER_MAX: usize = 0x7fff_f000;
 
-/// A sequence of bytes in one or more places.
+/// The size of an `iovec`, and the offsets of its fields.
+const IOVEC_SIZE: usize = 16;
+const IOV_BASE: usize = 0;
+const IOV_LEN: usize = 8;
+
+/// A sequence of bytes in one or more buffers.
 #[derive(Debug)]
 pub(crate) enum Buffers {
     /// Addresses and lengths in a program's memory.
@@ -27,15 +32,18 @@ impl Buffers {
     /// The buffers of an array of `iovec`.
     pub fn vectored(memory: Memory, array: Pointer, count: usize) -> Result<Self> {
         ensure(count <= libc::UIO_MAXIOV as usize, EINVAL)?;
-        let array = memory.structure(array, 16 * count)?;
+        let array = memory.structure(array, IOVEC_SIZE * count)?;
+
+        let mut parts = Vec::with_capacity(count);
         let mut room = TRANSFER_MAX;
-        let part = |index| {
-            let length = usize::try_from(array.get::<i64>(16 * index + 8)).or(Err(EINVAL))?;
+        for index in 0..count {
+            let iovec = IOVEC_SIZE * index;
+            let length = usize::try_from(array.get::<i64>(iovec + IOV_LEN)).or(Err(EINVAL))?;
             let length = length.min(room);
             room -= length;
-            Ok((Pointer(array.get(16 * index)), length))
-        };
-        Ok(Self::Program(memory, (0..count).map(part).collect::<Result<_>>()?))
+            parts.push((Pointer(array.get(iovec + IOV_BASE)), length));
+        }
+        Ok(Self::Program(memory, parts))
     }
 
     pub fn len(&self) -> usize {
@@ -49,6 +57,7 @@ impl Buffers {
     pub fn gather(&self, start: usize, count: usize) -> Result<Vec<u8>> {
         assert!(start <= self.len(), "a transfer continues within its buffers");
         let count = count.min(self.len() - start);
+
         match self {
             Self::Kernel(bytes) => Ok(bytes.borrow()[start..start + count].to_vec()),
             Self::Program(memory, parts) => {
@@ -65,8 +74,8 @@ impl Buffers {
     pub fn scatter(&self, start: usize, bytes: &[u8]) -> Result {
         assert!(start + bytes.len() <= self.len(), "the caller cuts what does not fit");
         match self {
-            Self::Kernel(own) => {
-                own.borrow_mut()[start..start + bytes.len()].copy_from_slice(bytes);
+            Self::Kernel(buffer) => {
+                buffer.borrow_mut()[start..start + bytes.len()].copy_from_slice(bytes);
                 Ok(())
             }
             Self::Program(memory, parts) => pieces(parts, start, bytes.len())
@@ -75,8 +84,8 @@ impl Buffers {
     }
 }
 
-/// The places of `count` bytes from `start` on: for each, its address, and which of these bytes are
-/// there.
+/// Splits `count` bytes from `start` on between the parts. Yields the address of each piece, and
+/// its range within the `count` bytes.
 fn pieces(
     parts: &[(Pointer, usize)],
     start: usize,
@@ -84,7 +93,8 @@ fn pieces(
 ) -> impl Iterator<Item = (Pointer, std::ops::Range<usize>)> {
     let mut part_start = 0;
     parts.iter().filter_map(move |&(at, length)| {
-        let (from, to) = (part_start.max(start), (part_start + length).min(start + count));
+        let from = part_start.max(start);
+        let to = (part_start + length).min(start + count);
         let piece = (from < to).then(|| (at + (from - part_start), from - start..to - start));
         part_start += length;
         piece

@@ -19,7 +19,8 @@ use crate::wait_queue::WaitQueue;
 
 /// The range of the monotonic clock at the start of a program. It excludes 0, which some programs
 /// take for "never".
-const UPTIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+const UPTIME_MIN: Duration = Duration::from_secs(1);
+const UPTIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// The maximum error of the wall clock at the start of a program, in addition to the one that the
 /// scenario sets.
@@ -63,12 +64,15 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub fn new(machine: &Machine<'_>, date: Option<Duration>, random: &mut Stream) -> Self {
+        let uptime_offset = random.duration(UPTIME_MIN, UPTIME_MAX);
+        let error = random.duration(Duration::ZERO, ERROR_MAX);
+        let epoch = date.map_or(EPOCH, |date| nanos(date) as i64) + nanos(error) as i64;
+
         let mut clock = Self {
             now: LocalTime::ZERO,
-            uptime_offset: random.duration(UPTIME.0, UPTIME.1),
+            uptime_offset,
             wall_offset: 0,
-            epoch: date.map_or(EPOCH, |date| nanos(date) as i64)
-                + nanos(random.duration(Duration::ZERO, ERROR_MAX)) as i64,
+            epoch,
             steps: WaitQueue::default(),
         };
         clock.update(machine);
@@ -100,8 +104,10 @@ impl Clock {
     pub fn update(&mut self, machine: &Machine<'_>) {
         let now = machine.now();
         self.now = self.now.max(now);
+
         let offset = self.epoch + machine.wall_clock().time.as_nanos() - now.as_nanos() as i64;
-        if std::mem::replace(&mut self.wall_offset, offset) != offset {
+        if offset != self.wall_offset {
+            self.wall_offset = offset;
             self.steps.wake();
         }
     }

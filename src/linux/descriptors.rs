@@ -150,11 +150,11 @@ pub(crate) struct Description {
 impl Description {
     /// `flags` are those of `open`. Those that only concern the opening are dropped.
     pub fn new(file: impl File, flags: i32) -> Rc<Self> {
-        let opening =
+        let creation_flags =
             libc::O_CLOEXEC | libc::O_CREAT | libc::O_EXCL | libc::O_NOCTTY | libc::O_TRUNC;
         Rc::new(Self {
             file: Box::new(file),
-            flags: Cell::new(flags & !opening),
+            flags: Cell::new(flags & !creation_flags),
             owner: Cell::new(0),
         })
     }
@@ -168,7 +168,7 @@ impl Description {
         self.flags.get() & libc::O_NONBLOCK != 0
     }
 
-    /// Whether it only stands for a place in the file tree, after `O_PATH`.
+    /// Whether it was opened with `O_PATH`, and so only names a file.
     pub fn is_path_only(&self) -> bool {
         self.flags.get() & libc::O_PATH != 0
     }
@@ -208,7 +208,7 @@ impl Descriptors {
 
     pub fn get(&self, fd: Fd) -> Result<&Rc<Description>> {
         let descriptor = self.slots.get(fd.0 as usize).and_then(Option::as_ref);
-        descriptor.map(|it| &it.description).ok_or(EBADF)
+        descriptor.map(|descriptor| &descriptor.description).ok_or(EBADF)
     }
 
     pub fn descriptor_mut(&mut self, fd: Fd) -> Result<&mut Descriptor> {
@@ -230,6 +230,7 @@ impl Descriptors {
     pub fn insert(&mut self, fd: Fd, description: Rc<Description>, close_on_exec: bool) {
         assert!(fd.0 >= 0, "the caller has checked the descriptor");
         assert!(self.get(fd).is_err(), "the caller has closed the descriptor");
+
         let index = fd.0 as usize;
         self.slots.resize(self.slots.len().max(index + 1), None);
         self.slots[index] = Some(Descriptor { description, close_on_exec });
@@ -243,8 +244,12 @@ impl Descriptors {
 
     /// Closes the descriptors for which the condition holds, in order.
     pub fn close_where(&mut self, condition: impl Fn(Fd, &Descriptor) -> bool) {
-        let chosen = self.iter().filter(|(fd, descriptor)| condition(*fd, descriptor));
-        for fd in chosen.map(|(fd, _)| fd).collect::<Vec<_>>() {
+        let to_close: Vec<Fd> = self
+            .iter()
+            .filter(|(fd, descriptor)| condition(*fd, descriptor))
+            .map(|(fd, _)| fd)
+            .collect();
+        for fd in to_close {
             self.close(fd).expect("it is open");
         }
     }

@@ -30,13 +30,15 @@ const CHAIN_MAX: usize = 5;
 const EDGE: u32 = libc::EPOLLET as u32;
 const ONE_SHOT: u32 = libc::EPOLLONESHOT as u32;
 const EXCLUSIVE: u32 = libc::EPOLLEXCLUSIVE as u32;
-const ALWAYS: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;
+const ALWAYS_REPORTED: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;
 const OUTPUT: u32 = (libc::EPOLLOUT | libc::EPOLLWRNORM | libc::EPOLLWRBAND) as u32;
 /// The bits that are events, and not flags.
 const EVENTS: u32 = 0xffff;
 /// The flags that may accompany [`EXCLUSIVE`].
-const WITH_EXCLUSIVE: u32 =
-    (libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLWAKEUP) as u32 | ALWAYS | EDGE | EXCLUSIVE;
+const WITH_EXCLUSIVE: u32 = (libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLWAKEUP) as u32
+    | ALWAYS_REPORTED
+    | EDGE
+    | EXCLUSIVE;
 
 /// The fields of `struct epoll_event`.
 #[derive(Clone, Copy, Debug)]
@@ -59,12 +61,13 @@ struct Interest {
 impl Interest {
     /// The wanted events that hold now.
     fn events(&self, call: &Call<'_>) -> u32 {
-        let events = self.description.upgrade().map_or(0, |it| it.file.events(call));
+        let events =
+            self.description.upgrade().map_or(0, |description| description.file.events(call));
         u32::from(events as u16) & self.wanted.get().events
     }
 
     /// Puts it on the ready list, and wakes those who wait for the instance.
-    fn list(self: &Rc<Self>) {
+    fn mark_ready(self: &Rc<Self>) {
         let Some(instance) = self.instance.upgrade() else { return };
         if !self.is_listed.replace(true) {
             instance.ready.borrow_mut().push_back(Rc::clone(self));
@@ -72,11 +75,13 @@ impl Interest {
         instance.queues.readable.wake();
     }
 
+    /// Whether a wake-up of this queue may bring a wanted event.
     fn wants(&self, queue: &WaitQueue) -> bool {
         let wanted = self.wanted.get().events & EVENTS;
+        let wants_output = wanted & OUTPUT != 0;
         // An error or a hang-up wakes both queues, so either will do for them.
-        let (wants_output, wants_input) =
-            (wanted & OUTPUT != 0, wanted & !(OUTPUT | ALWAYS) != 0 || wanted == ALWAYS);
+        let wants_input = wanted & !(OUTPUT | ALWAYS_REPORTED) != 0 || wanted == ALWAYS_REPORTED;
+
         (wants_output && queue.is(&self.queues.writable))
             || (wants_input && queue.is(&self.queues.readable))
     }
@@ -87,21 +92,23 @@ impl Interest {
 
     /// The instance that it watches, if its file is one.
     fn nested(&self) -> Option<Rc<Instance>> {
-        Some(Rc::clone(&self.description.upgrade()?.downcast::<Epoll>()?.0))
+        let description = self.description.upgrade()?;
+        let Epoll(instance) = description.downcast()?;
+        Some(Rc::clone(instance))
     }
 }
 
 impl Observer for Interest {
     fn on_wake(self: Rc<Self>, queue: &WaitQueue) {
         if self.wants(queue) && self.is_open() {
-            self.list();
+            self.mark_ready();
         }
     }
 }
 
 #[derive(Debug, Default)]
 struct Instance {
-    /// A number has several interests if it was closed and used again while a copy kept the first
+    /// An fd has several interests if it was closed and used again while a copy kept the first
     /// description open.
     interests: RefCell<BTreeMap<Fd, Vec<Rc<Interest>>>>,
     ready: RefCell<VecDeque<Rc<Interest>>>,
@@ -115,14 +122,20 @@ impl Instance {
     /// leads to `outer`.
     fn depth(&self, outer: &Self) -> Result<usize> {
         ensure(!std::ptr::eq(self, outer), ELOOP)?;
-        let interests = self.interests.borrow();
-        let mut nested = interests.values().flatten().filter_map(|interest| interest.nested());
-        nested.try_fold(1, |depth, inner| Ok(depth.max(1 + inner.depth(outer)?)))
+
+        let mut depth = 1;
+        for interest in self.interests.borrow().values().flatten() {
+            if let Some(inner) = interest.nested() {
+                depth = depth.max(1 + inner.depth(outer)?);
+            }
+        }
+        Ok(depth)
     }
 
     /// The length of the longest chain from this instance to those that watch it.
     fn height(&self) -> usize {
         self.watchers.borrow_mut().retain(|interest| interest.strong_count() > 0);
+
         let watchers = self.watchers.borrow();
         let outer = watchers.iter().filter_map(|interest| interest.upgrade()?.instance.upgrade());
         1 + outer.map(|instance| instance.height()).max().unwrap_or(0)
@@ -167,12 +180,13 @@ impl Epoll {
         let interests = self.0.interests.borrow();
         let mut candidates = interests.get(&fd).into_iter().flatten();
         candidates
-            .find(|it| it.description.as_ptr() == Rc::as_ptr(description))
+            .find(|interest| interest.description.as_ptr() == Rc::as_ptr(description))
             .cloned()
             .ok_or(ENOENT)
     }
 
-    /// With `EPOLLEXCLUSIVE`, all instances are woken, which the manual allows.
+    /// Handles `EPOLL_CTL_ADD`. With `EPOLLEXCLUSIVE`, all instances are woken, which the manual
+    /// allows.
     pub fn add(
         &self,
         call: &Call<'_>,
@@ -189,6 +203,7 @@ impl Epoll {
             ensure(self.0.height() + nested.depth(&self.0)? <= CHAIN_MAX, ELOOP)?;
         }
         ensure(self.find(fd, description).is_err(), EEXIST)?;
+
         let interest = Rc::new(Interest {
             instance: Rc::downgrade(&self.0),
             description: Rc::downgrade(description),
@@ -196,16 +211,18 @@ impl Epoll {
             wanted: Cell::new(wanted),
             is_listed: Cell::new(false),
         });
+
         interest.queues.readable.add_observer(&interest);
         interest.queues.writable.add_observer(&interest);
         if let Some(nested) = nested {
             nested.watchers.borrow_mut().push(Rc::downgrade(&interest));
         }
         arm(call, &interest, wanted);
+
         let mut interests = self.0.interests.borrow_mut();
-        let same_number = interests.entry(fd).or_default();
-        same_number.retain(|it| it.is_open());
-        same_number.push(interest);
+        let of_same_fd = interests.entry(fd).or_default();
+        of_same_fd.retain(|other| other.is_open());
+        of_same_fd.push(interest);
         Ok(())
     }
 
@@ -219,17 +236,20 @@ impl Epoll {
         ensure(wanted.events & EXCLUSIVE == 0, EINVAL)?;
         let interest = self.find(fd, description)?;
         ensure(interest.wanted.get().events & EXCLUSIVE == 0, EINVAL)?;
+
         arm(call, &interest, wanted);
         Ok(())
     }
 
     pub fn remove(&self, fd: Fd, description: &Rc<Description>) -> Result {
         let interest = self.find(fd, description)?;
+
         let is_other = |other: &Rc<Interest>| !Rc::ptr_eq(other, &interest);
         self.0.interests.borrow_mut().entry(fd).or_default().retain(is_other);
         if interest.is_listed.get() {
             self.0.ready.borrow_mut().retain(is_other);
         }
+
         assert!(Rc::strong_count(&interest) == 1, "a removed interest observes nothing");
         Ok(())
     }
@@ -244,13 +264,19 @@ impl Epoll {
     ) -> Result<usize> {
         let found: Vec<_> =
             std::iter::from_fn(|| self.0.next_ready(call)).take(count_max).collect();
-        let events = found
+        let events: Vec<_> = found
             .iter()
-            .map(|(interest, events)| EpollEvent { events: *events, ..interest.wanted.get() });
-        if let Err(error) = deliver(&events.collect::<Vec<_>>()) {
-            found.into_iter().rev().for_each(|(interest, _)| self.0.put_back(interest));
+            .map(|(interest, events)| EpollEvent { events: *events, ..interest.wanted.get() })
+            .collect();
+
+        if let Err(error) = deliver(&events) {
+            for (interest, _) in found.into_iter().rev() {
+                self.0.put_back(interest);
+            }
             return Err(error);
         }
+
+        // A one-shot interest is disabled, and a level-triggered one is queued again.
         for (interest, _) in &found {
             let wanted = interest.wanted.get();
             if wanted.events & ONE_SHOT != 0 {
@@ -265,9 +291,9 @@ impl Epoll {
 
 /// Sets the wanted events. Those that hold already count as an edge.
 fn arm(call: &Call<'_>, interest: &Rc<Interest>, wanted: EpollEvent) {
-    interest.wanted.set(EpollEvent { events: wanted.events | ALWAYS, ..wanted });
+    interest.wanted.set(EpollEvent { events: wanted.events | ALWAYS_REPORTED, ..wanted });
     if interest.events(call) != 0 {
-        interest.list();
+        interest.mark_ready();
     }
 }
 

@@ -29,24 +29,25 @@ pub(crate) const FORBIDDEN: &str = "this machine forbids a system call that elar
 const BAD_DISK: &str = "this machine had an I/O error on a real file; look for a failing disk or a \
     stale mount in `dmesg`, and run again";
 
-thread_local!(static FIRST: RefCell<Option<String>> = const { RefCell::new(None) });
+thread_local!(static FIRST_ERROR: RefCell<Option<String>> = const { RefCell::new(None) });
 
 /// Executes `run`, which starts and drops kernels on this thread. Also returns the first error of
 /// the real machine, with its remedy. If there is one, the result says nothing about the programs.
 pub fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {
-    let outer = FIRST.take();
+    let outer = FIRST_ERROR.take();
     let result = run();
-    (result, FIRST.replace(outer))
+    (result, FIRST_ERROR.replace(outer))
 }
 
 /// Whether [`catch_host_error`] will return an error, so that further work is wasted.
 #[must_use]
 pub fn has_host_error() -> bool {
-    FIRST.with_borrow(Option::is_some)
+    FIRST_ERROR.with_borrow(Option::is_some)
 }
 
+/// Records an error of the real machine, unless there is an earlier one.
 pub(crate) fn report(message: &str) {
-    FIRST.with_borrow_mut(|first| _ = first.get_or_insert_with(|| message.to_owned()));
+    FIRST_ERROR.with_borrow_mut(|first| _ = first.get_or_insert_with(|| message.to_owned()));
 }
 
 /// Reports the error of one of elara's own system calls, unless a program can have caused it.

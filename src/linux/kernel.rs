@@ -76,8 +76,8 @@ pub struct KernelStep {
     pub next_after: Option<Duration>,
     /// How the program has ended, if it has.
     pub end: Option<ProgramEnd>,
-    /// The last thing that it has asked for and that elara does not have, with advice. It may be
-    /// the reason why the program ends.
+    /// The last unsupported feature that it has tried to use, with advice. It may be the reason why
+    /// the program ends.
     pub refused: Option<String>,
 }
 
@@ -95,7 +95,7 @@ pub struct Kernel {
     pub(crate) futexes: Futexes,
     pub(crate) terminals: Terminals,
     pub(crate) segments: Segments,
-    /// Also the zombies.
+    /// All processes, including zombies.
     pub(crate) processes: BTreeMap<Pid, Process>,
     pub(crate) threads: BTreeMap<Pid, Thread>,
     /// The process with which the program ends.
@@ -110,6 +110,7 @@ pub struct Kernel {
     pub(crate) must_end_step: bool,
     /// Whether a process is about to end.
     pub(crate) has_dying_process: bool,
+    /// See [`KernelStep::refused`].
     pub(crate) refused: Option<String>,
     /// See [`KernelStep::assertions`].
     pub(crate) assertions: Vec<u8>,
@@ -119,7 +120,8 @@ pub struct Kernel {
     stalls: BTreeMap<u32, Stall>,
     streams: StandardStreams,
     /// The thread that has ended the program by a crash, or by exceeding a limit.
-    culprit: Option<ThreadBacktrace>,
+    failed_thread: Option<ThreadBacktrace>,
+    /// See [`Kernel::has_starved_a_thread`].
     has_starved: bool,
     last_inode: u64,
     /// The system calls and the bytes of output since the program was last idle.
@@ -137,11 +139,13 @@ impl Kernel {
     /// If the disk cannot be read, the program cannot be executed, or the machine forbids tracing.
     pub fn start(launch: Launch, machine: &mut Machine<'_>) -> Result<Self, StartError> {
         assert_eq!(launch.host_names.len(), machine.cluster_size(), "each node has a name");
+
         // Each part has its own stream, so that another choice of the scheduler changes no random
         // number of the program.
         let seed = machine.random().word();
         let [mut boot, entropy, scheduling, networking] =
             [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
+
         let identity = Identity {
             node: machine.id(),
             names: Rc::clone(&launch.host_names),
@@ -156,11 +160,14 @@ impl Kernel {
         };
         let files = Files::mount(machine, launch.page_cache.clone(), folder.as_deref())
             .map_err(StartError::Disk)?;
+
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
-        let (streams, descriptions) = StandardStreams::new([2, 3, 4]);
-        let (clock, pid) =
-            (Clock::new(machine, launch.date, &mut boot), 300 + boot.below(30_000) as Pid);
+        let stream_inodes = [2, 3, 4];
+        let (streams, descriptions) = StandardStreams::new(stream_inodes);
+        let clock = Clock::new(machine, launch.date, &mut boot);
+        let pid = 300 + boot.below(30_000) as Pid;
         let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
+
         let mut kernel = Self {
             network: Network::new(&identity, networking, orphans),
             identity,
@@ -187,26 +194,28 @@ impl Kernel {
             scheduler: Scheduler::new(scheduling),
             stalls: BTreeMap::new(),
             streams,
-            culprit: None,
+            failed_thread: None,
             has_starved: false,
-            last_inode: 4,
+            last_inode: stream_inodes[2],
             busy_calls: 0,
             busy_output: 0,
             notes_calls: launch.notes_calls,
             kind: launch.kind.clone(),
             watched_call: launch.watched_call.clone(),
         };
+
         kernel.add_thread(Thread::new(pid, pid, tracee));
         launch
             .load(&mut kernel.call(pid, Progress::default(), machine))
             .map_err(StartError::Program)?;
+
         if kernel.kind == LaunchKind::Node {
             kernel.charge_to(TimeAccount::Servers);
         }
         Ok(kernel)
     }
 
-    /// Names the purpose of the real processor time that the program uses from now on.
+    /// Charges the real processor time that the program uses from now on to this account.
     pub fn charge_to(&mut self, account: TimeAccount) {
         self.tracer.charge_to(account);
     }
@@ -260,22 +269,27 @@ impl Kernel {
     /// If the program has ended in an earlier step.
     pub fn step(&mut self, machine: &mut Machine<'_>) -> KernelStep {
         assert!(self.end.is_none(), "a program that has ended takes no more steps");
+
         self.clock.update(machine);
         self.must_end_step = false;
         self.next_step.wake();
-        self.settle(machine);
-        while self.may_go_on(machine)
+        self.process_due_events(machine);
+
+        while self.may_continue_step(machine)
             && let Some(tid) = self.scheduler.pick(&self.runnable_threads().collect::<Vec<_>>())
         {
             self.run_turn(tid, machine);
         }
+
         if self.end.is_some() || self.streams.has_output() {
             self.files.write_stores(machine);
         }
         self.files.after_step(machine);
+
         let packets = self.network.take_output(self.clock.now());
         let line_order = self.streams.take_line_order();
         let [output, errors] = self.streams.take_output();
+
         self.busy_output += output.len() + errors.len();
         if self.busy_output > OUTPUT_MAX {
             self.end.get_or_insert_with(|| {
@@ -283,9 +297,11 @@ impl Kernel {
                 ProgramEnd::Aborted(format!("it wrote more than {megabytes} MB without a pause"))
             });
         }
+
         if has_host_error() {
             self.end = Some(ProgramEnd::Aborted("the real machine failed".to_owned()));
         }
+
         let next_after = self.next_step_at().map(|at| at.since(machine.now()));
         KernelStep {
             output,
@@ -299,43 +315,54 @@ impl Kernel {
         }
     }
 
-    fn may_go_on(&self, machine: &Machine<'_>) -> bool {
+    fn may_continue_step(&self, machine: &Machine<'_>) -> bool {
         self.end.is_none()
             && !self.must_end_step
             && !(self.kind.has_exact_order() && self.streams.has_output())
             && self.clock.now().since(machine.now()) <= LEAD_MAX
     }
 
+    /// When the next step is due. If the program is idle, this also resets the counts of its busy
+    /// period.
     fn next_step_at(&mut self) -> Option<LocalTime> {
         if self.must_end_step || self.runnable_threads().next().is_some() {
             return Some(self.clock.now());
         }
-        (self.busy_calls, self.busy_output) = (0, 0);
-        let threads =
-            self.threads.values().filter(|thread| !self.process(thread.process).is_stopped);
-        let deadlines = threads.filter_map(Thread::deadline);
-        deadlines
+
+        self.busy_calls = 0;
+        self.busy_output = 0;
+
+        self.threads
+            .values()
+            .filter(|thread| !self.process(thread.process).is_stopped)
+            .filter_map(Thread::deadline)
             .chain(self.alarms.next(&self.clock))
             .chain(self.next_timer())
             .chain(self.network.next_timeout())
             .min()
     }
 
-    /// Does what has become due by a system call, or by the passing of time.
-    fn settle(&mut self, machine: &mut Machine<'_>) {
+    /// Does the work that a system call or the passing of time has made due.
+    fn process_due_events(&mut self, machine: &mut Machine<'_>) {
         let now = self.clock.now();
-        self.alarms.ring(&self.clock);
+        self.alarms.wake_due(&self.clock);
         self.expire_timers();
+
+        // The end of a process can kill others, through the signals that it causes.
         while std::mem::take(&mut self.has_dying_process) {
             self.end_dying_processes();
         }
+
         self.network.advance(now);
         if machine.tap_interest().frames {
-            self.network.capture_local().for_each(|frame| machine.tap(Tapped::Frame(frame)));
+            for frame in self.network.capture_local() {
+                machine.tap(Tapped::Frame(frame));
+            }
         }
-        self.streams.note_writes();
+        self.streams.record_output_lengths();
     }
 
+    /// The context for one attempt at a system call of thread `tid`.
     fn call<'a>(
         &'a mut self,
         tid: Pid,
@@ -343,8 +370,10 @@ impl Kernel {
         machine: &'a mut Machine<'_>,
     ) -> Call<'a> {
         let thread = self.thread(tid);
-        let (pid, memory) = (thread.process, thread.tracee.memory());
+        let pid = thread.process;
+        let memory = thread.tracee.memory();
         let began_ahead = self.files.is_ahead;
+
         Call {
             kernel: self,
             machine: machine.reborrow(),

@@ -18,7 +18,7 @@ pub(crate) const PAGE: u64 = 4_096;
 /// The greatest length of a path, with its final zero.
 pub(crate) const PATH_MAX: usize = 4_096;
 
-/// A longer timeout is cut to this, so that no sum of times overflows. No run lasts so long.
+/// A longer timeout is cut to this, so that no sum of times overflows. No run lasts that long.
 const DURATION_MAX: Duration = Duration::from_secs(200 * 365 * 86_400);
 
 /// An address in a program's memory.
@@ -99,14 +99,16 @@ impl Structure {
 
     /// Decodes a `timespec`. `EINVAL` if it is negative or not normalised.
     pub fn timespec(&self, offset: usize) -> Result<Duration> {
-        let (seconds, nanos): (i64, i64) = (self.get(offset), self.get(offset + 8));
+        let seconds: i64 = self.get(offset);
+        let nanos: i64 = self.get(offset + 8);
         ensure(seconds >= 0 && (0..1_000_000_000).contains(&nanos), EINVAL)?;
         Ok(Duration::new(seconds as u64, nanos as u32).min(DURATION_MAX))
     }
 
     /// Decodes a `timeval`. `EINVAL` if it is negative or not normalised.
     pub fn timeval(&self, offset: usize) -> Result<Duration> {
-        let (seconds, micros): (i64, i64) = (self.get(offset), self.get(offset + 8));
+        let seconds: i64 = self.get(offset);
+        let micros: i64 = self.get(offset + 8);
         ensure(seconds >= 0 && (0..1_000_000).contains(&micros), EINVAL)?;
         Ok(Duration::new(seconds as u64, micros as u32 * 1_000).min(DURATION_MAX))
     }
@@ -129,15 +131,24 @@ impl Memory {
     /// Fills the buffer.
     pub fn read(self, at: Pointer, buffer: &mut [u8]) -> Result {
         let len = buffer.len();
+        if len == 0 {
+            return Ok(());
+        }
+
         let from = [RemoteIoVec { base: at.0 as usize, len }];
-        let read = || process_vm_readv(self.0, &mut [IoSliceMut::new(buffer)], &from);
-        ensure(len == 0 || { read }().map_err(Errno::from) == Ok(len), EFAULT)
+        let count = process_vm_readv(self.0, &mut [IoSliceMut::new(buffer)], &from);
+        // The conversion also reports an error of the real machine.
+        ensure(count.map_err(Errno::from) == Ok(len), EFAULT)
     }
 
     pub fn write(self, at: Pointer, bytes: &[u8]) -> Result {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+
         let to = [RemoteIoVec { base: at.0 as usize, len: bytes.len() }];
-        let write = || process_vm_writev(self.0, &[IoSlice::new(bytes)], &to);
-        ensure(bytes.is_empty() || write().map_err(Errno::from) == Ok(bytes.len()), EFAULT)
+        let count = process_vm_writev(self.0, &[IoSlice::new(bytes)], &to);
+        ensure(count.map_err(Errno::from) == Ok(bytes.len()), EFAULT)
     }
 
     /// Reads `length` bytes. The caller must bound the length if the program has chosen it.
@@ -181,15 +192,18 @@ impl Memory {
     pub fn string(self, at: Pointer, size_max: usize) -> Result<Vec<u8>> {
         let mut text = Vec::new();
         while text.len() < size_max {
-            // The next page need not be mapped, unless the string continues there.
+            // The next page need not be mapped, unless the string continues there. Most strings are
+            // short, so the reads start small and grow.
             let next = at + text.len();
-            let count = ((PAGE - next.0 % PAGE) as usize).min(size_max - text.len());
-            let part = self.bytes(next, count.min(256 + text.len()))?;
-            let end = part.iter().position(|&byte| byte == 0);
-            text.extend(&part[..end.unwrap_or(part.len())]);
-            if end.is_some() {
+            let rest_of_page = (PAGE - next.0 % PAGE) as usize;
+            let count = rest_of_page.min(size_max - text.len()).min(256 + text.len());
+            let part = self.bytes(next, count)?;
+
+            if let Some(end) = part.iter().position(|&byte| byte == 0) {
+                text.extend(&part[..end]);
                 return Ok(text);
             }
+            text.extend(&part);
         }
         Err(ENAMETOOLONG)
     }

@@ -33,11 +33,12 @@ struct Pages {
 }
 
 impl Pages {
-    /// How many of the first bytes of a write go to the last page: all that do not fill a page of
-    /// their own, or none.
+    /// How many of the first bytes of a write are appended to the last page. As in Linux, that is
+    /// the remainder after whole pages if all of it fits, and otherwise none.
     fn mergeable(&self, length: usize) -> usize {
-        let odd = length % PAGE;
-        if self.lengths.back().is_some_and(|last| last + odd <= PAGE) { odd } else { 0 }
+        let remainder = length % PAGE;
+        let fits = self.lengths.back().is_some_and(|last| last + remainder <= PAGE);
+        if fits { remainder } else { 0 }
     }
 
     /// Appends the bytes: the first `merged` to the last page, and the rest to new ones.
@@ -60,7 +61,10 @@ impl Pages {
     fn consume(&mut self, count: usize) {
         self.bytes.drain(..count);
         self.consumed += count;
-        while let Some(&length) = self.lengths.front().filter(|length| **length <= self.consumed) {
+
+        while let Some(&length) = self.lengths.front()
+            && length <= self.consumed
+        {
             self.consumed -= length;
             self.lengths.pop_front();
         }
@@ -74,7 +78,7 @@ struct Side {
     /// The number of open descriptions.
     open: Cell<usize>,
     /// The number of descriptions so far.
-    ever: Cell<u64>,
+    opened_total: Cell<u64>,
 }
 
 impl Side {
@@ -115,28 +119,31 @@ impl Pipe {
     pub fn resize(&self, size: usize) -> Result<usize> {
         ensure(size <= 1 << 31, EINVAL)?;
         ensure(size <= CAPACITY_MAX, EPERM)?;
+
         let capacity = size.max(PAGE).next_power_of_two();
         ensure(capacity >= self.pages.borrow().lengths.len() * PAGE, EBUSY)?;
+
         self.capacity.set(capacity);
         self.queues.writable.wake();
         Ok(capacity)
     }
 
     /// The size of the free pages, in bytes.
-    fn room(&self) -> usize {
+    fn free_space(&self) -> usize {
         self.capacity().saturating_sub(self.pages.borrow().lengths.len() * PAGE)
     }
 
     /// Waits for a free page, and returns how many bytes a write can surely take.
     pub fn await_room(&self, call: &mut Call<'_>, is_non_blocking: bool) -> Result<usize> {
         self.ensure_reader(call)?;
-        if self.room() == 0 {
+        if self.free_space() == 0 {
             ensure(!is_non_blocking, EAGAIN)?;
             return Err(call.block([&self.queues.writable], None, OnSignal::Restart));
         }
-        Ok(self.room())
+        Ok(self.free_space())
     }
 
+    /// Raises `SIGPIPE` and fails with `EPIPE` if the pipe has no reader.
     fn ensure_reader(&self, call: &mut Call<'_>) -> Result {
         if self.readers.is_closed() {
             call.raise(libc::SIGPIPE);
@@ -162,9 +169,9 @@ impl Pipe {
 
     /// Removes the first `count` bytes.
     pub fn consume(&self, count: usize) {
-        let was_full = self.room() == 0;
+        let was_full = self.free_space() == 0;
         self.pages.borrow_mut().consume(count);
-        if was_full && self.room() > 0 {
+        if was_full && self.free_space() > 0 {
             self.queues.writable.wake();
         }
     }
@@ -192,44 +199,53 @@ pub(crate) struct PipeEnd {
     reads: bool,
     writes: bool,
     /// The number of times that the other side was opened before this end, if it was closed then.
-    /// This end then waits for its partner, and sees no hang-up yet.
-    partners_before: Option<u64>,
+    /// This end then waits for a peer, and sees no hang-up yet.
+    peer_opens_before: Option<u64>,
 }
 
 impl PipeEnd {
     fn new(pipe: &Rc<Pipe>, origin: Origin, flags: i32) -> Self {
         let access = flags & libc::O_ACCMODE;
-        let (reads, writes) = (access != libc::O_WRONLY, access != libc::O_RDONLY);
-        let mut end = Self { pipe: Rc::clone(pipe), origin, reads, writes, partners_before: None };
+        let reads = access != libc::O_WRONLY;
+        let writes = access != libc::O_RDONLY;
+        let mut end =
+            Self { pipe: Rc::clone(pipe), origin, reads, writes, peer_opens_before: None };
+
         for side in end.sides() {
             side.open.set(side.open.get() + 1);
-            side.ever.set(side.ever.get() + 1);
+            side.opened_total.set(side.opened_total.get() + 1);
         }
-        if matches!(end.origin, Origin::Named(_)) && end.partners().is_closed() {
-            end.partners_before = Some(end.partners().ever.get());
+
+        if matches!(end.origin, Origin::Named(_)) && end.peers().is_closed() {
+            end.peer_opens_before = Some(end.peers().opened_total.get());
         }
         end
     }
 
+    /// The sides that this end belongs to: both for `O_RDWR`.
     fn sides(&self) -> impl Iterator<Item = &Side> {
-        self.reads
-            .then_some(&self.pipe.readers)
-            .into_iter()
-            .chain(self.writes.then_some(&self.pipe.writers))
+        let readers = self.reads.then_some(&self.pipe.readers);
+        let writers = self.writes.then_some(&self.pipe.writers);
+        readers.into_iter().chain(writers)
     }
 
-    fn partners(&self) -> &Side {
+    /// The opposite side.
+    fn peers(&self) -> &Side {
         if self.reads { &self.pipe.writers } else { &self.pipe.readers }
     }
 
-    fn has_met_partner(&self) -> bool {
-        self.partners_before != Some(self.partners().ever.get())
+    /// False only for an end of a named pipe whose opposite side has been closed all its life.
+    fn has_seen_peer(&self) -> bool {
+        self.peer_opens_before != Some(self.peers().opened_total.get())
     }
 }
 
 impl Drop for PipeEnd {
     fn drop(&mut self) {
-        self.sides().for_each(|side| side.open.set(side.open.get() - 1));
+        for side in self.sides() {
+            side.open.set(side.open.get() - 1);
+        }
+
         let pipe = &self.pipe;
         if pipe.readers.is_closed() && pipe.writers.is_closed() {
             // A named pipe outlives its ends, but its content does not.
@@ -264,19 +280,24 @@ impl File for PipeEnd {
     }
 
     fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
-        let (pipe, length, done) = (&self.pipe, transfer.buffers.len(), call.progress.transferred);
+        let pipe = &self.pipe;
+        let length = transfer.buffers.len();
+        let done = call.progress.transferred;
         if length <= done {
             return Ok(done);
         }
+
         pipe.ensure_reader(call)?;
         let merged = if done == 0 { pipe.pages.borrow().mergeable(length) } else { 0 };
-        let bytes = transfer.buffers.gather(done, merged + pipe.room())?;
+        let bytes = transfer.buffers.gather(done, merged + pipe.free_space())?;
         pipe.push(&bytes, merged);
+
         let done = done + bytes.len();
         if done == length || (done > 0 && transfer.is_non_blocking()) {
             return Ok(done);
         }
-        assert!(pipe.room() == 0, "a write stops only at a full pipe");
+
+        assert!(pipe.free_space() == 0, "a write stops only at a full pipe");
         ensure(!transfer.is_non_blocking(), EAGAIN)?;
         call.progress.transferred = done;
         Err(call.block([&pipe.queues.writable], None, OnSignal::Restart))
@@ -289,11 +310,20 @@ impl File for PipeEnd {
 
     fn events(&self, _: &Call<'_>) -> Events {
         let pipe = &self.pipe;
-        let when = |condition, events| if condition { events } else { 0 };
-        when(self.reads && !pipe.pages.borrow().bytes.is_empty(), READABLE)
-            | when(self.reads && pipe.writers.is_closed() && self.has_met_partner(), libc::POLLHUP)
-            | when(self.writes && pipe.room() > 0, WRITABLE)
-            | when(self.writes && pipe.readers.is_closed(), libc::POLLERR)
+        let mut events = 0;
+        if self.reads && !pipe.pages.borrow().bytes.is_empty() {
+            events |= READABLE;
+        }
+        if self.reads && pipe.writers.is_closed() && self.has_seen_peer() {
+            events |= libc::POLLHUP;
+        }
+        if self.writes && pipe.free_space() > 0 {
+            events |= WRITABLE;
+        }
+        if self.writes && pipe.readers.is_closed() {
+            events |= libc::POLLERR;
+        }
+        events
     }
 
     fn queues(&self) -> Option<Queues> {
@@ -332,19 +362,23 @@ fn open(
     origin: Origin,
     flags: i32,
 ) -> Result<Rc<Description>> {
-    let (access, is_non_blocking) = (flags & libc::O_ACCMODE, flags & libc::O_NONBLOCK != 0);
+    let access = flags & libc::O_ACCMODE;
+    let is_non_blocking = flags & libc::O_NONBLOCK != 0;
     ensure(access != libc::O_ACCMODE, EINVAL)?;
     let lacks_reader = matches!(origin, Origin::Named(_)) && pipe.readers.is_closed();
     ensure(!(is_non_blocking && access == libc::O_WRONLY && lacks_reader), ENXIO)?;
-    // An end that waits already counts as open, or two that wait for each other would never meet.
+
+    // An end that is blocked in `open` counts as open, or a reader and a writer would wait for each
+    // other for ever. So it is kept between the attempts of the call.
     let waiting = call.progress.state.take().and_then(|state| state.downcast::<PipeEnd>().ok());
     let end = waiting.unwrap_or_else(|| {
         pipe.queues.wake_both();
         Box::new(PipeEnd::new(pipe, origin, flags))
     });
-    if is_non_blocking || end.has_met_partner() {
+    if is_non_blocking || end.has_seen_peer() {
         return Ok(Description::new(*end, flags));
     }
+
     let queue = end.pipe.queues.readable.clone();
     call.progress.state = Some(end);
     Err(call.block([&queue], None, OnSignal::Restart))
@@ -374,6 +408,7 @@ impl StandardStreams {
         let [[stdin, input], [output, stdout], [errors, stderr]] = inodes.map(pair);
         output.pipe.capacity.set(CAPACITY_MAX);
         errors.pipe.capacity.set(CAPACITY_MAX);
+
         let ends = [(stdin, libc::O_RDONLY), (stdout, libc::O_WRONLY), (stderr, libc::O_WRONLY)];
         let descriptions = ends.map(|(end, flags)| Description::new(end, flags));
         (Self { input: Some(input), outputs: [output, errors], lengths: Vec::new() }, descriptions)
@@ -396,21 +431,26 @@ impl StandardStreams {
         !self.outputs[0].pipe.pages.borrow().bytes.is_empty()
     }
 
-    /// Follows each system call, to learn the order of the writes.
-    pub fn note_writes(&mut self) {
-        let [output, errors] = &self.outputs;
-        let now = [output.pipe.pages.borrow().bytes.len(), errors.pipe.pages.borrow().bytes.len()];
-        if now != *self.lengths.last().unwrap_or(&[0, 0]) {
-            self.lengths.push(now);
+    /// Records how long both outputs are. It is called after each system call, to learn the order
+    /// of the writes.
+    pub fn record_output_lengths(&mut self) {
+        let lengths = self.outputs.each_ref().map(|end| end.pipe.pages.borrow().bytes.len());
+        if lengths != *self.lengths.last().unwrap_or(&[0, 0]) {
+            self.lengths.push(lengths);
         }
     }
 
-    /// See [`KernelStep::line_order`](crate::KernelStep::line_order). It comes before
-    /// `take_output`.
+    /// See [`KernelStep::line_order`](crate::KernelStep::line_order). Call it before `take_output`.
     pub fn take_line_order(&mut self) -> Vec<OutputStream> {
-        let (mut order, mut starts) = (Vec::new(), [0, 0]);
         let has_both = self.lengths.last().is_some_and(|last| !last.contains(&0));
-        for ends in self.lengths.drain(..).filter(|_| has_both) {
+        if !has_both {
+            self.lengths.clear();
+            return Vec::new();
+        }
+
+        let mut order = Vec::new();
+        let mut starts = [0, 0];
+        for ends in self.lengths.drain(..) {
             for stream in [OutputStream::Output, OutputStream::Errors] {
                 let index = stream as usize;
                 let pages = self.outputs[index].pipe.pages.borrow();
@@ -449,9 +489,11 @@ mod tests {
     fn a_page_is_free_when_its_last_byte_is_read() {
         let pipe = Pipe::default();
         pipe.push(&vec![0; CAPACITY_DEFAULT], 0);
+
         pipe.consume(PAGE - 1);
-        assert_eq!((pipe.room(), pipe.queues.writable.wake_ups()), (0, 0));
+        assert_eq!((pipe.free_space(), pipe.queues.writable.wake_ups()), (0, 0));
+
         pipe.consume(1);
-        assert_eq!((pipe.room(), pipe.queues.writable.wake_ups()), (PAGE, 1));
+        assert_eq!((pipe.free_space(), pipe.queues.writable.wake_ups()), (PAGE, 1));
     }
 }

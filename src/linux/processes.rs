@@ -87,7 +87,7 @@ pub(crate) struct Process {
     pub dying: Option<End>,
     /// How it has ended, if it is a zombie.
     pub end: Option<End>,
-    /// The place for its end, if somebody outside the node waits for that.
+    /// Receives its end, if somebody outside the node waits for that.
     pub end_report: Option<Rc<Cell<Option<End>>>>,
 }
 
@@ -124,8 +124,8 @@ pub(crate) enum ThreadState {
         progress: Progress,
         wait: Wait,
     },
-    /// The scheduler holds it up until this time.
-    Napping(LocalTime),
+    /// The scheduler delays it until this time.
+    BackingOff(LocalTime),
     /// A fault holds it before this call.
     Stalled {
         request: Request,
@@ -224,7 +224,7 @@ impl Thread {
     pub const fn deadline(&self) -> Option<LocalTime> {
         match &self.state {
             ThreadState::Blocked { wait, .. } => wait.deadline,
-            ThreadState::Napping(until) => Some(*until),
+            ThreadState::BackingOff(until) => Some(*until),
             ThreadState::Running | ThreadState::Stalled { .. } | ThreadState::Spinning { .. } => {
                 None
             }
@@ -273,8 +273,8 @@ impl Kernel {
         self.threads.insert(thread.id, thread);
     }
 
-    /// Forgets a thread, and releases the futexes that it holds. Its real thread is the caller's
-    /// business.
+    /// Removes a thread, and releases the futexes that it holds. The caller must end the real
+    /// thread.
     pub(crate) fn remove_thread(&mut self, tid: Pid) -> Thread {
         self.release_futexes(tid);
         self.scheduler.remove(tid);
@@ -284,10 +284,14 @@ impl Kernel {
     /// Ends a thread that has called `exit`. A process ends with its last thread.
     pub(crate) fn end_thread(&mut self, tid: Pid) {
         let thread = self.thread(tid);
-        let (pid, code) = (thread.process, thread.exit_code.expect("it has called `exit`"));
-        if self.threads_of(pid).nth(1).is_none() {
+        let pid = thread.process;
+        let code = thread.exit_code.expect("it has called `exit`");
+
+        let is_last_thread = self.threads_of(pid).nth(1).is_none();
+        if is_last_thread {
             return self.kill(pid, End::Exit(code));
         }
+
         let thread = self.remove_thread(tid);
         self.tracer.end_thread(thread.tracee);
     }
@@ -311,31 +315,40 @@ impl Kernel {
         for tid in self.threads_of(pid).map(|thread| thread.id).collect::<Vec<_>>() {
             self.remove_thread(tid);
         }
+
         let process = self.processes.get_mut(&pid).expect("it is dying");
         self.tracer.kill(process.memory);
         process.descriptors.close_where(|_, _| true);
         process.aio_contexts.clear();
-        (process.end, process.is_stopped, process.timers) =
-            (Some(end), false, ProcessTimers::default());
+        process.end = Some(end);
+        process.is_stopped = false;
+        process.timers = ProcessTimers::default();
+
         if let Some(report) = &process.end_report {
             report.set(Some(end));
         }
         if pid == self.first_process && self.end.is_none() {
             self.end = Some(end.into());
         }
+
+        self.orphan_children(pid);
+        self.notify_parent(pid, ChildEvent::Ended(end));
+    }
+
+    /// Passes the children of a process that has ended to `INIT`, which reaps the zombies.
+    fn orphan_children(&mut self, pid: Pid) {
         for child in self.processes_where(|process| process.parent == pid) {
             let orphan = self.process_mut(child);
             orphan.parent = INIT;
-            match (orphan.end, orphan.parent_death_signal) {
-                (Some(_), _) => _ = self.processes.remove(&child),
-                (None, 0) => {}
-                (None, signal) => self.signal_process(
-                    child,
-                    SignalInformation::from_process(signal, libc::SI_USER, pid),
-                ),
+
+            let signal = orphan.parent_death_signal;
+            if orphan.end.is_some() {
+                self.processes.remove(&child);
+            } else if signal != 0 {
+                let information = SignalInformation::from_process(signal, libc::SI_USER, pid);
+                self.signal_process(child, information);
             }
         }
-        self.notify_parent(pid, ChildEvent::Ended(end));
     }
 
     /// Reports a change of a process to its parent. A zombie is reaped at once if its parent will
@@ -344,16 +357,22 @@ impl Kernel {
         self.process_changes.wake();
         let process = self.process_mut(pid);
         process.event = Some(event);
-        let (parent, has_ended) = (process.parent, process.end.is_some());
+        let parent = process.parent;
+        let has_ended = process.end.is_some();
         let signal = if has_ended { process.exit_signal } else { libc::SIGCHLD };
+
+        // The parent's action for `SIGCHLD`. `INIT` has none, and ignores the signal.
         let action = self.processes.get(&parent).map(|parent| parent.actions.get(libc::SIGCHLD));
         let is_ignored = action.is_none_or(|action| action.handler.0 == libc::SIG_IGN as u64);
         let has_flag = |flag: i32| action.is_some_and(|action| action.flags & flag as u64 != 0);
-        if !is_ignored && signal != 0 && (has_ended || !has_flag(libc::SA_NOCLDSTOP))
-            || action.is_some() && signal > 0 && signal != libc::SIGCHLD
-        {
+
+        // An exit signal other than `SIGCHLD` is sent whatever that action is.
+        let wants_event = !is_ignored && (has_ended || !has_flag(libc::SA_NOCLDSTOP));
+        let is_custom_signal = signal > 0 && signal != libc::SIGCHLD;
+        if (wants_event && signal != 0) || (is_custom_signal && action.is_some()) {
             self.signal_process(parent, SignalInformation::about_child(signal, pid, event));
         }
+
         if has_ended && (is_ignored || has_flag(libc::SA_NOCLDWAIT)) {
             self.processes.remove(&pid);
         }

@@ -15,14 +15,16 @@ use crate::transport::Request;
 /// of the starving thread.
 const CALLS_PER_CHANGE: u64 = 200;
 
-/// The starving thread is held up after one call in this many, for at most this long.
-const STARVING: (u64, Duration) = (16, Duration::from_millis(1));
+/// The starving thread is delayed after one call in this many.
+const CALLS_PER_STARVATION_DELAY: u64 = 16;
+const STARVATION_DELAY_MAX: Duration = Duration::from_millis(1);
 
-/// A thread that polls takes a nap after each this many calls without a result.
-const POLLS_PER_NAP: u32 = 30;
+/// A thread that polls backs off each time that it has repeated this many calls without a result.
+const POLLS_PER_BACKOFF: u32 = 30;
 
-/// Its first nap. Each next one is longer by as much, up to the second duration.
-const NAP: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(10));
+/// The first backoff. Each further one is longer by this step, up to [`BACKOFF_MAX`].
+const BACKOFF_STEP: Duration = Duration::from_micros(100);
+const BACKOFF_MAX: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Strategy {
@@ -46,9 +48,10 @@ pub(crate) struct Scheduler {
     random: Stream,
     strategy: Strategy,
     /// The number of calls that remain in the present turn.
-    turn: u64,
-    /// Those of all threads. A new one gets a positive priority; `lowest` is negative.
+    calls_left: u64,
+    /// The priority of each thread. A new thread gets a positive one.
     priorities: BTreeMap<Pid, i64>,
+    /// The negative priority of the thread that was demoted last; 0 at first.
     lowest: i64,
     starving: Option<Pid>,
     /// The number of system calls so far.
@@ -77,7 +80,7 @@ impl Scheduler {
         Self {
             random,
             strategy,
-            turn: 0,
+            calls_left: 0,
             priorities: BTreeMap::new(),
             lowest: 0,
             starving: None,
@@ -87,8 +90,9 @@ impl Scheduler {
     }
 
     pub fn add(&mut self, thread: Pid) {
-        let known = self.priorities.insert(thread, 1 + (self.random.word() >> 2) as i64);
-        assert!(known.is_none(), "a thread is added once");
+        let priority = 1 + (self.random.word() >> 2) as i64;
+        let previous = self.priorities.insert(thread, priority);
+        assert!(previous.is_none(), "a thread is added once");
     }
 
     pub fn remove(&mut self, thread: Pid) {
@@ -97,22 +101,28 @@ impl Scheduler {
 
     /// Begins the turn of one of these threads.
     pub fn pick(&mut self, runnable: &[Pid]) -> Option<Pid> {
-        let others: Vec<Pid> =
-            runnable.iter().copied().filter(|&it| Some(it) != self.starving).collect();
+        if runnable.is_empty() {
+            return None;
+        }
+
+        let not_starving: Vec<Pid> =
+            runnable.iter().copied().filter(|&thread| Some(thread) != self.starving).collect();
         let (thread, turn_max) = match self.strategy {
-            _ if runnable.is_empty() => return None,
             Strategy::Turns(turn_max) => (self.random.pick(runnable), turn_max),
-            Strategy::Priorities => (runnable.iter().max_by_key(|it| self.priorities[it]), 1),
+            Strategy::Priorities => {
+                (runnable.iter().max_by_key(|thread| self.priorities[thread]), 1)
+            }
             Strategy::Starvation => {
-                (self.random.pick(&others).or(runnable.first()), CALLS_PER_CHANGE)
+                (self.random.pick(&not_starving).or(runnable.first()), CALLS_PER_CHANGE)
             }
         };
-        self.turn = 1 + self.random.below(turn_max);
+
+        self.calls_left = 1 + self.random.below(turn_max);
         thread.copied()
     }
 
-    /// Whether the turn of a thread goes on after a call.
-    pub fn goes_on(&mut self, thread: Pid) -> bool {
+    /// Counts a call of the running thread. Returns whether its turn continues.
+    pub fn continues_turn(&mut self, thread: Pid) -> bool {
         match self.strategy {
             Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
                 self.give_way(thread);
@@ -122,20 +132,21 @@ impl Scheduler {
             }
             _ => {}
         }
-        self.turn = self.turn.saturating_sub(1);
-        self.turn > 0 && self.starving != Some(thread)
+
+        self.calls_left = self.calls_left.saturating_sub(1);
+        self.calls_left > 0 && self.starving != Some(thread)
     }
 
     /// Ends a thread's turn, and puts it behind all others.
     pub fn give_way(&mut self, thread: Pid) {
         self.lowest -= 1;
         *self.priorities.get_mut(&thread).expect("it runs") = self.lowest;
-        self.turn = 0;
+        self.calls_left = 0;
     }
 
-    /// For how long a thread is held up after a call. `has_result` means that it has blocked or
-    /// returned more than 0.
-    pub fn nap_after(
+    /// How long a thread must wait after a call, because it polls or is the starving thread.
+    /// `has_result` means that the call has blocked or returned more than 0.
+    pub fn backoff_after(
         &mut self,
         thread: Pid,
         polling: &mut Polling,
@@ -147,17 +158,19 @@ impl Scheduler {
             *polling = Polling::default();
         } else if polling.recent.contains(&call) {
             polling.repetitions = polling.repetitions.wrapping_add(1);
-            if polling.repetitions.is_multiple_of(POLLS_PER_NAP) {
-                return Some(NAP.1.min(NAP.0 * (polling.repetitions / POLLS_PER_NAP)));
+            if polling.repetitions.is_multiple_of(POLLS_PER_BACKOFF) {
+                let backoffs = polling.repetitions / POLLS_PER_BACKOFF;
+                return Some(BACKOFF_MAX.min(BACKOFF_STEP * backoffs));
             }
         } else {
             polling.recent.rotate_right(1);
             polling.recent[0] = call;
         }
-        let is_held_up = self.starving == Some(thread)
+
+        let is_delayed = self.starving == Some(thread)
             && self.priorities.len() > 1
-            && self.random.below(STARVING.0) == 0;
-        is_held_up.then(|| self.random.duration(Duration::ZERO, STARVING.1))
+            && self.random.below(CALLS_PER_STARVATION_DELAY) == 0;
+        is_delayed.then(|| self.random.duration(Duration::ZERO, STARVATION_DELAY_MAX))
     }
 }
 
@@ -178,11 +191,13 @@ mod tests {
 
     /// The thread of each of 20,000 calls, if all three can always run.
     fn schedule(strategy: Strategy) -> Vec<Pid> {
-        let (mut scheduler, mut calls) = (scheduler(strategy), Vec::new());
+        let mut scheduler = scheduler(strategy);
+        let mut calls = Vec::new();
+
         while calls.len() < 20_000 {
             let thread = scheduler.pick(&[1, 2, 3]).expect("they can run");
             calls.push(thread);
-            while scheduler.goes_on(thread) {
+            while scheduler.continues_turn(thread) {
                 calls.push(thread);
             }
         }
@@ -199,7 +214,9 @@ mod tests {
 
     #[test]
     fn short_turns_interleave_and_priorities_do_not() {
-        let switches = |strategy| schedule(strategy).windows(2).filter(|it| it[0] != it[1]).count();
+        let switches =
+            |strategy| schedule(strategy).windows(2).filter(|pair| pair[0] != pair[1]).count();
+
         // A turn has 2 calls on average, and the next thread is another one in 2 of 3 cases: 6,667.
         assert!((6_000..7_400).contains(&switches(Strategy::Turns(3))));
         // One change point in 200 calls: 100.
@@ -207,16 +224,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_thread_that_repeats_its_calls_takes_naps() {
-        let naps = |argument: fn(u64) -> u64| {
-            let (mut scheduler, mut polling) = (scheduler(Strategy::Turns(3)), Polling::default());
-            let requests =
-                (0..100).map(|index| Request { number: 7, arguments: [argument(index); 6] });
-            requests
-                .filter_map(|it| scheduler.nap_after(1, &mut polling, &it, false))
+    fn only_a_thread_that_repeats_its_calls_backs_off() {
+        let backoffs = |argument: fn(u64) -> u64| {
+            let mut scheduler = scheduler(Strategy::Turns(3));
+            let mut polling = Polling::default();
+            (0..100)
+                .map(|index| Request { number: 7, arguments: [argument(index); 6] })
+                .filter_map(|request| scheduler.backoff_after(1, &mut polling, &request, false))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(naps(|index| index % 2), [NAP.0, 2 * NAP.0, 3 * NAP.0]);
-        assert_eq!(naps(|index| index), []);
+
+        assert_eq!(backoffs(|index| index % 2), [BACKOFF_STEP, 2 * BACKOFF_STEP, 3 * BACKOFF_STEP]);
+        assert_eq!(backoffs(|index| index), []);
     }
 }

@@ -28,9 +28,18 @@ pub(crate) const PENDING_MAX: usize = 4_096;
 /// The size of a `siginfo_t`.
 pub(crate) const INFORMATION_SIZE: usize = 128;
 
+/// The offsets of the fields of a `siginfo_t`. Those from 16 on are in a union.
+const SI_SIGNO: usize = 0;
+const SI_CODE: usize = 8;
+const SI_PID: usize = 16;
+const SI_UID: usize = 20;
+const SI_STATUS: usize = 24;
+const SI_TIMERID: usize = 16;
+const SI_OVERRUN: usize = 20;
+
 const STOPPING: SignalSet =
     SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
-const HARMLESS: SignalSet =
+const IGNORED_BY_DEFAULT: SignalSet =
     SignalSet::of(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH]);
 pub(crate) const UNCATCHABLE: SignalSet = SignalSet::of(&[libc::SIGKILL, libc::SIGSTOP]);
 
@@ -44,12 +53,12 @@ impl SignalSet {
     pub const fn of(signals: &[i32]) -> Self {
         match signals {
             [] => Self::EMPTY,
-            [signal, others @ ..] => Self(1 << (*signal - 1) | Self::of(others).0),
+            [signal, others @ ..] => Self((1 << (*signal - 1)) | Self::of(others).0),
         }
     }
 
     pub const fn contains(self, signal: i32) -> bool {
-        self.0 >> (signal - 1) & 1 == 1
+        (self.0 >> (signal - 1)) & 1 == 1
     }
 
     /// Those of them that can be blocked.
@@ -105,7 +114,7 @@ impl Actions {
     fn disposition(&self, signal: i32) -> Disposition {
         match self.get(signal).handler.0 as usize {
             libc::SIG_IGN => Disposition::Ignore,
-            libc::SIG_DFL if HARMLESS.contains(signal) => Disposition::Ignore,
+            libc::SIG_DFL if IGNORED_BY_DEFAULT.contains(signal) => Disposition::Ignore,
             libc::SIG_DFL if STOPPING.contains(signal) => Disposition::Stop,
             libc::SIG_DFL => Disposition::Terminate,
             _ => Disposition::Handle,
@@ -121,13 +130,13 @@ impl SignalInformation {
     pub fn new(signal: i32, code: i32) -> Self {
         assert!((1..=SIGNAL_MAX).contains(&signal), "the caller has checked the signal");
         let mut fields = Structure::zeroed(INFORMATION_SIZE);
-        fields.set(0, signal).set(8, code);
+        fields.set(SI_SIGNO, signal).set(SI_CODE, code);
         Self(fields)
     }
 
     pub fn from_process(signal: i32, code: i32, sender: Pid) -> Self {
         let mut information = Self::new(signal, code);
-        information.0.set(16, sender).set(20, USER);
+        information.0.set(SI_PID, sender).set(SI_UID, USER);
         information
     }
 
@@ -138,18 +147,34 @@ impl SignalInformation {
             ChildEvent::Stopped(signal) => (libc::CLD_STOPPED, signal),
             ChildEvent::Continued => (libc::CLD_CONTINUED, libc::SIGCONT),
         };
+
         let mut information = Self::from_process(signal, code, child);
-        information.0.set(24, status);
+        information.0.set(SI_STATUS, status);
         information
     }
 
     pub fn signal(&self) -> i32 {
-        self.0.get(0)
+        self.0.get(SI_SIGNO)
     }
 
     /// The timer of `timer_create` that has sent it.
     pub fn timer(&self) -> Option<TimerId> {
-        (self.0.get::<i32>(8) == libc::SI_TIMER).then(|| TimerId::Posix(self.0.get(16)))
+        let is_from_timer = self.0.get::<i32>(SI_CODE) == libc::SI_TIMER;
+        is_from_timer.then(|| TimerId::Posix(self.0.get(SI_TIMERID)))
+    }
+
+    /// For the signal of a timer: the number of further expiries that it stands for.
+    fn overrun(&self) -> i32 {
+        self.0.get(SI_OVERRUN)
+    }
+
+    pub fn set_overrun(&mut self, overrun: i32) {
+        self.0.set(SI_OVERRUN, overrun);
+    }
+
+    fn as_bytes(&self) -> &[u8] {
+        let Structure(bytes) = &self.0;
+        bytes
     }
 }
 
@@ -159,19 +184,24 @@ pub(crate) struct PendingSignals(Vec<SignalInformation>);
 
 impl PendingSignals {
     pub fn set(&self) -> SignalSet {
-        SignalSet(self.0.iter().fold(0, |set, it| set | SignalSet::of(&[it.signal()]).0))
+        SignalSet(self.0.iter().fold(0, |set, pending| set | SignalSet::of(&[pending.signal()]).0))
     }
 
     fn add(&mut self, information: SignalInformation) {
-        let timer = information.timer();
         // A timer has at most one pending signal, which counts its further expiries.
-        if let Some(old) = self.0.iter_mut().find(|it| timer.is_some() && it.timer() == timer) {
-            let overrun = old.0.get::<i32>(20).saturating_add(information.0.get(20));
-            old.0.set(20, overrun.saturating_add(1));
+        let timer = information.timer();
+        if timer.is_some()
+            && let Some(old) = self.0.iter_mut().find(|pending| pending.timer() == timer)
+        {
+            let overrun = old.overrun().saturating_add(information.overrun());
+            old.set_overrun(overrun.saturating_add(1));
             return;
         }
+
+        // A signal that cannot be queued is merged with a pending one of the same number.
         let is_queued = timer.is_some() || information.signal() >= REAL_TIME_MIN;
-        if is_queued && self.0.len() < PENDING_MAX || !self.set().contains(information.signal()) {
+        let has_room = self.0.len() < PENDING_MAX;
+        if (is_queued && has_room) || !self.set().contains(information.signal()) {
             self.0.push(information);
         }
     }
@@ -186,20 +216,20 @@ impl PendingSignals {
     }
 
     fn discard(&mut self, unwanted: SignalSet) {
-        self.0.retain(|it| !unwanted.contains(it.signal()));
+        self.0.retain(|pending| !unwanted.contains(pending.signal()));
     }
 }
 
 pub(crate) fn signal_name(signal: i32) -> String {
     nix::sys::signal::Signal::try_from(signal)
-        .map_or_else(|_| format!("signal {signal}"), |it| it.to_string())
+        .map_or_else(|_| format!("signal {signal}"), |known| known.to_string())
 }
 
 impl Kernel {
     /// Sends a signal that any thread of the process may take. A zombie ignores it.
     pub(crate) fn signal_process(&mut self, pid: Pid, information: SignalInformation) {
         if self.process(pid).end.is_none() {
-            self.before_signal(pid, information.signal());
+            self.prepare_signal(pid, information.signal());
             self.process_mut(pid).pending.add(information);
             self.act_on_signals(pid);
         }
@@ -207,7 +237,7 @@ impl Kernel {
 
     pub(crate) fn signal_thread(&mut self, tid: Pid, information: SignalInformation) {
         let pid = self.thread(tid).process;
-        self.before_signal(pid, information.signal());
+        self.prepare_signal(pid, information.signal());
         self.thread_mut(tid).pending.add(information);
         self.act_on_signals(pid);
     }
@@ -219,8 +249,9 @@ impl Kernel {
         }
     }
 
-    /// Stopping and continuing cancel each other, whatever the actions and the masks.
-    fn before_signal(&mut self, pid: Pid, signal: i32) {
+    /// Applies the effects that a signal has when it is sent, whatever the actions and the masks: a
+    /// stop signal and `SIGCONT` cancel each other, and `SIGCONT` continues a stopped process.
+    fn prepare_signal(&mut self, pid: Pid, signal: i32) {
         self.signal_arrivals.wake();
         if STOPPING.contains(signal) {
             self.discard_signals(pid, SignalSet::of(&[libc::SIGCONT]));
@@ -234,14 +265,16 @@ impl Kernel {
 
     fn discard_signals(&mut self, pid: Pid, signals: SignalSet) {
         self.process_mut(pid).pending.discard(signals);
-        let threads = self.threads.values_mut().filter(|thread| thread.process == pid);
-        threads.for_each(|thread| thread.pending.discard(signals));
+        for thread in self.threads.values_mut().filter(|thread| thread.process == pid) {
+            thread.pending.discard(signals);
+        }
     }
 
     pub(crate) fn set_action(&mut self, pid: Pid, signal: i32, action: Action) {
         assert!(!UNCATCHABLE.contains(signal), "the caller has checked the signal");
         let actions = &mut self.process_mut(pid).actions;
         actions.0[signal as usize - 1] = action;
+
         if actions.disposition(signal) == Disposition::Ignore {
             self.discard_signals(pid, SignalSet::of(&[signal]));
         }
@@ -255,24 +288,26 @@ impl Kernel {
         self.act_on_signals(pid);
     }
 
-    /// Ends the temporary mask of a call, unless a handler's frame has taken over the thread's own.
+    /// Restores the mask that a call such as `ppoll` has replaced. If a handler was entered, its
+    /// frame holds that mask instead, and this does nothing.
     pub(crate) fn restore_mask(&mut self, tid: Pid) {
         if let Some(mask) = self.thread_mut(tid).saved_mask.take() {
             self.set_mask(tid, mask);
         }
     }
 
-    /// Lets the pending signals take effect that are not blocked and have no handler.
+    /// Applies the pending signals that are not blocked and have no handler.
     pub(crate) fn act_on_signals(&mut self, pid: Pid) {
-        let process = self.process(pid);
-        let shared = process.pending.set().0;
-        let due = self
-            .threads_of(pid)
-            .fold(0, |due, thread| due | (shared | thread.pending.set().0) & !thread.mask.0);
-        for signal in (1..=SIGNAL_MAX)
-            .take_while(|_| due != 0)
-            .filter(|&signal| SignalSet(due).contains(signal))
-        {
+        let shared = self.process(pid).pending.set();
+        let mut unblocked = SignalSet::EMPTY;
+        for thread in self.threads_of(pid) {
+            unblocked.0 |= (shared.0 | thread.pending.set().0) & !thread.mask.0;
+        }
+        if unblocked == SignalSet::EMPTY {
+            return;
+        }
+
+        for signal in (1..=SIGNAL_MAX).filter(|&signal| unblocked.contains(signal)) {
             let process = self.process_mut(pid);
             match process.actions.disposition(signal) {
                 Disposition::Handle => continue,
@@ -295,8 +330,9 @@ impl Kernel {
         let thread = self.thread(tid);
         let mut shared = self.process(thread.process).pending.set().0;
         if shared != 0 {
-            let earlier = self.threads_of(thread.process).take_while(|other| other.id < tid);
-            shared = earlier.fold(shared, |shared, other| shared & other.mask.0);
+            for earlier in self.threads_of(thread.process).take_while(|other| other.id < tid) {
+                shared &= earlier.mask.0;
+            }
         }
         SignalSet((shared | thread.pending.set().0) & !thread.mask.0)
     }
@@ -311,9 +347,11 @@ impl Kernel {
         let pid = thread.process;
         let taken =
             thread.pending.take(wanted).or_else(|| self.process_mut(pid).pending.take(wanted))?;
-        if let Some(timer) = taken.timer().and_then(|id| self.process_mut(pid).timers.get_mut(&id))
+
+        if let Some(id) = taken.timer()
+            && let Some(timer) = self.process_mut(pid).timers.get_mut(&id)
         {
-            timer.overrun = taken.0.get(20);
+            timer.overrun = taken.overrun();
         }
         Some(taken)
     }
@@ -327,20 +365,25 @@ impl Kernel {
             && !self.process(pid).is_stopped
         {
             let information = self.take_signal(tid, self.deliverable(tid)).expect("it is pending");
-            let restarts = self.process(pid).actions.get(information.signal()).flags
-                & libc::SA_RESTART as u64
-                != 0;
-            if let Some(request) = interrupted.take().filter(|it| restarts || always_restarts(it)) {
+            let signal = information.signal();
+
+            let action = self.process(pid).actions.get(signal);
+            let has_restart_flag = action.flags & libc::SA_RESTART as u64 != 0;
+            if let Some(request) = interrupted.take()
+                && (has_restart_flag || always_restarts(request))
+            {
                 self.thread_mut(tid).tracee.restart(request);
             }
-            self.enter_handler(tid, information.signal(), &information.0.0, None);
+            self.enter_handler(tid, signal, information.as_bytes(), None);
         }
     }
 
     /// Delivers the signal for an instruction that has failed. It cannot be blocked or ignored.
     pub(crate) fn deliver_fault(&mut self, tid: Pid, fault: &siginfo_t) {
-        let (thread, signal) = (self.thread(tid), fault.si_signo);
+        let signal = fault.si_signo;
+        let thread = self.thread(tid);
         let pid = thread.process;
+
         if thread.mask.contains(signal)
             || self.process(pid).actions.disposition(signal) != Disposition::Handle
         {
@@ -349,6 +392,8 @@ impl Kernel {
         self.enter_handler(tid, signal, &signal.to_le_bytes(), Some(fault));
     }
 
+    /// Pushes a signal frame, so that the thread continues in the handler. A thread whose stack
+    /// cannot take the frame dies of `SIGSEGV`.
     fn enter_handler(
         &mut self,
         tid: Pid,
@@ -363,10 +408,12 @@ impl Kernel {
             Disposition::Handle,
             "other signals take effect at once"
         );
+
         let Action { handler, flags, restorer, mask } = actions.get(signal);
         if flags & u64::from(libc::SA_RESETHAND as u32) != 0 {
             actions.0[signal as usize - 1].handler = Pointer::NULL;
         }
+
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let own_mask = thread.saved_mask.take().unwrap_or(thread.mask).0;
         let frame =
@@ -374,13 +421,12 @@ impl Kernel {
         if self.tracer.enter_handler(&mut thread.tracee, &frame).is_err() {
             return self.kill(pid, End::Signal(libc::SIGSEGV));
         }
-        let itself = if flags & libc::SA_NODEFER as u64 == 0 {
-            SignalSet::of(&[signal])
-        } else {
-            SignalSet::EMPTY
-        };
-        let during = SignalSet(thread.mask.0 | mask.0 | itself.0);
-        self.set_mask(tid, during);
+
+        let mut handler_mask = SignalSet(thread.mask.0 | mask.0);
+        if flags & libc::SA_NODEFER as u64 == 0 {
+            handler_mask.0 |= SignalSet::of(&[signal]).0;
+        }
+        self.set_mask(tid, handler_mask);
     }
 }
 

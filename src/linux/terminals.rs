@@ -22,19 +22,19 @@ const TERMINALS_MAX: usize = 256;
 const BUFFER_MAX: usize = 4_096;
 
 /// The kernel's `struct termios`: its size, and the offsets of its fields.
-const SETTINGS_SIZE: usize = 36;
-const INPUT: usize = 0;
-const OUTPUT: usize = 4;
-const CONTROL: usize = 8;
-const LOCAL: usize = 12;
-const KEYS: usize = 17;
+const TERMIOS_SIZE: usize = 36;
+const C_IFLAG: usize = 0;
+const C_OFLAG: usize = 4;
+const C_CFLAG: usize = 8;
+const C_LFLAG: usize = 12;
+const C_CC: usize = 17;
 
 const SIGNAL_KEYS: [(usize, i32); 3] =
     [(libc::VINTR, libc::SIGINT), (libc::VQUIT, libc::SIGQUIT), (libc::VSUSP, libc::SIGTSTP)];
 
 /// The bytes on their way through a terminal, and the rules for them.
 #[derive(Debug)]
-struct Discipline {
+struct LineDiscipline {
     settings: Structure,
     /// The line that is being typed.
     line: Vec<u8>,
@@ -45,41 +45,50 @@ struct Discipline {
     output: Vec<u8>,
 }
 
-impl Discipline {
+impl LineDiscipline {
     fn new() -> Self {
         let echo = libc::ECHO | libc::ECHOE | libc::ECHOK | libc::ECHOCTL | libc::ECHOKE;
-        let mut settings = Structure::zeroed(SETTINGS_SIZE);
+        let mut settings = Structure::zeroed(TERMIOS_SIZE);
         settings
-            .set(INPUT, libc::ICRNL | libc::IXON)
-            .set(OUTPUT, libc::OPOST | libc::ONLCR)
-            .set(CONTROL, libc::B38400 | libc::CS8 | libc::CREAD)
-            .set(LOCAL, libc::ISIG | libc::ICANON | libc::IEXTEN | echo)
-            .set_bytes(KEYS, b"\x03\x1c\x7f\x15\x04\0\x01\0\x11\x13\x1a\0\x12\x0f\x17\x16");
+            .set(C_IFLAG, libc::ICRNL | libc::IXON)
+            .set(C_OFLAG, libc::OPOST | libc::ONLCR)
+            .set(C_CFLAG, libc::B38400 | libc::CS8 | libc::CREAD)
+            .set(C_LFLAG, libc::ISIG | libc::ICANON | libc::IEXTEN | echo)
+            .set_bytes(C_CC, b"\x03\x1c\x7f\x15\x04\0\x01\0\x11\x13\x1a\0\x12\x0f\x17\x16");
         Self { settings, line: Vec::new(), input: VecDeque::new(), output: Vec::new() }
     }
 
-    fn has(&self, field: usize, flags: u32) -> bool {
+    fn has_flags(&self, field: usize, flags: u32) -> bool {
         self.settings.get::<u32>(field) & flags == flags
     }
 
+    /// Whether the byte is the special character with the index `key`, such as `VEOF`.
     fn is_key(&self, key: usize, byte: u8) -> bool {
-        byte != 0 && self.settings.0[KEYS + key] == byte
+        byte != 0 && self.settings.0[C_CC + key] == byte
     }
 
+    /// Whether the master or the slave can write.
     fn has_room(&self, is_master: bool) -> bool {
-        let input = || self.input.iter().map(|part| part.len().max(1)).sum();
-        BUFFER_MAX > if is_master { input() } else { self.output.len() }
+        if !is_master {
+            return self.has_output_room();
+        }
+        let input_length: usize = self.input.iter().map(|part| part.len().max(1)).sum();
+        input_length < BUFFER_MAX
+    }
+
+    const fn has_output_room(&self) -> bool {
+        self.output.len() < BUFFER_MAX
     }
 
     fn print(&mut self, byte: u8) {
-        if byte == b'\n' && self.has(OUTPUT, libc::OPOST | libc::ONLCR) {
+        if byte == b'\n' && self.has_flags(C_OFLAG, libc::OPOST | libc::ONLCR) {
             self.output.push(b'\r');
         }
         self.output.push(byte);
     }
 
     fn echo(&mut self, bytes: &[u8]) {
-        if self.has(LOCAL, libc::ECHO) && self.has_room(false) {
+        if self.has_flags(C_LFLAG, libc::ECHO) && self.has_output_room() {
             for &byte in bytes {
                 self.print(byte);
             }
@@ -87,15 +96,19 @@ impl Discipline {
     }
 
     /// Takes a byte from the master. Returns the signal that it stands for.
-    fn type_key(&mut self, byte: u8) -> Option<i32> {
-        let byte = if byte == b'\r' && self.has(INPUT, libc::ICRNL) { b'\n' } else { byte };
-        let signal = SIGNAL_KEYS.iter().find(|(key, _)| self.is_key(*key, byte));
-        if let Some((_, signal)) = signal.filter(|_| self.has(LOCAL, libc::ISIG)) {
+    fn receive_key(&mut self, byte: u8) -> Option<i32> {
+        let byte = if byte == b'\r' && self.has_flags(C_IFLAG, libc::ICRNL) { b'\n' } else { byte };
+
+        if self.has_flags(C_LFLAG, libc::ISIG)
+            && let Some(&(_, signal)) = SIGNAL_KEYS.iter().find(|(key, _)| self.is_key(*key, byte))
+        {
             self.discard_input();
+            // The echo is in caret notation, such as `^C`.
             self.echo(&[b'^', byte ^ 0x40]);
-            return Some(*signal);
+            return Some(signal);
         }
-        if !self.has(LOCAL, libc::ICANON) {
+
+        if !self.has_flags(C_LFLAG, libc::ICANON) {
             self.echo(&[byte]);
             self.line.push(byte);
             self.join_input();
@@ -106,6 +119,7 @@ impl Discipline {
                 self.line.len().min(1)
             };
             self.line.truncate(self.line.len() - count);
+            // Backspace, space, backspace: this wipes a character off the screen.
             self.echo(&b"\x08 \x08".repeat(count));
         } else if self.is_key(libc::VEOF, byte) {
             self.input.push_back(std::mem::take(&mut self.line));
@@ -124,7 +138,9 @@ impl Discipline {
     fn join_input(&mut self) {
         let mut all = self.input.pop_front().unwrap_or_default();
         all.extend(self.input.drain(..).flatten().chain(self.line.drain(..)));
-        self.input.extend((!all.is_empty()).then_some(all));
+        if !all.is_empty() {
+            self.input.push_back(all);
+        }
     }
 
     fn discard_input(&mut self) {
@@ -135,7 +151,7 @@ impl Discipline {
     /// The bytes that the next read may return.
     fn readable(&mut self, is_master: bool) -> Option<&mut Vec<u8>> {
         if is_master {
-            Some(&mut self.output).filter(|it| !it.is_empty())
+            (!self.output.is_empty()).then_some(&mut self.output)
         } else {
             self.input.front_mut()
         }
@@ -146,7 +162,7 @@ impl Discipline {
 #[derive(Debug)]
 struct Terminal {
     number: usize,
-    discipline: RefCell<Discipline>,
+    discipline: RefCell<LineDiscipline>,
     window: Cell<u64>,
     is_locked: Cell<bool>,
     has_master: Cell<bool>,
@@ -165,16 +181,21 @@ pub(crate) struct Terminals(Vec<Weak<Terminal>>);
 impl Terminals {
     /// The numbers in `/dev/pts`.
     pub fn numbers(&self) -> impl Iterator<Item = usize> {
-        self.0.iter().filter_map(Weak::upgrade).filter(|it| it.has_master.get()).map(|it| it.number)
+        self.0
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|terminal| terminal.has_master.get())
+            .map(|terminal| terminal.number)
     }
 
     /// Opens `/dev/ptmx`.
     pub fn open_master(&mut self, flags: i32) -> Result<Rc<Description>> {
-        let number = self.0.iter().take_while(|it| it.strong_count() > 0).count();
+        let number = self.0.iter().take_while(|terminal| terminal.strong_count() > 0).count();
         ensure(number < TERMINALS_MAX, ENOSPC)?;
+
         let terminal = Rc::new(Terminal {
             number,
-            discipline: RefCell::new(Discipline::new()),
+            discipline: RefCell::new(LineDiscipline::new()),
             window: Cell::new(0),
             is_locked: Cell::new(true),
             has_master: Cell::new(true),
@@ -182,6 +203,7 @@ impl Terminals {
             foreground: Cell::new(0),
             queues: Queues::default(),
         });
+
         self.0.resize(self.0.len().max(number + 1), Weak::new());
         self.0[number] = Rc::downgrade(&terminal);
         Ok(Description::new(TerminalEnd { terminal, is_master: true }, flags))
@@ -189,13 +211,10 @@ impl Terminals {
 
     /// Opens a file in `/dev/pts`.
     pub fn open_slave(&self, number: usize, flags: i32) -> Result<Rc<Description>> {
-        let terminal = self
-            .0
-            .get(number)
-            .and_then(Weak::upgrade)
-            .filter(|it| it.has_master.get())
-            .ok_or(ENOENT)?;
+        let terminal = self.0.get(number).and_then(Weak::upgrade).ok_or(ENOENT)?;
+        ensure(terminal.has_master.get(), ENOENT)?;
         ensure(!terminal.is_locked.get(), EIO)?;
+
         terminal.slaves.set(Some(terminal.slaves.get().unwrap_or(0) + 1));
         Ok(Description::new(TerminalEnd { terminal, is_master: false }, flags))
     }
@@ -227,7 +246,8 @@ impl TerminalEnd {
         }
     }
 
-    fn signal(&self, call: &mut Call<'_>, signal: i32) {
+    /// Sends a signal to the foreground process group, if there is one.
+    fn signal_foreground(&self, call: &mut Call<'_>, signal: i32) {
         if self.terminal.foreground.get() != 0 {
             call.kernel.signal_group(self.terminal.foreground.get(), signal);
         }
@@ -257,17 +277,21 @@ impl File for TerminalEnd {
     }
 
     fn status(&self, _: &mut Call<'_>) -> Result<Status> {
-        let master = Status {
+        if !self.is_master {
+            return Ok(slave_status(self.terminal.number));
+        }
+        Ok(Status {
             special_device: libc::makedev(5, 2),
             ..Status::anonymous(libc::S_IFCHR | 0o666, 2)
-        };
-        Ok(if self.is_master { master } else { slave_status(self.terminal.number) })
+        })
     }
 
     fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
         let mut discipline = self.terminal.discipline.borrow_mut();
-        let is_polling =
-            !discipline.has(LOCAL, libc::ICANON) && discipline.settings.0[KEYS + libc::VMIN] == 0;
+        // In raw mode with a `VMIN` of 0, a read of the slave never blocks.
+        let is_polling = !discipline.has_flags(C_LFLAG, libc::ICANON)
+            && discipline.settings.0[C_CC + libc::VMIN] == 0;
+
         let Some(bytes) = discipline.readable(self.is_master) else {
             ensure(!(self.is_master && self.is_hung_up()), EIO)?;
             if self.is_hung_up() || transfer.buffers.len() == 0 || (is_polling && !self.is_master) {
@@ -276,28 +300,32 @@ impl File for TerminalEnd {
             ensure(!transfer.is_non_blocking(), EAGAIN)?;
             return Err(call.block([&self.terminal.queues.readable], None, OnSignal::Restart));
         };
+
         let count = bytes.len().min(transfer.buffers.len());
         transfer.buffers.scatter(0, bytes.drain(..count).as_slice())?;
         if bytes.is_empty() && !self.is_master {
             discipline.input.pop_front();
         }
+
         self.terminal.queues.writable.wake();
         Ok(count)
     }
 
     fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
         ensure(self.is_master || !self.is_hung_up(), EIO)?;
+
         let mut discipline = self.terminal.discipline.borrow_mut();
         while call.progress.transferred < transfer.buffers.len() {
             if !discipline.has_room(self.is_master) {
                 ensure(!transfer.is_non_blocking(), EAGAIN)?;
                 return Err(call.block([&self.terminal.queues.writable], None, OnSignal::Restart));
             }
+
             for byte in transfer.buffers.gather(call.progress.transferred, BUFFER_MAX)? {
                 if !self.is_master {
                     discipline.print(byte);
-                } else if let Some(signal) = discipline.type_key(byte) {
-                    self.signal(call, signal);
+                } else if let Some(signal) = discipline.receive_key(byte) {
+                    self.signal_foreground(call, signal);
                 }
                 call.progress.transferred += 1;
             }
@@ -308,29 +336,32 @@ impl File for TerminalEnd {
 
     fn ioctl(&self, call: &mut Call<'_>, request: u32, argument: Pointer) -> Result<i64> {
         ensure(self.is_master || !self.is_hung_up(), EIO)?;
-        let (terminal, memory) = (&self.terminal, call.memory);
+        let terminal = &self.terminal;
+        let memory = call.memory;
         let mut discipline = terminal.discipline.borrow_mut();
+
         match libc::Ioctl::from(request) {
             libc::TCGETS => memory.write(argument, &discipline.settings.0)?,
             request @ (libc::TCSETS | libc::TCSETSW | libc::TCSETSF) => {
-                discipline.settings = memory.structure(argument, SETTINGS_SIZE)?;
+                discipline.settings = memory.structure(argument, TERMIOS_SIZE)?;
                 if request == libc::TCSETSF {
                     discipline.discard_input();
-                } else if !discipline.has(LOCAL, libc::ICANON) {
+                } else if !discipline.has_flags(C_LFLAG, libc::ICANON) {
                     discipline.join_input();
                 }
                 terminal.queues.wake_both();
             }
             // Output never waits for a line, so `tcdrain` has nothing to do.
             libc::TCSBRK => {}
-            libc::FIONREAD => memory.set(
-                argument,
-                discipline.readable(self.is_master).map_or(0, |it| it.len() as i32),
-            )?,
+            libc::FIONREAD => {
+                let count = discipline.readable(self.is_master).map_or(0, |bytes| bytes.len());
+                memory.set(argument, count as i32)?;
+            }
             libc::TIOCGWINSZ => memory.set(argument, terminal.window.get())?,
             libc::TIOCSWINSZ => {
-                if terminal.window.replace(memory.get(argument)?) != terminal.window.get() {
-                    self.signal(call, libc::SIGWINCH);
+                let window = memory.get(argument)?;
+                if terminal.window.replace(window) != window {
+                    self.signal_foreground(call, libc::SIGWINCH);
                 }
             }
             libc::TIOCSCTTY => {
@@ -353,9 +384,8 @@ impl File for TerminalEnd {
                 let flags = argument.0 as i32;
                 let slave = call.kernel.terminals.open_slave(terminal.number, flags)?;
                 drop(discipline);
-                return call
-                    .install_description(slave, flags & libc::O_CLOEXEC != 0)
-                    .map(|fd| fd.0.into());
+                let fd = call.install_description(slave, flags & libc::O_CLOEXEC != 0)?;
+                return Ok(fd.0.into());
             }
             _ => return Err(ENOTTY),
         }
@@ -366,11 +396,19 @@ impl File for TerminalEnd {
         if self.is_hung_up() && !self.is_master {
             return READABLE | WRITABLE | libc::POLLHUP | libc::POLLERR;
         }
+
         let mut discipline = self.terminal.discipline.borrow_mut();
-        let when = |condition, events| if condition { events } else { 0 };
-        when(discipline.readable(self.is_master).is_some(), READABLE)
-            | when(discipline.has_room(self.is_master), WRITABLE)
-            | when(self.is_hung_up(), libc::POLLHUP)
+        let mut events = 0;
+        if discipline.readable(self.is_master).is_some() {
+            events |= READABLE;
+        }
+        if discipline.has_room(self.is_master) {
+            events |= WRITABLE;
+        }
+        if self.is_hung_up() {
+            events |= libc::POLLHUP;
+        }
+        events
     }
 
     fn queues(&self) -> Option<Queues> {

@@ -32,19 +32,24 @@ impl Alarms {
         self.0.push((alarm, queue.clone()));
     }
 
-    pub fn ring(&mut self, clock: &Clock) {
+    /// Wakes the queues whose alarms are due, and drops the alarms that have nothing left to do.
+    pub fn wake_due(&mut self, clock: &Clock) {
         self.0.retain_mut(|(alarm, queue)| {
             let is_due = alarm.at.take_if(|at| *at <= clock.read(alarm.clock)).is_some();
-            let was_set = alarm.steps_seen.take_if(|seen| *seen != clock.steps.wake_ups());
-            if is_due || was_set.is_some() {
+            let was_clock_set =
+                alarm.steps_seen.take_if(|seen| *seen != clock.steps.wake_ups()).is_some();
+            if is_due || was_clock_set {
                 queue.wake();
             }
-            (alarm.at.is_some() || alarm.steps_seen.is_some()) && !queue.is_abandoned()
+
+            let is_armed = alarm.at.is_some() || alarm.steps_seen.is_some();
+            is_armed && !queue.is_abandoned()
         });
     }
 
+    /// The time of the earliest alarm.
     pub fn next(&self, clock: &Clock) -> Option<LocalTime> {
-        self.0.iter().filter_map(|(it, _)| Some(clock.deadline_at(it.clock, it.at?))).min()
+        self.0.iter().filter_map(|(alarm, _)| Some(clock.deadline_at(alarm.clock, alarm.at?))).min()
     }
 }
 
@@ -88,42 +93,52 @@ impl SignalTimer {
 impl Kernel {
     /// The present time for a timer of this process.
     pub(crate) fn timer_time(&self, pid: Pid, timer: &SignalTimer) -> Duration {
-        timer.counts_on().map_or(self.process(pid).processor_time, |it| self.clock.read(it))
+        timer.counts_on().map_or(self.process(pid).processor_time, |kind| self.clock.read(kind))
     }
 
+    /// The earliest expiry that sends a signal. Timers of processor time do not count.
     pub(crate) fn next_timer(&self) -> Option<LocalTime> {
-        let timers = self.processes.values().flat_map(|process| process.timers.values());
-        let sending = timers.filter(|timer| timer.signal.is_some());
-        sending.filter_map(|it| Some(self.clock.deadline_at(it.counts_on()?, it.at?))).min()
+        self.processes
+            .values()
+            .flat_map(|process| process.timers.values())
+            .filter(|timer| timer.signal.is_some())
+            .filter_map(|timer| Some(self.clock.deadline_at(timer.counts_on()?, timer.at?)))
+            .min()
     }
 
     pub(crate) fn expire_timers(&mut self) {
-        let timers = self
-            .processes
-            .values()
-            .flat_map(|process| process.timers.iter().map(|it| (process.id, it)));
-        let due = timers.filter(|(pid, (_, timer))| {
-            timer.at.is_some_and(|at| at <= self.timer_time(*pid, timer))
-        });
-        for (pid, id) in due.map(|(pid, (id, _))| (pid, *id)).collect::<Vec<_>>() {
+        let mut due = Vec::new();
+        for process in self.processes.values() {
+            for (&id, timer) in &process.timers {
+                if timer.at.is_some_and(|at| at <= self.timer_time(process.id, timer)) {
+                    due.push((process.id, id));
+                }
+            }
+        }
+
+        for (pid, id) in due {
             self.expire(pid, id);
         }
     }
 
+    /// Re-arms or disarms a timer that is due, and sends its signal.
     fn expire(&mut self, pid: Pid, id: TimerId) {
         let now = self.timer_time(pid, &self.process(pid).timers[&id]);
         let timer = self.process_mut(pid).timers.get_mut(&id).expect("it is due");
         let at = timer.at.expect("it is due");
-        let missed = (now.saturating_sub(at)).as_nanos().checked_div(timer.interval.as_nanos());
-        timer.at = missed.map(|missed| {
-            at + Duration::from_nanos(((missed + 1) * timer.interval.as_nanos()) as u64)
-        });
+
+        // A one-shot timer has an interval of 0, so `missed` is `None` and the timer is disarmed.
+        let interval = timer.interval.as_nanos();
+        let missed = now.saturating_sub(at).as_nanos().checked_div(interval);
+        timer.at = missed.map(|missed| at + Duration::from_nanos(((missed + 1) * interval) as u64));
         assert!(timer.at.is_none_or(|at| at > now), "a timer expires once at a time");
         timer.overrun = missed.unwrap_or(0).min(i32::MAX as u128) as i32;
+
         let Some(mut information) = timer.signal.clone() else { return };
         if information.timer().is_some() {
-            information.0.set(20, timer.overrun);
+            information.set_overrun(timer.overrun);
         }
+
         let thread = timer.thread;
         match thread {
             None => self.signal_process(pid, information),

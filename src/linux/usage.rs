@@ -39,8 +39,11 @@ thread_local!(static USAGE: RefCell<HostUsage> = RefCell::default());
 /// Executes `run`, which starts and drops kernels on this thread. Also returns its cost.
 pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, HostUsage) {
     let own_time = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from);
-    let (outer, before) = (USAGE.take(), own_time());
+    let outer = USAGE.take();
+    let before = own_time();
+
     let result = run();
+
     charge(TimeAccount::Elara, own_time().saturating_sub(before));
     (result, USAGE.replace(outer))
 }

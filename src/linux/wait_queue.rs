@@ -39,7 +39,7 @@ impl WaitQueue {
     /// From now on, each wake-up calls the observer, as long as that exists.
     pub fn add_observer(&self, observer: &Rc<impl Observer + 'static>) {
         let mut observers = self.0.observers.borrow_mut();
-        observers.retain(|it| it.strong_count() > 0);
+        observers.retain(|other| other.strong_count() > 0);
         observers.push(Rc::downgrade(observer) as Weak<dyn Observer>);
     }
 

@@ -1,4 +1,4 @@
-//! Where the threads of a program are, for the person who debugs it. Nothing here may reach a trace
+//! Backtraces of a program's threads, for the person who debugs it. Nothing here may reach a trace
 //! or a program.
 
 use std::cell::RefCell;
@@ -18,10 +18,13 @@ const CRASHES: [i32; 5] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGILL, libc::SIG
 /// The number of threads that a report shows.
 const THREADS_MAX: usize = 4;
 
-/// The number of frames that a report shows, and that are searched for a program's own code.
-const FRAMES_MAX: (usize, usize) = (8, 128);
+/// The number of frames that a report shows.
+const SHOWN_FRAMES_MAX: usize = 8;
 
-/// A call of a node's disk, and the place of the thread that has caused it.
+/// The number of frames that are searched for a program's own code.
+const SEARCHED_FRAMES_MAX: usize = 128;
+
+/// A call of a node's disk, and the backtrace of the thread that has caused it.
 #[derive(Debug)]
 pub struct WatchedCall {
     /// The number of the call.
@@ -36,23 +39,26 @@ impl Call<'_> {
     pub fn watching_disk<T>(&mut self, operation: impl FnOnce(&mut Disk<'_>) -> T) -> T {
         let mut disk = self.machine.disk();
         let Some(watched) = &self.kernel.watched_call else { return operation(&mut disk) };
-        let (before, result) = (disk.last_call(), operation(&mut disk));
+
+        let before = disk.last_call();
+        let result = operation(&mut disk);
         if (before + 1..=disk.last_call()).contains(&watched.number) {
-            watched.backtrace.replace(self.thread().tracee.backtrace(FRAMES_MAX.1));
+            watched.backtrace.replace(self.thread().tracee.backtrace(SEARCHED_FRAMES_MAX));
         }
         result
     }
 }
 
 impl Kernel {
-    /// The places of the program's oldest threads. If it has ended: that of the thread which is to
-    /// blame, if one is.
+    /// The backtraces of the program's oldest threads. If it has ended: only that of the thread
+    /// which crashed or exceeded a limit, if there is one.
     #[must_use]
     pub fn places(&self) -> Vec<ThreadBacktrace> {
         if self.end.is_some() {
-            return self.culprit.iter().cloned().collect();
+            return self.failed_thread.iter().cloned().collect();
         }
-        let places = self.threads.values().take(THREADS_MAX).map(|thread| {
+
+        let backtraces = self.threads.values().take(THREADS_MAX).map(|thread| {
             let state = match &thread.state {
                 _ if self.process(thread.process).is_stopped => "is stopped".to_owned(),
                 ThreadState::Blocked { request, .. } => {
@@ -62,17 +68,18 @@ impl Kernel {
                     format!("is stalled before {}", table::show(request, thread.tracee.memory()))
                 }
                 ThreadState::Spinning { .. } => "spins".to_owned(),
-                ThreadState::Running | ThreadState::Napping(_) => "is busy".to_owned(),
+                ThreadState::Running | ThreadState::BackingOff(_) => "is busy".to_owned(),
             };
-            self.place(thread.id, &state)
+            self.thread_backtrace(thread.id, &state)
         });
-        places.collect()
+        backtraces.collect()
     }
 
     /// Stops tracing the real processes, and leaves them stopped for a debugger.
     #[must_use]
     pub fn detach(mut self) -> Detached {
         self.tracer.detach(self.threads.values_mut().map(|thread| &mut thread.tracee).collect());
+
         let living = self.processes.values().filter(|process| process.end.is_none());
         let processes = living.map(|process| {
             let command = process.program.arguments.join(&b' ');
@@ -81,8 +88,8 @@ impl Kernel {
         Detached { processes: processes.collect(), owner: Box::new(self) }
     }
 
-    /// Keeps the place of the thread that has just run, if it has crashed the first process. Its
-    /// memory is about to go.
+    /// Records the backtrace of the thread that has just run, if it has crashed the first process.
+    /// That must happen now, while its memory still exists.
     pub(super) fn record_crash(&mut self, tid: Pid) {
         let first = self.first_process;
         if self.has_dying_process
@@ -92,14 +99,14 @@ impl Kernel {
                 Some(End::Signal(signal)) if CRASHES.contains(&signal)
             )
         {
-            self.culprit = Some(self.place(tid, "crashed"));
+            self.failed_thread = Some(self.thread_backtrace(tid, "crashed"));
         }
     }
 
-    pub(super) fn place(&self, tid: Pid, state: &str) -> ThreadBacktrace {
+    pub(super) fn thread_backtrace(&self, tid: Pid, state: &str) -> ThreadBacktrace {
         let thread = self.thread(tid);
         let name = thread.name.escape_ascii();
         let state = format!("thread {tid} ({name}) {state}");
-        ThreadBacktrace { state, backtrace: thread.tracee.backtrace(FRAMES_MAX.0) }
+        ThreadBacktrace { state, backtrace: thread.tracee.backtrace(SHOWN_FRAMES_MAX) }
     }
 }

@@ -15,7 +15,7 @@ pub enum ProgramEnd {
     Exit(u8),
     /// The signal of this number has ended its first process.
     Signal(i32),
-    /// The kernel has given it up, as at a limit. Contains a clause about that.
+    /// The kernel has aborted it, for example at a limit. Contains the reason, as a clause.
     Aborted(String),
 }
 
@@ -30,17 +30,19 @@ impl ProgramEnd {
     #[must_use]
     pub fn crash_signal(&self) -> Option<String> {
         let crashes = [SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV];
-        crashes.into_iter().find(|&signal| self.is_by(signal)).map(signal_name)
+        crashes.into_iter().find(|&signal| self.is_caused_by(signal)).map(signal_name)
     }
 
     /// Whether one of the signals that operators send has ended it, directly or behind a shell.
     #[must_use]
     pub fn is_kill(&self) -> bool {
-        [SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM].into_iter().any(|signal| self.is_by(signal))
+        [SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM]
+            .into_iter()
+            .any(|signal| self.is_caused_by(signal))
     }
 
     /// A shell exits with 128 plus the signal that has ended its command.
-    fn is_by(&self, signal: i32) -> bool {
+    fn is_caused_by(&self, signal: i32) -> bool {
         *self == Self::Signal(signal) || *self == Self::Exit(128 + signal as u8)
     }
 }

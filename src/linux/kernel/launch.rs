@@ -34,8 +34,8 @@ pub struct Launch {
     /// The path of the program, and its arguments.
     pub arguments: Vec<String>,
     /// If `arguments` start a shell for a command of plain words: these words, which may begin with
-    /// variables. The kernel then saves the shell, unless it cannot execute them. Otherwise there
-    /// are none.
+    /// variable assignments. The kernel then skips the shell, unless it cannot execute them. Empty
+    /// otherwise.
     pub plain_words: Vec<String>,
     /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic,
     /// unless they are here.
@@ -88,41 +88,58 @@ impl Launch {
     pub(super) fn load(self, call: &mut Call<'_>) -> Result<(), String> {
         let directory = call.process().directories.working.path().expect("it was just mounted");
         let defaults = ENVIRONMENT.map(|(name, value)| format!("{name}={value}").into_bytes());
-        let mut variables = [&defaults[..], &bytes(&self.environment)].concat();
+        let mut variables = [&defaults[..], &to_bytes(&self.environment)].concat();
         variables.push([b"PWD=", &directory[..]].concat());
+
         if load_plain(call, &self.plain_words, &variables).is_some() {
             return Ok(());
         }
-        let arguments = bytes(&self.arguments);
+
+        let arguments = to_bytes(&self.arguments);
         let path = arguments.first().cloned().unwrap_or_default();
-        first_program(call, path, arguments, latest(&variables))
+        first_program(call, path, arguments, without_overridden(&variables))
             .map_err(|error| format!("`{}` did not start: {error}", self.arguments.join(" ")))
     }
 }
 
-/// Does what a shell would do with plain words. `None` at the first difficulty: the shell knows
-/// what to say about it.
+/// Executes plain words as a shell would. `None` on any error: the caller then starts the real
+/// shell, which prints the proper message.
 fn load_plain(call: &mut Call<'_>, words: &[String], variables: &[Vec<u8>]) -> Option<()> {
-    let (assignments, arguments) = words.split_at(words.iter().position(|it| !it.contains('='))?);
-    let environment = latest(&[variables, &bytes(assignments)].concat());
+    let command_start = words.iter().position(|word| !word.contains('='))?;
+    let (assignments, arguments) = words.split_at(command_start);
+    let environment = without_overridden(&[variables, &to_bytes(assignments)].concat());
+
     let name = arguments[0].as_bytes();
     let candidates = if name.contains(&b'/') {
         vec![name.to_vec()]
     } else {
-        let folders = environment.iter().find_map(|it| it.strip_prefix(b"PATH="))?;
-        let folders = folders.split(|&byte| byte == b':');
-        folders.map(|it| [if it.is_empty() { b"." } else { it }, b"/", name].concat()).collect()
+        let search_path =
+            environment.iter().find_map(|variable| variable.strip_prefix(b"PATH="))?;
+        search_path
+            .split(|&byte| byte == b':')
+            .map(|folder| [if folder.is_empty() { b"." } else { folder }, b"/", name].concat())
+            .collect()
     };
-    let load = |path| first_program(call, path, bytes(arguments), environment.clone());
-    candidates.into_iter().map(load).find(|result| *result != Err(ENOENT))?.ok()
+
+    for path in candidates {
+        let result = first_program(call, path, to_bytes(arguments), environment.clone());
+        if result != Err(ENOENT) {
+            return result.ok();
+        }
+    }
+    None
 }
 
-/// Of several variables with one name, the last one counts.
-fn latest(variables: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    let named = variables.iter().map(|it| (it.split(|&byte| byte == b'=').next(), it));
-    named.collect::<BTreeMap<_, _>>().into_values().cloned().collect()
+/// Keeps only the last variable of each name, and sorts them by name.
+fn without_overridden(variables: &[Vec<u8>]) -> Vec<Vec<u8>> {
+    let mut by_name = BTreeMap::new();
+    for variable in variables {
+        let name = variable.split(|&byte| byte == b'=').next();
+        by_name.insert(name, variable);
+    }
+    by_name.into_values().cloned().collect()
 }
 
-fn bytes(words: &[String]) -> Vec<Vec<u8>> {
+fn to_bytes(words: &[String]) -> Vec<Vec<u8>> {
     words.iter().map(|word| word.as_bytes().to_vec()).collect()
 }

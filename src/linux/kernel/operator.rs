@@ -1,4 +1,4 @@
-//! All that somebody with a shell on the machine can do to it: `ps`, `kill`, `ss -K`, and any other
+//! The actions of an operator with a shell on the machine: `ps`, `kill`, `ss -K`, and any other
 //! command. A [`step`](Kernel::step) must follow each change.
 
 use std::cell::Cell;
@@ -66,10 +66,8 @@ impl Kernel {
         let signal: Signal = name.parse().expect("the caller names a signal");
         let pid = pid.unwrap_or(self.first_process);
         if self.processes.contains_key(&pid) {
-            self.signal_process(
-                pid,
-                SignalInformation::from_process(signal as i32, libc::SI_USER, INIT),
-            );
+            let information = SignalInformation::from_process(signal as i32, libc::SI_USER, INIT);
+            self.signal_process(pid, information);
         }
     }
 
@@ -88,25 +86,33 @@ impl Kernel {
         machine: &mut Machine<'_>,
     ) -> Result<SideCommand, String> {
         self.clock.update(machine);
+
         // Any real process will do as the parent: it is confined, and passes nothing else on.
-        let donor = self.threads.values_mut().next().ok_or("the program has ended")?;
-        let tracee = Tracer::clone(&mut self.tracer, &mut donor.tracee, 0, Pointer::NULL, 0)
+        let parent = self.threads.values_mut().next().ok_or("the program has ended")?;
+        let tracee = Tracer::clone(&mut self.tracer, &mut parent.tracee, 0, Pointer::NULL, 0)
             .map_err(|error| format!("`fork` failed: {error}"))?;
+
         self.last_pid += 1;
         let pid = self.last_pid;
-        let (mut streams, [input, output, _]) =
-            StandardStreams::new([(); 3].map(|()| self.new_inode()));
+
+        let inodes = std::array::from_fn(|_| self.new_inode());
+        let (mut streams, [input, output, _]) = StandardStreams::new(inodes);
         streams.close_input();
         // As with `2>&1`, which keeps its lines in order.
         let descriptions = [input, Rc::clone(&output), output];
+
+        let end = Rc::default();
         let mut process =
             Process::first(pid, tracee.memory(), descriptions, self.files.first_directories());
-        let end = Rc::default();
-        (process.started_at, process.end_report) = (self.clock.now(), Some(Rc::clone(&end)));
+        process.started_at = self.clock.now();
+        process.end_report = Some(Rc::clone(&end));
         self.processes.insert(pid, process);
         self.add_thread(Thread::new(pid, pid, tracee));
-        let loaded = launch.load(&mut self.call(pid, Progress::default(), machine));
-        loaded.inspect_err(|_| self.kill(pid, End::Signal(libc::SIGKILL)))?;
+
+        if let Err(error) = launch.load(&mut self.call(pid, Progress::default(), machine)) {
+            self.kill(pid, End::Signal(libc::SIGKILL));
+            return Err(error);
+        }
         Ok(SideCommand { pid, streams, end })
     }
 

@@ -16,7 +16,7 @@ use crate::transport::Request;
 pub struct StallPoint {
     /// The processes whose calls count.
     pub processes: Vec<Pid>,
-    /// Whether only calls count that change or sync files, and no output to sockets and pipes.
+    /// Whether only calls that change or sync files count, and not output to sockets and pipes.
     pub is_at_file: bool,
     /// The number of such calls that pass first.
     pub after_calls: u64,
@@ -66,17 +66,21 @@ impl Kernel {
     }
 
     /// Counts a call for each armed stall. Returns whether one of them now holds the thread.
-    pub(super) fn stalls_at(&mut self, tid: Pid, request: Request) -> bool {
+    pub(super) fn stall_if_due(&mut self, tid: Pid, request: Request) -> bool {
         if self.stalls.is_empty() {
             return false;
         }
+
         let pid = self.thread(tid).process;
         let Some(output) = self.output_of(pid, &request) else { return false };
+
         for stall in self.stalls.values_mut() {
             let Stall::Armed(point) = stall else { continue };
-            if !point.processes.contains(&pid) || point.is_at_file && output != Output::File {
+            let is_matching_output = !point.is_at_file || output == Output::File;
+            if !point.processes.contains(&pid) || !is_matching_output {
                 continue;
             }
+
             if point.after_calls == 0 {
                 *stall = Stall::Holding(tid);
                 self.thread_mut(tid).state = ThreadState::Stalled { request, is_over: false };
@@ -87,11 +91,13 @@ impl Kernel {
         false
     }
 
+    /// Where a call writes, sends or syncs. `None` for all other calls.
     fn output_of(&self, pid: Pid, request: &Request) -> Option<Output> {
         match table::name(request)? {
             "write" | "writev" | "pwrite64" | "pwritev" | "pwritev2" => {
-                let target = self.process(pid).descriptors.get(Fd(request.arguments[0] as i32));
-                let is_file = target.ok()?.downcast::<OpenFile>().is_some();
+                let fd = Fd(request.arguments[0] as i32);
+                let description = self.process(pid).descriptors.get(fd).ok()?;
+                let is_file = description.downcast::<OpenFile>().is_some();
                 Some(if is_file { Output::File } else { Output::Elsewhere })
             }
             "fsync" | "fdatasync" | "msync" | "rename" | "renameat" | "renameat2" | "unlink"

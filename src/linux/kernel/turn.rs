@@ -6,7 +6,7 @@
 //! unless virtual time passes. So:
 //!
 //! - each call takes [`CALL_TIME`], and more if the program has not been idle for very long;
-//! - a thread that repeats calls without a result takes a nap now and then;
+//! - a thread that repeats calls without a result is made to back off now and then;
 //! - a thread that spins without any call is parked until another one has run.
 
 use std::time::Duration;
@@ -18,7 +18,7 @@ use elara_base::primitives::text::Text;
 use nix::libc::siginfo_t;
 
 use crate::ProgramEnd;
-use crate::call::{OnSignal, Progress};
+use crate::call::{Call, OnSignal, Progress};
 use crate::clock::ClockKind;
 use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Result};
 use crate::kernel::Kernel;
@@ -32,8 +32,8 @@ const CALL_TIME: Duration = Duration::from_micros(1);
 /// The time of this many calls passes at once, which saves writing the clock page after each.
 const CALLS_PER_TICK: u64 = 32;
 
-/// After each this many calls without being idle, a program's calls take ten times as long, up to a
-/// thousand times.
+/// Each time that a program makes this many calls without being idle, its calls become ten times
+/// slower, up to a factor of 1,000.
 const BUSY_CALLS: u64 = 100_000;
 
 /// The number of calls after which the memory of the processes is measured again.
@@ -50,10 +50,10 @@ impl Kernel {
             ThreadState::Running => true,
             ThreadState::Blocked { wait, .. } => {
                 wait.is_over(self.clock.now())
-                    || wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id)
+                    || (wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id))
             }
             ThreadState::Stalled { is_over, .. } => *is_over,
-            ThreadState::Napping(until) => *until <= self.clock.now(),
+            ThreadState::BackingOff(until) => *until <= self.clock.now(),
             ThreadState::Spinning { after } => {
                 *after != self.scheduler.progress || self.is_interrupted(thread.id)
             }
@@ -74,13 +74,14 @@ impl Kernel {
                 _ => tid = self.resume(tid, machine),
             }
             self.record_crash(tid);
-            self.settle(machine);
+            self.process_due_events(machine);
+
             let is_running = |thread: &Thread| {
                 matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
             };
             if !self.threads.get(&tid).is_some_and(is_running)
-                || !self.may_go_on(machine)
-                || !self.scheduler.goes_on(tid)
+                || !self.may_continue_step(machine)
+                || !self.scheduler.continues_turn(tid)
             {
                 return;
             }
@@ -94,20 +95,26 @@ impl Kernel {
         if self.has_dying_process || self.process(pid).is_stopped {
             return tid;
         }
-        let (monotonic, wall) =
-            (self.clock.read(ClockKind::Monotonic), self.clock.read(ClockKind::Wall));
+
+        let monotonic = self.clock.read(ClockKind::Monotonic);
+        let wall = self.clock.read(ClockKind::Wall);
         self.tracer.clock_page().show(monotonic, wall);
+
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
         self.files.owes_stores = self.kind.has_exact_order();
+
         // Two threads that spin must not wake each other for ever.
-        self.scheduler.progress += u64::from(!matches!(halt, Halt::Spins { has_moved: false }));
+        if !matches!(halt, Halt::Spins { has_moved: false }) {
+            self.scheduler.progress += 1;
+        }
         let elapsed = self.tracer.clock_page().take_elapsed();
         self.compute(tid, elapsed);
+
         match halt {
             Halt::Call(request) => {
                 self.count_call(tid);
-                if !self.stalls_at(tid, request) {
+                if !self.stall_if_due(tid, request) {
                     return self.system_call(tid, request, Progress::default(), machine);
                 }
             }
@@ -134,7 +141,7 @@ impl Kernel {
         tid
     }
 
-    /// Whether the program was ended for a computation that another thread might have ended.
+    /// Whether the program was aborted for computing too long while another thread was runnable.
     #[must_use]
     pub const fn has_starved_a_thread(&self) -> bool {
         self.has_starved
@@ -142,7 +149,7 @@ impl Kernel {
 
     fn end_at_limit(&mut self, tid: Pid, limit: String) {
         self.end = Some(ProgramEnd::Aborted(limit));
-        self.culprit = Some(self.place(tid, "was computing"));
+        self.failed_thread = Some(self.thread_backtrace(tid, "was computing"));
     }
 
     /// Lets time pass in which a thread uses the processor.
@@ -161,21 +168,27 @@ impl Kernel {
         self.process_mut(pid).processor_time += time;
     }
 
+    /// Counts a system call or a fault. Periodically lets time pass, and checks the memory limit.
     fn count_call(&mut self, tid: Pid) {
         self.busy_calls += 1;
         self.scheduler.calls += 1;
+
         if self.scheduler.calls.is_multiple_of(CALLS_PER_TICK) {
             let slowdown = 10_u32.pow((self.busy_calls / BUSY_CALLS).min(3) as u32);
             self.compute(tid, CALL_TIME * CALLS_PER_TICK as u32 * slowdown);
         }
+
         if self.scheduler.calls.is_multiple_of(CALLS_PER_MEMORY_CHECK) {
             self.end = self.tracer.check_memory().map(ProgramEnd::Aborted);
         }
     }
 
+    /// Emulates the instruction that has faulted, if elara traps it on purpose. Otherwise delivers
+    /// the signal.
     fn on_fault(&mut self, tid: Pid, fault: &siginfo_t) {
         let counter = self.clock.read(ClockKind::Monotonic).as_nanos() as u64;
         self.count_call(tid);
+
         let tracee = &mut self.threads.get_mut(&tid).expect("it runs").tracee;
         if tracee.emulate_counter(counter) || tracee.emulate_patched(|| self.entropy.word()) {
             self.compute(tid, CALL_TIME);
@@ -193,27 +206,35 @@ impl Kernel {
         progress: Progress,
         machine: &mut Machine<'_>,
     ) -> Pid {
+        // The arguments are formatted first, because the handler may overwrite them.
         let is_tapped = machine.tap_interest().calls;
-        let shown = (self.notes_calls || is_tapped)
+        let call_text = (self.notes_calls || is_tapped)
             .then(|| table::show(&request, self.thread(tid).tracee.memory()));
         let had_blocked = progress.has_blocked;
+
         let mut call = self.call(tid, progress, machine);
         let result = table::run(&mut call, &request);
-        let (tid, mut progress, wait) = (call.tid, call.progress, call.wait);
+        let Call { tid, mut progress, wait, .. } = call;
         assert_eq!(
             wait.is_some(),
             result == Err(BLOCKED),
             "a handler returns the error of `block`"
         );
+
+        // A call that fails after a partial transfer returns the count instead.
         let result = match result {
             Err(error) if error != BLOCKED && progress.transferred > 0 => {
                 Ok(progress.transferred as i64)
             }
             result => result,
         };
-        if let Some(shown) = shown.filter(|_| !(had_blocked && wait.is_some())) {
+
+        let is_still_blocked = had_blocked && wait.is_some();
+        if let Some(call_text) = call_text
+            && !is_still_blocked
+        {
             let filled = table::show_filled(&request, self.thread(tid).tracee.memory(), result);
-            let clause = call_clause(&filled.unwrap_or(shown), tid, result, had_blocked);
+            let clause = describe_call(&filled.unwrap_or(call_text), tid, result, had_blocked);
             if self.notes_calls {
                 machine.note(|| Note::from(Text::quotation(&clause)).kind(NoteKind::Routine));
             }
@@ -221,47 +242,50 @@ impl Kernel {
                 machine.tap(Tapped::Call(clause));
             }
         }
+
         if let Some(wait) = wait {
             progress.has_blocked = true;
             self.thread_mut(tid).state = ThreadState::Blocked { request, progress, wait };
         } else if self.thread(tid).exit_code.is_some() {
             self.end_thread(tid);
         } else {
-            self.finish(tid, &request, result, had_blocked);
+            self.finish_call(tid, &request, result, had_blocked);
         }
         tid
     }
 
     /// Gives a thread the result of its call.
-    fn finish(&mut self, tid: Pid, request: &Request, result: Result<i64>, has_blocked: bool) {
+    fn finish_call(&mut self, tid: Pid, request: &Request, result: Result<i64>, has_blocked: bool) {
         let is_interrupted = result == Err(EINTR) || result == Err(ERESTARTSYS);
-        let register = result.unwrap_or_else(|error| {
-            -i64::from(if is_interrupted { EINTR } else { error }.number())
-        });
-        self.thread_mut(tid).tracee.set_result(register);
+        let return_value = match result {
+            Ok(value) => value,
+            Err(ERESTARTSYS) => -i64::from(EINTR.number()),
+            Err(error) => -i64::from(error.number()),
+        };
+        self.thread_mut(tid).tracee.set_result(return_value);
+
         if is_interrupted {
-            self.deliver_signals(tid, (result == Err(ERESTARTSYS)).then_some(request));
+            let restartable = (result == Err(ERESTARTSYS)).then_some(request);
+            self.deliver_signals(tid, restartable);
         }
         self.restore_mask(tid);
+
         let thread = self.threads.get_mut(&tid).expect("it runs");
-        let nap = self.scheduler.nap_after(
-            tid,
-            &mut thread.polling,
-            request,
-            has_blocked || register > 0,
-        );
-        if let Some(nap) = nap {
-            thread.state = ThreadState::Napping(self.clock.now() + nap);
+        let has_result = has_blocked || return_value > 0;
+        let backoff = self.scheduler.backoff_after(tid, &mut thread.polling, request, has_result);
+        if let Some(backoff) = backoff {
+            thread.state = ThreadState::BackingOff(self.clock.now() + backoff);
             if thread.polling.repetitions() > 0 {
                 // On a real machine it would poll all this time, and its timers of processor time
                 // would run.
-                self.charge(tid, nap);
+                self.charge(tid, backoff);
             }
         }
     }
 }
 
-fn call_clause(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> String {
+/// A call and its result, as a clause for the trace.
+fn describe_call(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> String {
     let outcome = match result {
         Err(BLOCKED) => "blocks".to_owned(),
         Err(error) => format!("= {error:?}"),
@@ -275,6 +299,7 @@ fn call_clause(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> 
         }
         Ok(value) => format!("= {value}"),
     };
+
     let verb = if has_blocked { "resumes" } else { "calls" };
     format!("{verb} {call} {outcome} in thread {tid}")
 }

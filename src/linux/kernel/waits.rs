@@ -1,4 +1,4 @@
-//! The blocked system calls of a program, in words.
+//! Describes what the blocked threads of a program are waiting for.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,14 @@ use crate::processes::{Process, ThreadState};
 use crate::table;
 use crate::wait_queue::WaitQueue;
 
-/// The number of things that are named.
+/// The maximum length of the result of [`Kernel::waits_for`].
 const NAMED_MAX: usize = 3;
 
+/// For each peer that has restarted, a time of this kernel before the restart.
 type Restarts = SortedMap<NodeId, LocalTime>;
 
-/// Something that a thread waits for. The later ones are usual in any idle program.
+/// Something that a thread waits for, from most to least informative. The later variants are usual
+/// in any idle program.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Continuation,
@@ -67,7 +69,7 @@ impl Awaited {
 }
 
 impl Kernel {
-    /// The most telling things that its threads wait for, as nouns. None if a thread is busy.
+    /// The most informative things that its threads wait for, as nouns. Empty if a thread is busy.
     /// `restarts` has the peers that have restarted, each with a time of this kernel before that.
     #[must_use]
     pub fn waits_for(&self, restarts: &Restarts) -> Vec<String> {
@@ -78,17 +80,20 @@ impl Kernel {
                 _ if process.is_stopped => _ = all.insert(Awaited::Continuation),
                 ThreadState::Blocked { request, wait, .. } => {
                     let files = self.awaited_files(process, wait, restarts);
-                    if files.is_empty() || wait.deadline.is_some() {
-                        all.extend(table::name(request).map(|name| awaited_by(name, wait)));
+                    if (files.is_empty() || wait.deadline.is_some())
+                        && let Some(name) = table::name(request)
+                    {
+                        all.insert(awaited_by(name, wait));
                     }
                     all.extend(files);
                 }
                 ThreadState::Stalled { .. } => _ = all.insert(Awaited::EndOfStall),
                 ThreadState::Spinning { .. } => _ = all.insert(Awaited::Thread),
-                ThreadState::Running | ThreadState::Napping(_) => return Vec::new(),
+                ThreadState::Running | ThreadState::BackingOff(_) => return Vec::new(),
             }
         }
-        // The waits of the child say more than that of its shell.
+
+        // A shell always waits for its child. The child's own waits are more informative.
         if all.len() > 1 {
             all.remove(&Awaited::Child);
         }
@@ -97,47 +102,62 @@ impl Kernel {
 
     /// The sockets and pipes that end a wait, directly or through `epoll`.
     fn awaited_files(&self, process: &Process, wait: &Wait, restarts: &Restarts) -> Vec<Awaited> {
-        let files = || process.descriptors.iter().map(|(_, it)| &it.description);
-        let epolls = files().filter_map(|it| it.downcast::<Epoll>());
-        let epolls: Vec<_> = epolls.filter(|it| wait.includes(it.queue())).collect();
-        let wakes =
-            |it: &WaitQueue| wait.includes(it) || epolls.iter().any(|epoll| epoll.watches(it));
-        let awaited = files().filter_map(|description| {
-            let queues = description
-                .file
-                .queues()
-                .filter(|it| wakes(&it.readable) || wakes(&it.writable))?;
-            match description.downcast::<Socket>() {
-                Some(socket) => self.awaited_at(socket, wakes(&queues.writable), restarts),
-                None => description.downcast::<PipeEnd>().map(|_| Awaited::Pipe),
+        let descriptions =
+            || process.descriptors.iter().map(|(_, descriptor)| &descriptor.description);
+        let epolls: Vec<_> = descriptions()
+            .filter_map(|description| description.downcast::<Epoll>())
+            .filter(|epoll| wait.includes(epoll.queue()))
+            .collect();
+        let ends_wait = |queue: &WaitQueue| {
+            wait.includes(queue) || epolls.iter().any(|epoll| epoll.watches(queue))
+        };
+
+        let mut awaited = Vec::new();
+        for description in descriptions() {
+            let Some(queues) = description.file.queues() else { continue };
+            let awaits_writable = ends_wait(&queues.writable);
+            if !awaits_writable && !ends_wait(&queues.readable) {
+                continue;
             }
-        });
-        awaited.collect()
+
+            if let Some(socket) = description.downcast::<Socket>() {
+                awaited.extend(self.awaited_on_socket(socket, awaits_writable, restarts));
+            } else if description.downcast::<PipeEnd>().is_some() {
+                awaited.push(Awaited::Pipe);
+            }
+        }
+        awaited
     }
 
-    fn awaited_at(
+    fn awaited_on_socket(
         &self,
         Socket { protocol }: &Socket,
-        may_write: bool,
+        awaits_writable: bool,
         restarts: &Restarts,
     ) -> Option<Awaited> {
         // `poll` waits on both queues, whichever events it wants.
-        let reads = !may_write || protocol.is_listening() || protocol.events() & POLLOUT != 0;
-        let Ok(peer) = protocol.peer_address() else {
+        let is_reading =
+            !awaits_writable || protocol.is_listening() || protocol.events() & POLLOUT != 0;
+        let Ok(peer_address) = protocol.peer_address() else {
             let (_, port) = self.network.locate(&protocol.local_address())?;
-            return Some(if reads { Awaited::Port(port) } else { Awaited::Connect });
+            return Some(if is_reading { Awaited::Port(port) } else { Awaited::Connect });
         };
 
-        let peer = self.network.locate(&peer)?.0?;
+        let (peer, _) = self.network.locate(&peer_address)?;
+        let peer = peer?;
         let name = self.identity.names[peer.index()].clone();
+        if !is_reading {
+            return Some(Awaited::Room(name));
+        }
+
         Some(match (protocol.heard_at(), restarts.get(&peer)) {
-            _ if !reads => Awaited::Room(name),
             (Some(heard), Some(&restart)) if heard <= restart => Awaited::HalfOpen(name),
             _ => Awaited::Data(name),
         })
     }
 }
 
+/// The thing that a blocked call waits for, judged by the name of the call.
 fn awaited_by(call: &'static str, wait: &Wait) -> Awaited {
     match call {
         "flock" | "fcntl" => Awaited::FileLock,
