@@ -75,11 +75,19 @@ pub struct LsmStoreNode {
     read_attempts: ReadAttempts,
 }
 
+/// A change that is not durable yet. Its fields are needed for claims.
+#[derive(Clone, Copy)]
+struct PendingChange {
+    index: LogIndex,
+    digest: u64,
+    request: RequestId,
+}
+
+/// The state of the node that serves the clients, once its disk is read.
 struct Server {
     store: LsmStore,
     step_pause: Duration,
-    /// The index, the digest and the request of each change that is not durable yet, for claims.
-    pending: VecDeque<(LogIndex, u64, RequestId)>,
+    pending: VecDeque<PendingChange>,
     /// Responses, by the change that must be durable before they are sent.
     responses: WaitForIndex<(ReplyToken, Reply)>,
     is_syncing: bool,
@@ -101,13 +109,14 @@ impl LsmStoreNode {
 
     fn start(&mut self, ctx: &mut Ctx<'_>) {
         let start = StorageStart::new(ctx.machine(), self.read_attempts.retries());
-        let (options, rules) = (self.settings.options.clone(), self.parts.engine);
-        let opened = match LsmStore::open(&mut ctx.disk(), options, rules, start) {
+        let options = self.settings.options.clone();
+        let opened = match LsmStore::open(&mut ctx.disk(), options, self.parts.engine, start) {
             Ok(opened) => opened,
             Err(OpenError::Disk(DiskError::Read)) => return self.retry_start(ctx),
             Err(OpenError::Disk(error)) => return stop_on_failure(Err(error), ctx.machine()),
             Err(OpenError::Lost(reason)) => return ctx.stop(reason),
         };
+
         let mut server = Server {
             store: opened.store,
             step_pause: self.settings.step_pause,
@@ -121,6 +130,7 @@ impl LsmStoreNode {
         if server.claim_recovery(&opened.replayed, ctx).is_err() {
             return self.retry_start(ctx);
         }
+
         self.server = Some(server);
         if self.parts.engine.log.writes == WritePolicy::WriteBack {
             ctx.set_timer(Timer::WriteBack, WRITE_BACK_EVERY);
@@ -188,7 +198,7 @@ impl Node for LsmStoreNode {
     }
 
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
-        self.server.as_ref().map(|it| it.store.variables()).unwrap_or_default()
+        self.server.as_ref().map(|server| server.store.variables()).unwrap_or_default()
     }
 
     fn waits_for(&self) -> String {
@@ -207,13 +217,19 @@ impl Server {
         for (index, changes) in replayed {
             claim_append(*index, Digest::of(&changes[..]), ctx);
         }
-        let (last, applied) = (self.store.last(), self.store.tree().flushed());
+
+        let last = self.store.last();
+        let applied = self.store.tree().flushed();
         ctx.claim(Claim::Recovered { last, applied, state });
         for (index, changes) in replayed {
-            let (index, digest) = (*index, Digest::of(&changes[..]));
-            ctx.claim(Claim::Apply { index, digest, request: None });
+            ctx.claim(Claim::Apply {
+                index: *index,
+                digest: Digest::of(&changes[..]),
+                request: None,
+            });
         }
-        self.schedule_step(true, ctx);
+
+        self.schedule_step(ctx);
         Ok(())
     }
 
@@ -241,6 +257,8 @@ impl Server {
                 None => Reply::Fail("malformed operation"),
             },
         };
+
+        // The reply may depend on any change so far, so it waits until all of them are durable.
         self.responses.add(self.store.last(), (request.token, reply));
         Ok(())
     }
@@ -249,10 +267,11 @@ impl Server {
     fn get(&mut self, key: &Value, ctx: &mut Ctx<'_>) -> Result<Value, DiskError> {
         let latest = self.store.last();
         let found = self.store.tree().get(&mut ctx.disk(), &encode_value(key), latest)?;
-        let value = found.runs_read as u64;
-        if value > self.runs_read_max {
-            self.runs_read_max = value;
-            ctx.claim(Claim::Gauge { resource: "runs-read", value, cap: RUNS_READ_MAX });
+
+        let runs_read = found.runs_read as u64;
+        if runs_read > self.runs_read_max {
+            self.runs_read_max = runs_read;
+            ctx.claim(Claim::Gauge { resource: "runs-read", value: runs_read, cap: RUNS_READ_MAX });
         }
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
@@ -270,47 +289,57 @@ impl Server {
             Ok(changed) => changed,
             Err(reason) => return Ok(Reply::Fail(reason)),
         };
-        let changes = [(encode_value(key), (value != Value::Nil).then(|| encode_value(&value)))];
+
+        // Writing nil deletes the key.
+        let encoded = (value != Value::Nil).then(|| encode_value(&value));
+        let changes = [(encode_value(key), encoded)];
         let index = self.store.write(&mut ctx.disk(), &changes)?;
         let digest = Digest::of(&changes[..]);
         claim_append(index, digest, ctx);
-        self.pending.push_back((index, digest, request));
-        self.schedule_step(self.store.is_full(), ctx);
+        self.pending.push_back(PendingChange { index, digest, request });
+
+        if self.store.is_full() {
+            self.schedule_step(ctx);
+        }
         Ok(Reply::Ok { value: response, version: index.0 })
     }
 
     /// Sends the responses whose changes are durable, and starts a sync for the others.
     fn send_responses(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let durable = self.store.durable();
-        if self.pending.front().is_some_and(|(index, ..)| *index <= durable) {
+        if self.pending.front().is_some_and(|change| change.index <= durable) {
             ctx.claim(Claim::Durable { index: durable });
         }
-        while let Some(&(index, digest, request)) = self.pending.front()
+        while let Some(&PendingChange { index, digest, request }) = self.pending.front()
             && index <= durable
         {
             self.pending.pop_front();
             ctx.claim(Claim::Apply { index, digest, request: Some(request) });
         }
+
         while let Some((client, reply)) = self.responses.pop_ready(durable) {
             ctx.reply(client, reply);
         }
+
         if !self.is_syncing {
             self.is_syncing = self.store.start_sync(&mut ctx.disk())?.is_some();
         }
         Ok(())
     }
 
-    /// Sets the timer for the next step, if there is work.
-    fn schedule_step(&mut self, is_due: bool, ctx: &mut Ctx<'_>) {
-        if is_due && !self.is_step_scheduled {
+    /// Sets the timer for the next step, unless it is set.
+    fn schedule_step(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.is_step_scheduled {
             self.is_step_scheduled = true;
             ctx.set_timer(Timer::Step, self.step_pause);
         }
     }
 
+    /// Does a flush, or the next part of a merge. A read error is retried for a while.
     fn step(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         self.is_step_scheduled = false;
-        let flushed = self.store.tree().flushed();
+        let flushed_before = self.store.tree().flushed();
+
         let stepped = self.store.step(&mut ctx.disk());
         let has_more = match self.read_attempts.result(stepped) {
             Ok(Some(has_more)) => has_more,
@@ -325,16 +354,20 @@ impl Server {
             }
             Err(error) => return Err(error),
         };
+
         if !self.store.tree().is_blocked() {
             self.read_attempts = ReadAttempts::NONE;
         }
-        if self.store.tree().flushed() > flushed {
+
+        if self.store.tree().flushed() > flushed_before {
             // The flushed changes are durable, so their responses can be sent.
             self.send_responses(ctx)?;
             // After a read error, this claim is skipped.
             let _ = self.claim_snapshot(ctx);
         }
-        self.schedule_step(has_more, ctx);
+        if has_more {
+            self.schedule_step(ctx);
+        }
         Ok(())
     }
 }

@@ -46,6 +46,9 @@ use crate::components::storage::{
 /// The coverage points of the engine.
 pub const COVERAGE_POINTS: &[&str] = &["lsm.flushed", "lsm.merged"];
 
+/// The generation of all log records: a single node has no elections.
+const GENERATION: Generation = Generation(1);
+
 /// The options of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LsmOptions {
@@ -150,13 +153,15 @@ impl LsmStore {
     ) -> Result<OpenedStore, OpenError> {
         let directory = format!("{}-log", options.directory);
         // One flush then frees about one segment of the log.
-        let log = rules.log.storage_options(directory, options.memtable_bytes as u64);
+        let log_options = rules.log.storage_options(directory, options.memtable_bytes as u64);
+
         let mut tree = LsmTree::open(disk, options, rules, start)?;
         let OpenedStorage { storage: mut log, records, boundary, .. } =
-            require_sound(Storage::open(disk, log, start)?)?;
+            require_sound(Storage::open(disk, log_options, start)?)?;
         if boundary.index > tree.flushed() {
             return Err(OpenError::Lost("changes are missing between the runs and the log"));
         }
+
         let flushed = tree.flushed();
         let mut replayed = Vec::new();
         for record in records.iter().filter(|record| record.index > flushed) {
@@ -165,6 +170,7 @@ impl LsmStore {
             insert(&mut tree, record.index, &changes);
             replayed.push((record.index, changes));
         }
+
         // Power may have failed between a flush and the truncation of the log; or the log may end
         // before the flushed changes.
         log.install_snapshot(disk, &flush_marker(flushed))?;
@@ -189,13 +195,17 @@ impl LsmStore {
                 Err(error) => return Err(error),
             }
         }
-        let (generation, index) = (Generation(1), self.log.last_index().next());
+
+        let index = self.log.last_index().next();
         let payload = Rc::from(encode(changes));
-        self.log.append(disk, &[LogRecord { kind: 0, generation, index, payload }])?;
+        self.log.append(disk, &[LogRecord { kind: 0, generation: GENERATION, index, payload }])?;
+
         disk.note(|| {
-            let texts = changes.iter().map(|(key, it)| notes::format_change(key, it.as_deref()));
+            let texts =
+                changes.iter().map(|(key, value)| notes::format_change(key, value.as_deref()));
             notes::wrote(texts.map(|text| format!("#{} {text}", index.0)))
         });
+
         insert(&mut self.tree, index, changes);
         Ok(index)
     }
@@ -259,9 +269,10 @@ impl LsmStore {
     #[must_use]
     pub fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let mut newest: Vec<_> = self.tree.memtable.versions_from(b"").collect();
-        newest.dedup_by_key(|it| it.key);
-        let changes = newest.iter().map(|it| notes::format_change(it.key, it.value));
+        newest.dedup_by_key(|version| version.key);
+        let changes = newest.iter().map(|version| notes::format_change(version.key, version.value));
         let mut variables = vec![("memtable", changes.map(Text::quotation).collect())];
+
         if self.tree.rules.log.discards == DiscardRule::LowWaterMark {
             let mark = Text::quotation(format!("#{}", self.tree.flushed().0));
             variables.push(("low-water-mark", vec![mark]));
@@ -291,7 +302,7 @@ impl LsmStore {
 /// The snapshot that replaces the flushed part of the log. Its body is empty, because the runs
 /// contain the state.
 fn flush_marker(flushed: LogIndex) -> Snapshot {
-    Snapshot { index: flushed, generation: Generation(1), body: Rc::from([]) }
+    Snapshot { index: flushed, generation: GENERATION, body: Rc::from([]) }
 }
 
 fn insert(tree: &mut LsmTree, sequence: LogIndex, changes: &[KeyChange]) {
@@ -315,12 +326,14 @@ fn encode(changes: &[KeyChange]) -> Vec<u8> {
 
 fn decode(bytes: &[u8]) -> Option<Vec<KeyChange>> {
     let mut reader = Reader::new(bytes);
-    let count = reader.count()?;
-    let change = |_| {
+    let mut changes = Vec::new();
+    for _ in 0..reader.count()? {
         let key = reader.bytes()?.to_vec();
-        Some((key, if reader.tag()? == 1 { Some(reader.bytes()?.to_vec()) } else { None }))
-    };
-    (0..count).map(change).collect()
+        let has_value = reader.tag()? == 1;
+        let value = if has_value { Some(reader.bytes()?.to_vec()) } else { None };
+        changes.push((key, value));
+    }
+    Some(changes)
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ pub const TABLE: [Replacement<Parts>; 7] = [
                 merge.",
             violates: &["linearizability"],
         },
-        |parts| parts.engine.is_needed = |it| !it.is_tombstone && it.is_needed(),
+        |parts| parts.engine.is_needed = |version| !version.is_tombstone && version.is_needed(),
     ),
     (
         Ablation {

@@ -22,11 +22,17 @@ use crate::components::storage::{ReadRetries, StorageStart};
 type Map = SortedMap<Vec<u8>, Vec<u8>>;
 
 /// The violated invariant, and how it was detected.
-type Violation = (&'static str, String);
+#[derive(Debug, PartialEq, Eq)]
+struct Violation {
+    invariant: &'static str,
+    details: String,
+}
 
 const LATEST: LogIndex = LogIndex(u64::MAX);
 const KEYS: u64 = 100;
 const LENGTH: u64 = 150;
+const EVERY_KEY: usize = 1;
+const EVERY_TENTH_KEY: usize = 10;
 
 /// Power fails at every n-th disk operation, and at nightly effort at each one. The number shares
 /// no factor with the periods of the workload.
@@ -65,9 +71,13 @@ fn workload(length: u64) -> Vec<StoreCall> {
             let value = (stream.below(3) > 0).then(|| format!("value {number:06}").into_bytes());
             (key(stream.below(KEYS)), value)
         };
-        let (first, second) = (change(), change());
-        let has_two = first.0 != second.0 && number % 7 == 0;
+        let first = change();
+        let second = change();
+        let (first_key, _) = &first;
+        let (second_key, _) = &second;
+        let has_two = first_key != second_key && number % 7 == 0;
         calls.push(StoreCall::Write(if has_two { vec![first, second] } else { vec![first] }));
+
         if number % 3 == 0 {
             calls.push(StoreCall::Sync);
         }
@@ -122,6 +132,7 @@ impl StoreAndModel {
         machine.disk.skipped_syncs = parts.skipped_syncs;
         let opened = machine.with(|disk| LsmStore::open(disk, options(), parts.rules, start(true)));
         let store = opened.expect("the disk works").store;
+
         machine.disk.recorded = Some(Vec::new());
         Self { machine, store, maps: vec![Map::new()], acknowledged: 0, snapshot: None, parts }
     }
@@ -138,6 +149,7 @@ impl StoreAndModel {
                     }
                 }
                 self.maps.push(map);
+
                 let sequence = machine.with(|disk| store.write(disk, changes))?;
                 assert_eq!(sequence, LogIndex(self.maps.len() as u64 - 1));
             }
@@ -158,12 +170,13 @@ impl StoreAndModel {
 
     fn compare(&mut self) -> Result<(), Violation> {
         let map = self.maps.last().expect("the first is empty");
-        equals(&mut self.machine, &mut self.store, (map, LATEST), 1)
-            .map_err(|how| ("linearizability", how))?;
+        compare_with_map(&mut self.machine, &mut self.store, map, LATEST, EVERY_KEY)
+            .map_err(|details| Violation { invariant: "linearizability", details })?;
+
         let Some(snapshot) = self.snapshot else { return Ok(()) };
         let map = &self.maps[snapshot.0 as usize];
-        equals(&mut self.machine, &mut self.store, (map, snapshot), 10)
-            .map_err(|how| ("snapshot-read", how))
+        compare_with_map(&mut self.machine, &mut self.store, map, snapshot, EVERY_TENTH_KEY)
+            .map_err(|details| Violation { invariant: "snapshot-read", details })
     }
 
     /// Checks the recovery from this disk after a power failure.
@@ -171,46 +184,51 @@ impl StoreAndModel {
         let mut machine = TestMachine::new();
         machine.disk = disk.clone();
         machine.disk.fail(fate);
+
         let first = self.recover(&mut machine);
         machine.disk.fail(UnsyncedFate::Lost);
-        let result = first.and_then(|_| self.recover(&mut machine)).map(drop);
-        result.or_else(
-            |violation| if (self.parts.ignored)(&violation) { Ok(()) } else { Err(violation) },
-        )
+        let result = first.and_then(|_| self.recover(&mut machine));
+        match result {
+            Err(violation) if !(self.parts.ignored)(&violation) => Err(violation),
+            _ => Ok(()),
+        }
     }
 
     /// Opens the store, and compares it with the map after the same number of changes.
     fn recover(&self, machine: &mut TestMachine) -> Result<LogIndex, Violation> {
+        let data_loss = |details: String| Violation { invariant: "durability", details };
+
         let rules = self.parts.recovery_rules;
         let mut store =
             match machine.with(|disk| LsmStore::open(disk, options(), rules, start(false))) {
                 Ok(opened) => opened.store,
-                Err(OpenError::Lost(why)) => return Err(("durability", why.to_owned())),
+                Err(OpenError::Lost(reason)) => return Err(data_loss(reason.to_owned())),
                 Err(OpenError::Disk(error)) => panic!("{error}"),
             };
+
         let last = store.last();
         if last.0 < self.acknowledged as u64 {
-            return Err((
-                "durability",
-                format!("{last} of {} changes are there", self.acknowledged),
-            ));
+            return Err(data_loss(format!("{last} of {} changes are there", self.acknowledged)));
         }
+
         if machine.with(|disk| store.tree().scan(disk, (b"", None), LATEST)).is_err() {
-            return Err(("durability", "a block of a run is damaged".to_owned()));
+            return Err(data_loss("a block of a run is damaged".to_owned()));
         }
+
         let map = self.maps.get(last.0 as usize).expect("the store has only written changes");
-        equals(machine, &mut store, (map, LATEST), 10)
-            .map_err(|how| ("recovery-equivalence", how))?;
+        compare_with_map(machine, &mut store, map, LATEST, EVERY_TENTH_KEY)
+            .map_err(|details| Violation { invariant: "recovery-equivalence", details })?;
         Ok(last)
     }
 }
 
-/// Compares the state that `snapshot` sees with a map: by a scan, and by reading every n-th key.
-fn equals(
+/// Compares the state that `snapshot` sees with a map: by a scan, and by reading single keys.
+fn compare_with_map(
     machine: &mut TestMachine,
     store: &mut LsmStore,
-    (map, snapshot): (&Map, LogIndex),
-    nth: usize,
+    map: &Map,
+    snapshot: LogIndex,
+    key_step: usize,
 ) -> Result<(), String> {
     let tree = store.tree();
     let found = machine.with(|disk| tree.scan(disk, (b"", None), snapshot)).expect("readable");
@@ -220,7 +238,8 @@ fn equals(
             format!("{} was deleted, and is back", String::from_utf8_lossy(key))
         }));
     }
-    for key in (0..KEYS).map(key).step_by(nth) {
+
+    for key in (0..KEYS).map(key).step_by(key_step) {
         let found = machine.with(|disk| tree.get(disk, &key, snapshot)).expect("readable").value;
         if found.as_ref() != map.get(&key) {
             let key = String::from_utf8_lossy(&key);
@@ -233,39 +252,42 @@ fn equals(
 /// Runs the workload, with a power failure at the disk operations that [`stride`] selects. Returns
 /// the number of all operations.
 fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation> {
-    let mut pair = StoreAndModel::new(parts);
+    let mut harness = StoreAndModel::new(parts);
     let mut stream = Stream::new(6, Purpose::User, 0, 0);
     let mut operations = 0;
+
     for call in workload(length) {
-        pair.call(&call).expect("the disk works");
-        pair.compare()?;
-        let recorded = pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded");
+        harness.call(&call).expect("the disk works");
+        harness.compare()?;
+        let recorded = harness.machine.disk.recorded.replace(Vec::new()).expect("it is recorded");
         for disk in &recorded {
             operations += 1;
             if operations % stride() != 0 {
                 continue;
             }
-            pair.check_crash(disk, UnsyncedFate::Lost)?;
-            pair.check_crash(disk, UnsyncedFate::Survives)?;
-            pair.check_crash(disk, UnsyncedFate::Random(&mut stream))?;
+            harness.check_crash(disk, UnsyncedFate::Lost)?;
+            harness.check_crash(disk, UnsyncedFate::Survives)?;
+            harness.check_crash(disk, UnsyncedFate::Random(&mut stream))?;
         }
+
         if matches!(call, StoreCall::Sync) {
-            pair.acknowledged = pair.maps.len() - 1;
+            harness.acknowledged = harness.maps.len() - 1;
         }
     }
+
     for point in ["lsm.flushed", "lsm.merged"] {
-        assert!(pair.machine.has_covered(point), "the workload reaches {point}");
+        assert!(harness.machine.has_covered(point), "the workload reaches {point}");
     }
     Ok(operations)
 }
 
 /// Runs the workload, and compares the store with the map after each call.
 fn run_without_crashes(parts: TestedParts) -> Result<(), Violation> {
-    let mut pair = StoreAndModel::new(parts);
-    pair.machine.disk.recorded = None;
+    let mut harness = StoreAndModel::new(parts);
+    harness.machine.disk.recorded = None;
     workload(LENGTH).iter().try_for_each(|call| {
-        pair.call(call).expect("the disk works");
-        pair.compare()
+        harness.call(call).expect("the disk works");
+        harness.compare()
     })
 }
 
@@ -280,13 +302,14 @@ fn a_power_failure_at_any_disk_operation_is_harmless() {
 /// The second power failure interrupts the recovery from the first one.
 #[test]
 fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
-    let mut pair = StoreAndModel::new(TestedParts::with(LsmRules::default()));
+    let mut harness = StoreAndModel::new(TestedParts::with(LsmRules::default()));
     let mut stream = Stream::new(7, Purpose::User, 0, 0);
     let mut operations = 0;
     let mut interrupted = 0;
+
     for call in workload(60) {
-        pair.call(&call).expect("the disk works");
-        for mut disk in pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded") {
+        harness.call(&call).expect("the disk works");
+        for mut disk in harness.machine.disk.recorded.replace(Vec::new()).expect("it is recorded") {
             operations += 1;
             if operations % stride() != 0 {
                 continue;
@@ -296,20 +319,22 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
             let mut machine = TestMachine::new();
             machine.disk = disk;
             machine.disk.recorded = Some(Vec::new());
-            let last = pair.recover(&mut machine);
+            let last = harness.recover(&mut machine);
             let last = last.unwrap_or_else(|violation| panic!("{violation:?}"));
+
             for disk in machine.disk.recorded.take().expect("it is recorded") {
                 interrupted += 1;
                 let mut again = TestMachine::new();
                 again.disk = disk;
                 again.disk.fail(UnsyncedFate::Random(&mut stream));
-                assert_eq!(pair.recover(&mut again), Ok(last), "a recovery changes nothing");
+                assert_eq!(harness.recover(&mut again), Ok(last), "a recovery changes nothing");
             }
         }
         if matches!(call, StoreCall::Sync) {
-            pair.acknowledged = pair.maps.len() - 1;
+            harness.acknowledged = harness.maps.len() - 1;
         }
     }
+
     assert!(interrupted > 1_000 / stride(), "{interrupted} recoveries were interrupted");
 }
 
@@ -317,22 +342,24 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
 /// changes.
 #[test]
 fn level_0_stays_small_under_a_steady_load() {
-    let mut pair = StoreAndModel::new(TestedParts::with(LsmRules::default()));
-    pair.machine.disk.recorded = None;
+    let mut harness = StoreAndModel::new(TestedParts::with(LsmRules::default()));
+    harness.machine.disk.recorded = None;
     let mut stream = Stream::new(8, Purpose::User, 0, 0);
-    let mut most = 0;
+    let mut runs_max = 0;
+
     for _ in 0..effort::sample_size(200, 600) {
         let change = (key(stream.below(KEYS)), Some(vec![7; 700]));
-        pair.call(&StoreCall::Write(vec![change])).expect("the disk works");
-        pair.call(&StoreCall::Step).expect("the disk works");
-        most = most.max(pair.store.tree.level_0_runs());
+        harness.call(&StoreCall::Write(vec![change])).expect("the disk works");
+        harness.call(&StoreCall::Step).expect("the disk works");
+        runs_max = runs_max.max(harness.store.tree.level_0_runs());
     }
-    assert!(pair.machine.has_covered("lsm.merged"));
+
+    assert!(harness.machine.has_covered("lsm.merged"));
     assert_eq!(
-        most, LEVEL_0_RUNS_MAX,
+        runs_max, LEVEL_0_RUNS_MAX,
         "the load is heavy enough to reach the limit, and stays there"
     );
-    pair.compare().expect("nothing is lost");
+    harness.compare().expect("nothing is lost");
 }
 
 /// Common bugs, each with the invariant that it breaks.
@@ -345,6 +372,7 @@ fn every_bug_breaks_its_invariant() {
         change(&mut rules);
         TestedParts::with(rules)
     };
+
     let bugs = [
         (
             "a change is acknowledged before its log is synced",
@@ -353,7 +381,7 @@ fn every_bug_breaks_its_invariant() {
         ),
         (
             "the log is deleted before the manifest names the run",
-            TestedParts { before_step: forget_the_log_first, ..sound },
+            TestedParts { before_step: truncate_log_before_flush, ..sound },
             "durability",
         ),
         (
@@ -369,7 +397,7 @@ fn every_bug_breaks_its_invariant() {
         (
             "every run in the directory counts as live, and a deleted key is back",
             TestedParts {
-                ignored: |violation| !violation.1.contains("is back"),
+                ignored: |violation| !violation.details.contains("is back"),
                 ..with(|rules| rules.is_live = |_, _| true)
             },
             "recovery-equivalence",
@@ -394,17 +422,19 @@ fn every_bug_breaks_its_invariant() {
         ),
         (
             "a merge drops every tombstone",
-            with(|rules| rules.is_needed = |it| !it.is_tombstone && it.is_needed()),
+            with(|rules| rules.is_needed = |version| !version.is_tombstone && version.is_needed()),
             "linearizability",
         ),
         (
             "a merge drops a version that a snapshot needs",
             with(|rules| {
-                rules.is_needed = |it| MergedVersion { snapshots: &[], ..*it }.is_needed();
+                rules.is_needed =
+                    |version| MergedVersion { snapshots: &[], ..*version }.is_needed();
             }),
             "snapshot-read",
         ),
     ];
+
     println!("{} bugs, and the invariant that each of them breaks:", bugs.len());
     for (name, parts, invariant) in bugs {
         let needs_crashes = matches!(invariant, "durability" | "recovery-equivalence");
@@ -413,13 +443,14 @@ fn every_bug_breaks_its_invariant() {
         } else {
             run_without_crashes(parts)
         };
+
         let violation = result.expect_err(name);
-        println!("{name}: {}, {}", violation.0, violation.1);
-        assert_eq!(violation.0, invariant, "{name}: {}", violation.1);
+        println!("{name}: {}, {}", violation.invariant, violation.details);
+        assert_eq!(violation.invariant, invariant, "{name}: {}", violation.details);
     }
 }
 
-fn forget_the_log_first(store: &mut LsmStore, disk: &mut Disk<'_>) -> Result<(), DiskError> {
+fn truncate_log_before_flush(store: &mut LsmStore, disk: &mut Disk<'_>) -> Result<(), DiskError> {
     if store.tree.is_full() {
         let last = store.log.last_index();
         store.log.save_snapshot(disk, &flush_marker(last))?;

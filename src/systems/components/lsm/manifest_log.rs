@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::DiskError;
-use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_base::primitives::ids::LogIndex;
 use elara_patterns::manifest::{FileNumber, LiveFiles, VersionEdit};
 
 use crate::components::encodable::{Encodable, impl_encodable};
-use crate::components::lsm::{OpenError, require_sound};
+use crate::components::lsm::{GENERATION, OpenError, require_sound};
 use crate::components::storage::{LogRecord, Snapshot, Storage, StorageOptions, StorageStart};
 
 const EDITS_MAX: u64 = 100;
@@ -31,12 +31,14 @@ impl ManifestLog {
     ) -> Result<Self, OpenError> {
         let options = StorageOptions { directory, ..StorageOptions::default() };
         let opened = require_sound(Storage::open(disk, options, start)?)?;
+
         let mut files = LiveFiles::default();
         let mut covered = LogIndex(0);
         if let Some(snapshot) = &opened.snapshot {
             covered = snapshot.index;
             files = LiveFiles::from_bytes(&snapshot.body).expect("the checksum was verified");
         }
+
         for record in opened.records.iter().filter(|record| record.index > covered) {
             let edit = VersionEdit::from_bytes(&record.payload);
             files.apply(&edit.expect("the checksum was verified"));
@@ -48,19 +50,22 @@ impl ManifestLog {
         self.storage.close(disk);
     }
 
+    /// Makes an edit durable, and then applies it to the live files.
     pub(super) fn log_and_apply(
         &mut self,
         disk: &mut Disk<'_>,
         edit: &VersionEdit,
     ) -> Result<(), DiskError> {
-        let (generation, index) = (Generation(1), self.storage.last_index().next());
+        let index = self.storage.last_index().next();
         let payload = Rc::from(edit.to_bytes());
-        self.storage.append(disk, &[LogRecord { kind: 0, generation, index, payload }])?;
+        let record = LogRecord { kind: 0, generation: GENERATION, index, payload };
+        self.storage.append(disk, &[record])?;
         self.storage.sync(disk)?;
         self.files.apply(edit);
+
         if index.0 - self.covered.0 >= EDITS_MAX {
             let body = Rc::from(self.files.to_bytes());
-            self.storage.save_snapshot(disk, &Snapshot { index, generation, body })?;
+            self.storage.save_snapshot(disk, &Snapshot { index, generation: GENERATION, body })?;
             self.storage.discard_through(disk, index)?;
             self.covered = index;
         }

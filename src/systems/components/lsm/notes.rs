@@ -30,6 +30,7 @@ fn file_numbers<'a>(runs: impl IntoIterator<Item = &'a Rc<Run>>) -> Vec<u64> {
     runs.into_iter().map(|run| run.number.0).collect()
 }
 
+/// Decodes a key or a value. Bytes that are not an encoded [`Value`] are shown as text.
 fn decode(bytes: &[u8]) -> Value {
     let value = Reader::new(bytes).value();
     value.unwrap_or_else(|| String::from_utf8_lossy(bytes).as_ref().into())
@@ -38,7 +39,10 @@ fn decode(bytes: &[u8]) -> Value {
 /// A change of a key, in a few characters.
 pub(super) fn format_change(key: &[u8], value: Option<&[u8]>) -> String {
     let key = decode(key);
-    value.map_or_else(|| format!("k{key} tombstone"), |it| format!("k{key}={}", decode(it)))
+    match value {
+        Some(value) => format!("k{key}={}", decode(value)),
+        None => format!("k{key} tombstone"),
+    }
 }
 
 /// Shows the records of the latest append to the log.
@@ -62,14 +66,15 @@ fn key_note(text: String, key: Value, files: Vec<u64>, contradicted_by: String) 
     Note::from(text).contradicted_by(contradicted_by).about(key).files(files)
 }
 
-pub(super) fn flushed(run: &[Rc<Run>]) -> Note {
-    let run = file_numbers(run);
-    let text = format!("writes its memtable to {}", format_runs(&run));
-    Note::from(text).kind(NoteKind::Files).files(run)
+pub(super) fn flushed(runs: &[Rc<Run>]) -> Note {
+    let files = file_numbers(runs);
+    let text = format!("writes its memtable to {}", format_runs(&files));
+    Note::from(text).kind(NoteKind::Files).files(files)
 }
 
 pub(super) fn merged(inputs: &[Rc<Run>], outputs: &[Rc<Run>]) -> Note {
-    let (from, to) = (file_numbers(inputs), file_numbers(outputs));
+    let from = file_numbers(inputs);
+    let to = file_numbers(outputs);
     let text = format!("merges {} into {}", format_runs(&from), format_runs(&to));
     Note::from(text).kind(NoteKind::Files).files([from, to].concat())
 }
@@ -81,6 +86,7 @@ pub(super) fn opened(runs: &[Rc<Run>], manifest: &SortedSet<FileNumber>) -> Note
     if unknown.is_empty() {
         return note;
     }
+
     let contradicted_by =
         format!("its manifest has removed {} (the files still exist)", format_runs(&unknown));
     note.contradicted_by(contradicted_by).files(unknown)
@@ -107,22 +113,29 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
 pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
     let name = decode(wanted);
     let needlessly_read = file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
-    let Some(last) = read.last().filter(|_| is_found && needlessly_read.is_empty()) else {
-        let contradicted_by =
-            format!("{} of the bloom filters had excluded it", needlessly_read.len());
-        let read = format_runs(&file_numbers(read.iter().copied()));
-        let result = if is_found { "it in the last" } else { "no value" };
-        let text = format!("looks for key {name} in {read}, and finds {result}");
-        return key_note(text, name, needlessly_read, contradicted_by);
+    let is_plain_hit = is_found && needlessly_read.is_empty();
+
+    let last = match read.last() {
+        Some(last) if is_plain_hit => last,
+        _ => {
+            let contradicted_by =
+                format!("{} of the bloom filters had excluded it", needlessly_read.len());
+            let read = format_runs(&file_numbers(read.iter().copied()));
+            let result = if is_found { "it in the last" } else { "no value" };
+            let text = format!("looks for key {name} in {read}, and finds {result}");
+            return key_note(text, name, needlessly_read, contradicted_by);
+        }
     };
-    let is_newer = |run: &&Rc<Run>| {
+
+    // The value may be stale if the search skipped a newer run.
+    let is_skipped_and_newer = |run: &&Rc<Run>| {
         let is_earlier_in_search =
             (run.level(), Reverse(run.newest())) < (last.level(), Reverse(last.newest()));
         is_earlier_in_search
             && may_have(run, wanted)
             && read.iter().all(|read| read.number != run.number)
     };
-    let newer = file_numbers(all.iter().filter(is_newer));
+    let newer = file_numbers(all.iter().filter(is_skipped_and_newer));
     let contradicted_by = format!("{} may have a newer one", format_runs(&newer));
     let text = format!("finds the value of key {name} in run {}", last.number.0);
     key_note(text, name, newer, contradicted_by)

@@ -26,6 +26,8 @@ use crate::components::lsm::notes;
 const MAGIC: &[u8; 8] = b"elararun";
 const FOOTER_BYTES: usize = 16;
 const CHECKSUM_BYTES: usize = 4;
+/// The header of a version: key length, value length and sequence number.
+const HEADER_BYTES: usize = 16;
 /// The size at which a block is closed.
 const BLOCK_BYTES: usize = 1 << 10;
 /// The size of a merge's reads.
@@ -67,16 +69,24 @@ impl RunIndex {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(bytes);
-        let (level, newest) = (reader.tag()?, LogIndex(reader.number()?));
-        let (first_key, filter) = (reader.bytes()?.into(), reader.bytes()?);
-        let count = reader.count()?;
-        let block = |_| {
-            let (end, last_key) = (reader.number()?, reader.bytes()?.into());
-            Some(Block { end, last_key, last_sequence: LogIndex(reader.number()?) })
-        };
-        let blocks = (0..count).map(block).collect::<Option<Vec<_>>>()?;
+        let level = reader.tag()?;
+        let newest = LogIndex(reader.number()?);
+        let first_key = reader.bytes()?.into();
+        let filter = reader.bytes()?;
+
+        let mut blocks = Vec::new();
+        for _ in 0..reader.count()? {
+            let end = reader.number()?;
+            let last_key = reader.bytes()?.into();
+            let last_sequence = LogIndex(reader.number()?);
+            blocks.push(Block { end, last_key, last_sequence });
+        }
+
         let filter = BloomFilter::from_bytes(filter)?;
-        (!blocks.is_empty()).then_some(Self { level, newest, first_key, filter, blocks })
+        if blocks.is_empty() {
+            return None;
+        }
+        Some(Self { level, newest, first_key, filter, blocks })
     }
 }
 
@@ -103,11 +113,11 @@ impl Run {
         number: FileNumber,
     ) -> Result<Option<Self>, DiskError> {
         let file = disk.open(path, OpenMode::Existing)?;
-        let index = read_index(disk, file)?;
-        if index.is_none() {
+        let Some(index) = read_index(disk, file)? else {
             disk.close(file);
-        }
-        Ok(index.map(|index| Self { number, file, index }))
+            return Ok(None);
+        };
+        Ok(Some(Self { number, file, index }))
     }
 
     pub(super) fn close(&self, disk: &mut Disk<'_>) {
@@ -161,6 +171,7 @@ impl Run {
         if block == self.index.blocks.len() {
             return Ok(RunLookup::NotFound);
         }
+
         let versions = self.read(disk, block, block + 1)?;
         let mut position = 0;
         while let Some((version, next)) = decode(&versions, position) {
@@ -193,6 +204,7 @@ impl Run {
         if disk.read(self.file, begin, &mut bytes)? < bytes.len() {
             return Err(DiskError::Read);
         }
+
         let mut end_of_versions = 0;
         for block in from..to {
             let start = (self.block_offset(block) - begin) as usize;
@@ -209,19 +221,28 @@ impl Run {
     }
 }
 
+/// Reads the index that the footer points to; `None` if either is incomplete or damaged.
 fn read_index(disk: &mut Disk<'_>, file: FileId) -> Result<Option<RunIndex>, DiskError> {
     let len = disk.len(file)?;
-    let mut footer = [0; FOOTER_BYTES];
     let Some(index_end) = len.checked_sub(FOOTER_BYTES as u64) else { return Ok(None) };
+    let mut footer = [0; FOOTER_BYTES];
     disk.read(file, index_end, &mut footer)?;
-    let u32_at =
-        |offset: usize| u32::from_le_bytes(footer[offset..offset + 4].try_into().expect("4 bytes"));
-    let begin = index_end.checked_sub(u64::from(u32_at(0)));
-    let Some(begin) = begin.filter(|_| footer[8..] == *MAGIC) else { return Ok(None) };
-    let mut index = vec![0; u32_at(0) as usize];
-    disk.read(file, begin, &mut index)?;
-    let is_intact = crc32c::crc32c(&index) == u32_at(4);
+    if !footer.ends_with(MAGIC) {
+        return Ok(None);
+    }
+
+    let index_len = u32_at(&footer, 0);
+    let checksum = u32_at(&footer, 4);
+    let Some(index_begin) = index_end.checked_sub(u64::from(index_len)) else { return Ok(None) };
+    let mut index = vec![0; index_len as usize];
+    disk.read(file, index_begin, &mut index)?;
+
+    let is_intact = crc32c::crc32c(&index) == checksum;
     Ok(if is_intact { RunIndex::decode(&index) } else { None })
+}
+
+fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("4 bytes"))
 }
 
 fn encode(block: &mut Vec<u8>, version: KeyVersion<'_>) {
@@ -235,15 +256,14 @@ fn encode(block: &mut Vec<u8>, version: KeyVersion<'_>) {
 
 /// Decodes the version at `offset`. Also returns the offset of the next one. `None` at the end.
 fn decode(versions: &[u8], offset: usize) -> Option<(KeyVersion<'_>, usize)> {
-    let (header, rest) = versions[offset..].split_at_checked(16)?;
-    let (lengths, sequence) = header.split_at(8);
-    let length = |offset: usize| {
-        u32::from_le_bytes(lengths[offset..offset + 4].try_into().expect("4 bytes"))
-    };
-    let sequence = LogIndex(u64::from_le_bytes(sequence.try_into().expect("8 bytes")));
-    let (key, rest) = rest.split_at(length(0) as usize);
-    let value = (length(4) != TOMBSTONE).then(|| &rest[..length(4) as usize]);
-    let next = offset + 16 + key.len() + value.map_or(0, <[u8]>::len);
+    let (header, rest) = versions[offset..].split_at_checked(HEADER_BYTES)?;
+    let key_len = u32_at(header, 0);
+    let value_len = u32_at(header, 4);
+    let sequence = LogIndex(u64::from_le_bytes(header[8..].try_into().expect("8 bytes")));
+
+    let (key, rest) = rest.split_at(key_len as usize);
+    let value = (value_len != TOMBSTONE).then(|| &rest[..value_len as usize]);
+    let next = offset + HEADER_BYTES + key.len() + value.map_or(0, <[u8]>::len);
     Some((KeyVersion { key, sequence, value }, next))
 }
 
@@ -271,6 +291,7 @@ impl RunBuilder {
             self.last_key.clear();
             self.last_key.extend_from_slice(key);
         }
+
         self.last_sequence = sequence;
         self.newest = self.newest.max(sequence);
         encode(&mut self.bytes, version);
@@ -283,8 +304,12 @@ impl RunBuilder {
         let checksum = crc32c::crc32c(&self.bytes[self.block_begin..]);
         self.bytes.extend_from_slice(&checksum.to_le_bytes());
         self.block_begin = self.bytes.len();
-        let (end, last_key) = (self.bytes.len() as u64, Box::from(&*self.last_key));
-        self.blocks.push(Block { end, last_key, last_sequence: self.last_sequence });
+
+        self.blocks.push(Block {
+            end: self.bytes.len() as u64,
+            last_key: Box::from(&*self.last_key),
+            last_sequence: self.last_sequence,
+        });
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -306,19 +331,24 @@ impl RunBuilder {
         if self.block_begin < self.bytes.len() {
             self.end_block();
         }
+
         let Self { mut bytes, blocks, first_key, newest, keys, .. } = self;
         let filter = BloomFilter::from_keys(&keys);
         let index = RunIndex { level, newest, first_key, filter, blocks };
+
         let encoded = index.encode();
         bytes.extend_from_slice(&encoded);
         bytes.extend_from_slice(&(encoded.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&crc32c::crc32c(&encoded).to_le_bytes());
         bytes.extend_from_slice(MAGIC);
+
         let file = disk.open(path, OpenMode::New)?;
         disk.write(file, 0, &bytes)?;
         disk.note(|| {
-            let block = &bytes[..index.blocks[0].end as usize - CHECKSUM_BYTES];
-            let versions = std::iter::successors(decode(block, 0), |(_, at)| decode(block, *at));
+            let first_block = &bytes[..index.blocks[0].end as usize - CHECKSUM_BYTES];
+            let versions = std::iter::successors(decode(first_block, 0), |(_, next)| {
+                decode(first_block, *next)
+            });
             let records =
                 versions.map(|(version, _)| notes::format_change(version.key, version.value));
             notes::wrote_run(level, records)
@@ -333,8 +363,11 @@ impl RunBuilder {
 pub(super) struct Cursor {
     /// The run, and its next block.
     run: Option<(Rc<Run>, usize)>,
+    /// The encoded versions that are in memory.
     versions: Vec<u8>,
+    /// The offset of the current version in `versions`.
     offset: usize,
+    /// The offset of the version after it.
     next: usize,
 }
 
@@ -364,6 +397,8 @@ impl Cursor {
 
     pub(super) fn advance(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         self.offset = self.next;
+
+        // At the end of the versions in memory, read the next chunk: at least one block.
         if self.offset == self.versions.len()
             && let Some((run, block)) = &mut self.run
             && *block < run.index.blocks.len()
@@ -376,6 +411,7 @@ impl Cursor {
             *block = to;
             self.offset = 0;
         }
+
         self.next = decode(&self.versions, self.offset).map_or(self.offset, |(_, next)| next);
         Ok(())
     }
@@ -407,6 +443,8 @@ impl Merge {
             self.cursors.remove(0);
             return Ok(());
         }
+
+        // Move the first cursor to its new position in the order.
         let first_position = position(first);
         let smaller = others.iter().take_while(|other| position(other) < first_position).count();
         self.cursors[..=smaller].rotate_left(1);

@@ -33,6 +33,8 @@ const LEVEL_0_RUNS: usize = 4;
 /// search all of them.
 pub(super) const LEVEL_0_RUNS_MAX: usize = 3 * LEVEL_0_RUNS;
 const LEVEL_MAX: u8 = 6;
+/// The fill ratio of a full level, in thousandths.
+const FULL: u64 = 1_000;
 
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
@@ -100,6 +102,7 @@ impl LsmTree {
             Ok(()) | Err(DiskError::Exists) => disk.sync_directory("")?,
             Err(error) => return Err(error.into()),
         }
+
         let last_file_number = manifest.files.last_number;
         let mut tree = Self {
             options,
@@ -127,6 +130,7 @@ impl LsmTree {
             };
             let number = FileNumber(number);
             self.last_file_number = self.last_file_number.max(number);
+
             let path = self.path(number);
             let run = if (self.rules.is_live)(&self.manifest.files, number) {
                 Run::open(disk, &path, number)?
@@ -143,6 +147,7 @@ impl LsmTree {
                 None => disk.remove(&path)?,
             }
         }
+
         if !runs.is_empty() {
             disk.note(|| notes::opened(&runs, &self.manifest.files.numbers));
         }
@@ -202,20 +207,25 @@ impl LsmTree {
         if let Some(version) = self.memtable.get(key, snapshot) {
             return Ok(Lookup { value: version.value.map(<[u8]>::to_vec), runs_read: 0 });
         }
+
         let hash = KeyHash::of(key);
         let mut read = Vec::new();
         let mut value = None;
         for run in self.runs.iter().filter(|run| run.covers(key)) {
-            if (self.rules.may_contain)(run.filter(), hash) {
-                read.push(run);
-                match run.get(disk, key, snapshot)? {
-                    RunLookup::NotFound => continue,
-                    RunLookup::Tombstone => {}
-                    RunLookup::Value(found) => value = Some(found),
+            if !(self.rules.may_contain)(run.filter(), hash) {
+                continue;
+            }
+            read.push(run);
+            match run.get(disk, key, snapshot)? {
+                RunLookup::NotFound => {}
+                RunLookup::Tombstone => break,
+                RunLookup::Value(found) => {
+                    value = Some(found);
+                    break;
                 }
-                break;
             }
         }
+
         if !read.is_empty() {
             disk.note(|| notes::lookup(key, &self.runs, &read, value.is_some()));
         }
@@ -237,20 +247,24 @@ impl LsmTree {
         let recent =
             self.memtable.versions_from(from).take_while(|version| is_before_end(version.key));
         let mut cursors = vec![Cursor::from_versions(recent)];
-        for run in
-            self.runs.iter().filter(|run| from <= run.last_key() && is_before_end(run.first_key()))
-        {
-            cursors.push(Cursor::seek(disk, run.clone(), from)?);
+        for run in &self.runs {
+            if from <= run.last_key() && is_before_end(run.first_key()) {
+                cursors.push(Cursor::seek(disk, run.clone(), from)?);
+            }
         }
+
         let mut merge = Merge::new(cursors);
         let mut pairs = Vec::new();
         let mut last_key: Option<Vec<u8>> = None;
         while let Some(KeyVersion { key, sequence, value }) = merge.current()
             && is_before_end(key)
         {
+            // The versions of a key come newest first, so the first visible one counts.
             if sequence <= snapshot && last_key.as_deref() != Some(key) {
                 last_key = Some(key.to_vec());
-                pairs.extend(value.map(|value| (key.to_vec(), value.to_vec())));
+                if let Some(value) = value {
+                    pairs.push((key.to_vec(), value.to_vec()));
+                }
             }
             merge.advance(disk)?;
         }
@@ -318,10 +332,12 @@ impl LsmTree {
         // flush, level 0 would grow without limit.
         let has_room = self.is_blocked || self.level_0_runs() < LEVEL_0_RUNS_MAX;
         let merge_goes_first = wants_merge && (self.last_step_flushed || !has_room);
+
         self.last_step_flushed = self.is_full() && !merge_goes_first;
         if self.last_step_flushed {
             return self.flush(disk).map(Some);
         }
+
         if self.compaction.is_none() {
             self.compaction = self.start_compaction(disk)?;
         }
@@ -338,9 +354,11 @@ impl LsmTree {
         let flushed = self.memtable.newest();
         let mut merge = Merge::new(vec![Cursor::from_versions(self.memtable.versions_from(b""))]);
         let run = self.write_run(disk, &mut merge, 0)?;
+
         let added: Vec<_> = run.into_iter().collect();
         disk.note(|| notes::flushed(&added));
         self.install(disk, &[], added, flushed)?;
+
         self.memtable = Memtable::default();
         disk.cover("lsm.flushed");
         Ok(CompactionStep::Flushed(self.flushed()))
@@ -356,9 +374,11 @@ impl LsmTree {
     ) -> Result<Option<Rc<Run>>, DiskError> {
         let mut builder = RunBuilder::default();
         // The previous version, kept or dropped.
-        let (mut last_key, mut last_sequence) = (Vec::new(), None);
+        let mut last_key = Vec::new();
+        let mut last_sequence = None;
+
         while let Some(version) = merge.current() {
-            let newer = last_sequence.filter(|_| last_key == version.key);
+            let newer = if last_key == version.key { last_sequence } else { None };
             if newer.is_none() {
                 if level > 0 && builder.bytes() >= self.options.memtable_bytes {
                     break;
@@ -366,6 +386,7 @@ impl LsmTree {
                 last_key.clear();
                 last_key.extend_from_slice(version.key);
             }
+
             last_sequence = Some(version.sequence);
             let is_tombstone = version.value.is_none();
             let merged = MergedVersion {
@@ -373,33 +394,31 @@ impl LsmTree {
                 is_tombstone,
                 newer,
                 snapshots: &self.snapshots,
-                may_hide_older: is_tombstone && self.older_run_may_have(level, version.key),
+                may_hide_older: is_tombstone
+                    && self.older_runs(level).any(|run| run.covers(version.key)),
             };
+
             if (self.rules.is_needed)(&merged) {
                 builder.add(version);
             } else if merged.is_needed() {
-                disk.note(|| {
-                    notes::dropped(
-                        &version,
-                        self.runs.iter().filter(|run| run.level() > level || level == 0),
-                    )
-                });
+                disk.note(|| notes::dropped(&version, self.older_runs(level)));
             }
             merge.advance(disk)?;
         }
+
         if builder.is_empty() {
             return Ok(None);
         }
+
         self.last_file_number.0 += 1;
         let run =
             builder.write(disk, &self.path(self.last_file_number), self.last_file_number, level)?;
         Ok(Some(Rc::new(run)))
     }
 
-    /// Whether an older run outside the merge may have the key.
-    fn older_run_may_have(&self, level: u8, key: &[u8]) -> bool {
-        let is_older = |run: &&Rc<Run>| run.level() > level || level == 0;
-        self.runs.iter().filter(is_older).any(|run| run.covers(key))
+    /// The runs outside of a flush or merge into `level` that may have older versions.
+    fn older_runs(&self, level: u8) -> impl Iterator<Item = &Rc<Run>> {
+        self.runs.iter().filter(move |run| run.level() > level || level == 0)
     }
 
     /// Replaces runs in the manifest, and then deletes the old ones. The new ones must be synced.
@@ -417,6 +436,7 @@ impl LsmTree {
             flushed,
         };
         self.manifest.log_and_apply(disk, &edit)?;
+
         self.replace_runs(removed, added);
         for run in removed {
             run.close(disk);
@@ -446,22 +466,26 @@ impl LsmTree {
     /// all overlapping runs of the next level.
     fn pick_compaction(&self) -> Option<(Vec<Rc<Run>>, u8)> {
         let runs_in = |level: u8| self.runs.iter().filter(move |run| run.level() == level);
+
         // The fill ratio in thousandths, and the level.
-        let mut fullest = (1_000 * self.level_0_runs() as u64 / LEVEL_0_RUNS as u64, 0);
+        let mut fullest = (FULL * self.level_0_runs() as u64 / LEVEL_0_RUNS as u64, 0);
         let mut bytes_max = self.options.memtable_bytes as u64;
         for level in 1..LEVEL_MAX {
             bytes_max = bytes_max.saturating_mul(self.options.growth).max(1);
             let bytes: u64 = runs_in(level).map(|run| run.bytes()).sum();
-            fullest = fullest.max((1_000 * bytes / bytes_max, level));
+            fullest = fullest.max((FULL * bytes / bytes_max, level));
         }
+
         let (fullness, level) = fullest;
-        if fullness < 1_000 {
+        if fullness < FULL {
             return None;
         }
+
         let mut inputs: Vec<_> = match level {
             0 => runs_in(0).cloned().collect(),
             _ => runs_in(level).min_by_key(|run| run.number).cloned().into_iter().collect(),
         };
+
         let first = inputs.iter().map(|run| run.first_key()).min()?.to_vec();
         let last = inputs.iter().map(|run| run.last_key()).max()?.to_vec();
         let overlaps = |run: &&Rc<Run>| *run.first_key() <= *last && *first <= *run.last_key();
@@ -486,10 +510,12 @@ impl LsmTree {
                 return Err(error);
             }
         }
+
         if compaction.merge.current().is_some() {
             self.compaction = Some(compaction);
             return Ok(());
         }
+
         let Compaction { inputs, outputs, .. } = compaction;
         disk.note(|| notes::merged(&inputs, &outputs));
         self.install(disk, &inputs, outputs, LogIndex(0))?;
