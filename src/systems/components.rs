@@ -31,12 +31,13 @@ mod tests {
 
     use super::{core_state, fenced_store, lsm, membership, paxos, raft, replicated, storage};
 
+    /// The source files of a component, without its `tests.rs`.
     fn sources(component: &str) -> Vec<PathBuf> {
-        let components = Path::new(env!("CARGO_MANIFEST_DIR")).join("components");
-        let inside = fs::read_dir(components.join(component)).into_iter().flatten();
-        let inside = inside.map(|entry| entry.expect("the folder can be read").path());
-        let product = inside.filter(|path| path.is_file() && !path.ends_with("tests.rs"));
-        product.chain([components.join(component).with_extension("rs")]).collect()
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("components").join(component);
+        let entries = fs::read_dir(&folder).into_iter().flatten();
+        let paths = entries.map(|entry| entry.expect("the folder can be read").path());
+        let submodules = paths.filter(|path| path.is_file() && !path.ends_with("tests.rs"));
+        submodules.chain([folder.with_extension("rs")]).collect()
     }
 
     /// A sweep reports the coverage points that it never reached, so each list must be complete.
@@ -52,6 +53,7 @@ mod tests {
             ("core_state", core_state::COVERAGE_POINTS),
             ("fenced_store", fenced_store::COVERAGE_POINTS),
         ];
+
         for (component, points) in components {
             let mut found = SortedSet::new();
             for path in sources(component) {
@@ -59,9 +61,11 @@ mod tests {
                 for call in text.split(".cover(").skip(1) {
                     let arguments =
                         call.split(';').next().expect("`split` returns one part or more");
-                    found.extend(arguments.split('"').skip(1).step_by(2).map(str::to_owned));
+                    let string_literals = arguments.split('"').skip(1).step_by(2);
+                    found.extend(string_literals.map(str::to_owned));
                 }
             }
+
             let listed: SortedSet<String> = points.iter().map(ToString::to_string).collect();
             assert_eq!(listed, found, "{component}");
         }

@@ -31,7 +31,7 @@ pub static SYSTEMS: &[ShippedSystem] = &[
     ShippedSystem {
         description: &raft_kv::description::DESCRIPTION,
         host: |config| {
-            led_or(
+            host_with_or_without_leader(
                 raft_kv::description::node,
                 |_, config| leaderless(raft_kv::description::settings(config)),
                 config,
@@ -41,7 +41,7 @@ pub static SYSTEMS: &[ShippedSystem] = &[
     ShippedSystem {
         description: &paxos_kv::description::DESCRIPTION,
         host: |config| {
-            led_or(
+            host_with_or_without_leader(
                 paxos_kv::description::node,
                 |_, config| leaderless(paxos_kv::description::settings(config)),
                 config,
@@ -50,24 +50,24 @@ pub static SYSTEMS: &[ShippedSystem] = &[
     },
     ShippedSystem {
         description: &lsm_store::description::DESCRIPTION,
-        host: |config| nodes(lsm_store::description::node, config),
+        host: |config| host(lsm_store::description::node, config),
     },
     ShippedSystem {
         description: &gossip_membership::description::DESCRIPTION,
-        host: |config| nodes(gossip_membership::description::node, config),
+        host: |config| host(gossip_membership::description::node, config),
     },
     ShippedSystem {
         description: &quorum_kv::description::DESCRIPTION,
-        host: |config| nodes(quorum_kv::description::node, config),
+        host: |config| host(quorum_kv::description::node, config),
     },
     ShippedSystem {
         description: &consistent_core::description::DESCRIPTION,
-        host: |config| nodes(consistent_core::description::node, config),
+        host: |config| host(consistent_core::description::node, config),
     },
     ShippedSystem {
         description: &partition_log::description::DESCRIPTION,
         host: |config| {
-            led_or(
+            host_with_or_without_leader(
                 partition_log::description::node,
                 |_, _| partition_log::EveryNodeAppends::default(),
                 config,
@@ -76,22 +76,22 @@ pub static SYSTEMS: &[ShippedSystem] = &[
     },
     ShippedSystem {
         description: &txn_kv::description::DESCRIPTION,
-        host: |config| nodes(txn_kv::description::node, config),
+        host: |config| host(txn_kv::description::node, config),
     },
 ];
 
-/// Without a leader, nothing is left of a protocol that has one, so that ablation has nodes of
-/// another type.
-fn led_or<N: Node<Message: Message>, L: Node<Message: Message>>(
+/// Hosts `node`, or `leaderless_node` if the pattern Leader and Followers is off. That ablation
+/// replaces the whole protocol, so its nodes have another type.
+fn host_with_or_without_leader<N: Node<Message: Message>, L: Node<Message: Message>>(
     node: fn(NodeId, &SystemConfig) -> N,
     leaderless_node: fn(NodeId, &SystemConfig) -> L,
     config: SystemConfig,
 ) -> Box<dyn Host> {
     let is_leaderless = config.is_off(ablations::LEADER_AND_FOLLOWERS.name);
-    if is_leaderless { nodes(leaderless_node, config) } else { nodes(node, config) }
+    if is_leaderless { host(leaderless_node, config) } else { host(node, config) }
 }
 
-fn nodes<N: Node<Message: Message>>(
+fn host<N: Node<Message: Message>>(
     node: fn(NodeId, &SystemConfig) -> N,
     config: SystemConfig,
 ) -> Box<dyn Host> {

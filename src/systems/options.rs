@@ -44,8 +44,9 @@ pub(crate) fn key_value_service<T>(
     engine_settings: impl FnOnce(EngineOptions) -> T,
 ) -> ServiceSettings<T, Sessions<KeyValue>> {
     let configured = engine(config);
-    let (batch_max, window) =
-        ((parts.batch_max)(configured.batch_max), (parts.window)(configured.window));
+    let batch_max = (parts.batch_max)(configured.batch_max);
+    let window = (parts.window)(configured.window);
+
     ServiceSettings {
         engine: engine_settings(EngineOptions { batch_max, window, ..configured }),
         options: ServiceOptions { batch_max, ..service(config) },

@@ -61,7 +61,8 @@ impl Command for StampedReport {
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let at = LogTime::read(reader)?;
-        let (member, requested_at) = (Member::read(reader)?, LocalTime::read(reader)?);
+        let member = Member::read(reader)?;
+        let requested_at = LocalTime::read(reader)?;
         let released = Vec::read(reader)?.pop();
         Some(Self { at, report: MemberReport { member, requested_at, released } })
     }
@@ -97,6 +98,7 @@ impl CoreState {
             let renewed_at = lease.expires_at.0 - nanos(*length);
             renewed_at + nanos(silence) <= self.clock.time.0
         };
+
         let mut holders = grants.iter().map(|(partition, grant)| (*partition, grant.holder));
         holders.find(|(_, holder)| leases.get(holder).is_some_and(is_silent))
     }
@@ -108,8 +110,7 @@ impl CoreState {
     }
 }
 
-/// The note that the lease of a member ends after this time, by the clock of the node that makes
-/// the note.
+/// A note for the trace: the lease of `holder` ends after `remaining`, by this node's clock.
 #[must_use]
 pub fn lease_note(holder: NodeId, remaining: Duration) -> Note {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -130,20 +131,23 @@ impl GroupState for CoreState {
     ) -> ((), Option<RequestId>) {
         self.clock.advance(at);
         self.clock.catch_up(machine.now());
+
         let previous_revision = self.facts.changes.revision;
         let MemberReport { member, requested_at, released } = report;
         self.facts.report(member, requested_at, released, self.clock.time);
         machine.note(|| lease_note(member.node, self.facts.owners.length));
+
         let revisions = previous_revision + 1..=self.facts.changes.revision;
-        let new_changes = self.facts.changes.changes.iter().rev().take(revisions.clone().count());
-        for change in new_changes {
-            let assigned = change.owner.is_some();
-            machine.cover(if assigned {
+        let new_count = revisions.clone().count();
+        for change in self.facts.changes.changes.iter().rev().take(new_count) {
+            let is_assigned = change.owner.is_some();
+            machine.cover(if is_assigned {
                 "core.partition-assigned"
             } else {
                 "core.partition-freed"
             });
         }
+
         for revision in revisions {
             machine.claim(Delivery::Changed { object: OWNERS, revision });
         }
@@ -160,6 +164,7 @@ impl GroupState for CoreState {
         owners.last_token.write(writer);
         owners.leases.write(writer);
         owners.grants.write(writer);
+
         changes.revision.write(writer);
         writer.number(changes.changes.len() as u64);
         for change in &changes.changes {
@@ -174,10 +179,12 @@ impl GroupState for CoreState {
         owners.last_token = reader.number()?;
         owners.leases = SortedMap::read(reader)?;
         owners.grants = SortedMap::read(reader)?;
+
         changes.revision = reader.number()?;
         changes.changes.clear();
         for _ in 0..reader.count()? {
-            let (partition, owner) = (reader.number()?, Vec::read(reader)?.pop());
+            let partition = reader.number()?;
+            let owner = Vec::read(reader)?.pop();
             changes.changes.push_back(OwnerChange { partition, owner });
         }
         Some(())
@@ -204,8 +211,8 @@ mod tests {
     use crate::components::storage::test_disk::TestDisk;
 
     fn report(node: u32, at: u64, released: Option<(u64, u64)>) -> StampedReport {
-        let (member, requested_at) =
-            (Member { node: NodeId(node), generation: 7 }, LocalTime::from_nanos(at));
+        let member = Member { node: NodeId(node), generation: 7 };
+        let requested_at = LocalTime::from_nanos(at);
         StampedReport { at: LogTime(at), report: MemberReport { member, requested_at, released } }
     }
 
@@ -215,6 +222,7 @@ mod tests {
             let mut writer = Writer::default();
             report.encode(&mut writer);
             let bytes = writer.finish();
+
             assert_eq!(StampedReport::decode(&mut Reader::new(&bytes)), Some(report));
             assert_eq!(StampedReport::decode(&mut Reader::new(&bytes[1..])), None);
         }
@@ -231,10 +239,12 @@ mod tests {
             for report in &reports {
                 state.apply(report, machine);
             }
+
             let mut writer = Writer::default();
             state.encode(&mut writer);
             let mut restored = empty;
             let read = restored.restore(&mut Reader::new(&writer.finish()));
+
             assert_eq!((read, restored.facts()), (Some(()), state.facts()));
             let owners: Vec<_> = state.facts().owners.grants.iter().collect();
             let holders = owners.iter().map(|(partition, grant)| (**partition, grant.holder.node));

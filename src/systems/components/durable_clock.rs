@@ -52,6 +52,7 @@ impl DurableClock {
             Err(DiskError::Read) if retries == ReadRetries::Exhausted => None,
             Err(error) => return Err(error),
         };
+
         let is_lost = reserved.is_none() && !machine.is_first_start();
         let fallback = if is_lost { cluster_upper_bound(1, machine) } else { HybridTime(0) };
         Ok(Self { clock: HybridClock::restore(reserved.unwrap_or(fallback)), issue_timestamp })
@@ -65,17 +66,23 @@ impl DurableClock {
         // `save` takes time, so the reading of the wall clock may be old afterwards. This is safe:
         // a client operation that completes meanwhile is concurrent with this one, so it may have a
         // later timestamp.
-        let (wall, previous) = (machine.wall_clock(), self.clock.last());
+        let wall = machine.wall_clock();
+        let previous = self.clock.last();
         if let Some(until) = self.clock.reservation(wall.latest) {
             save(until, &mut machine.disk())?;
             self.clock.reserve(until);
         }
+
         let now = (self.issue_timestamp)(&mut self.clock, wall.latest);
-        let (stamp, after) = (to_stamp(now), to_stamp(previous));
-        machine.claim(Claim::Stamped { stamp, after, clock: wall.time });
+        machine.claim(Claim::Stamped {
+            stamp: to_stamp(now),
+            after: to_stamp(previous),
+            clock: wall.time,
+        });
         machine.note(|| {
             let WallReading { earliest, latest, .. } = wall;
-            let (from, to) = (HybridTime::at(earliest), HybridTime::at(latest));
+            let from = HybridTime::at(earliest);
+            let to = HybridTime::at(latest);
             Note::from(format!("can only say that the time is between {from} and {to}"))
                 .showing(ShownState::Uncertainty { earliest, latest })
         });
@@ -93,11 +100,11 @@ impl DurableClock {
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
         // A clock that lost its bound may be this far ahead.
-        let limit = cluster_upper_bound(2, machine);
-        if seen <= limit {
+        let is_plausible = seen <= cluster_upper_bound(2, machine);
+        if is_plausible {
             self.clock.observe(seen);
         }
-        seen <= limit
+        is_plausible
     }
 }
 
@@ -118,16 +125,20 @@ fn save(until: HybridTime, disk: &mut Disk<'_>) -> Result<(), DiskError> {
     let mut writer = Writer::default();
     writer.number(until.0);
     writer.number(Digest::of(&until));
+
     let file = disk.open(TEMPORARY_FILE, OpenMode::Any)?;
     let written = disk.write(file, 0, &writer.finish()).and_then(|()| disk.sync(file));
     disk.close(file);
     written?;
+
     disk.rename(TEMPORARY_FILE, FILE)?;
     disk.sync_directory("")
 }
 
+/// The saved upper bound; `None` if the file is damaged.
 fn decode(bytes: &[u8]) -> Option<HybridTime> {
     let mut reader = Reader::new(bytes);
     let until = HybridTime(reader.number()?);
-    (reader.number()? == Digest::of(&until)).then_some(until)
+    let checksum = reader.number()?;
+    (checksum == Digest::of(&until)).then_some(until)
 }

@@ -109,6 +109,7 @@ impl FencedStore {
     pub fn open(accepts_token: TokenRule, machine: &mut Machine<'_>) -> Result<Self, DiskError> {
         let (journal, records) = Journal::open(&mut machine.disk(), JOURNAL_FILE)?;
         let mut store = Self { journal, partitions: SortedMap::new(), accepts_token };
+
         for record in records {
             let request =
                 StoreRequest::from_bytes(&record).expect("only this store writes the journal");
@@ -130,6 +131,7 @@ impl FencedStore {
     ) -> Result<StoreOutcome, DiskError> {
         let StoreRequest { owner, partition: resource, token, action, .. } = request;
         let partition = self.partitions.entry(*resource).or_default();
+
         if !(self.accepts_token)(&mut partition.fence, *token, action) {
             machine.cover("store.fenced-off");
             machine.note(|| {
@@ -141,14 +143,16 @@ impl FencedStore {
             });
             return Ok(StoreOutcome::Refused);
         }
+
         if partition.is_duplicate(request) {
             machine.cover("store.repeat-recognised");
         } else {
             self.journal.append(&mut machine.disk(), &request.to_bytes())?;
             self.journal.sync(&mut machine.disk())?;
             partition.execute(request);
-            let (resource, token, holder) = (*resource, *token, u64::from(owner.node.0));
-            machine.claim(Claim::TokenAccepted { resource, token, holder });
+
+            let holder = u64::from(owner.node.0);
+            machine.claim(Claim::TokenAccepted { resource: *resource, token: *token, holder });
             machine.note(|| {
                 let note =
                     Note::from(format!("accepts {}", describe(request))).kind(NoteKind::Restates);
@@ -158,6 +162,7 @@ impl FencedStore {
                 }
             });
         }
+
         Ok(match action {
             StoreAction::Open => StoreOutcome::Opened(Rc::new(partition.objects.clone())),
             StoreAction::Put(..) => StoreOutcome::Written,
@@ -204,6 +209,7 @@ mod tests {
     use crate::components::engine_bench::on_machine;
     use crate::components::storage::test_disk::TestDisk;
 
+    /// A request of `node` to write `value`, with a fencing token and a request number.
     fn put(node: u32, (token, number): (u64, u64), value: i64) -> StoreRequest {
         let owner = Member { node: NodeId(node), generation: 9 };
         let action = StoreAction::Put(Value::Int(1), Value::Int(value));
@@ -224,12 +230,14 @@ mod tests {
     fn a_new_owner_fences_off_the_previous_one_even_after_a_restart() {
         let disk = &mut TestDisk::default();
         assert_eq!(restart_and_handle(disk, &[put(1, (1, 1), 10)]), [StoreOutcome::Written]);
+
         let open = StoreRequest { action: StoreAction::Open, ..put(2, (2, 1), 0) };
         let objects: Objects = [(Value::Int(1), Value::Int(10))].into();
         assert_eq!(
             restart_and_handle(disk, std::slice::from_ref(&open)),
             [StoreOutcome::Opened(Rc::new(objects.clone()))]
         );
+
         let late = restart_and_handle(disk, &[put(1, (1, 2), 11), open]);
         assert_eq!(late, [StoreOutcome::Refused, StoreOutcome::Opened(Rc::new(objects))]);
     }
@@ -237,8 +245,10 @@ mod tests {
     #[test]
     fn a_repeated_write_does_not_undo_a_later_one() {
         let disk = &mut TestDisk::default();
-        let (first, second) = (put(1, (1, 1), 10), put(1, (1, 2), 11));
+        let first = put(1, (1, 1), 10);
+        let second = put(1, (1, 2), 11);
         restart_and_handle(disk, &[first.clone(), second]);
+
         let open = StoreRequest { action: StoreAction::Open, ..put(1, (1, 3), 0) };
         let objects: Objects = [(Value::Int(1), Value::Int(11))].into();
         let outcomes = restart_and_handle(disk, &[first, open]);

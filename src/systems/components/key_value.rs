@@ -79,7 +79,8 @@ impl KeyValue {
         Self { objects: ObjectTable::Disk(Box::new(ObjectTree::new(options))) }
     }
 
-    /// Changes an object. Returns the response to the client, or the error.
+    /// Changes an object. The inner result is for the client: its response, or why the update
+    /// failed.
     fn execute(
         &mut self,
         index: LogIndex,
@@ -96,6 +97,7 @@ impl KeyValue {
             Ok(changed) => changed,
             Err(reason) => return Ok(Err(reason)),
         };
+
         match &mut self.objects {
             // Nil means missing, so writing nil removes the object.
             ObjectTable::Memory(objects) if value == Value::Nil => drop(objects.remove(key)),

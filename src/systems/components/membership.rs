@@ -120,12 +120,14 @@ impl Membership {
             claimed_sum: 0,
             settings,
         };
+
         ctx.claim(Claims::WatchesAll);
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
         member.update_announcement(|_| {}, ctx);
         member.claim_values(ctx);
-        let first = ctx.random().duration(Duration::ZERO, settings.period);
-        ctx.set_timer(Timer::Round, first);
+
+        let delay = ctx.random().duration(Duration::ZERO, settings.period);
+        ctx.set_timer(Timer::Round, delay);
         member
     }
 
@@ -194,10 +196,13 @@ impl Membership {
     /// See [`Node::variables`](elara_base::node::Node::variables).
     #[must_use]
     pub fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
-        let records = (0..self.peers.len() as u32).filter_map(|it| self.records.get(NodeId(it)));
-        let versions = records.map(|it| format!("{} v{}", it.node, it.version.change).into());
+        let nodes = (0..self.peers.len() as u32).map(NodeId);
+        let records = nodes.filter_map(|node| self.records.get(node));
+        let versions =
+            records.map(|record| format!("{} v{}", record.node, record.version.change).into());
+
         let members = self.announcement().view.iter().flat_map(|view| &view.members);
-        let members = members.map(|it| it.node.to_string().into());
+        let members = members.map(|member| member.node.to_string().into());
         vec![("versions", versions.collect()), ("members", members.collect())]
     }
 
@@ -218,6 +223,7 @@ impl Membership {
             let members = view.flat_map(|view| &view.members);
             return Value::list(members.map(|member| Value::Int(i64::from(member.node.0))));
         }
+
         let live = ctx.nodes().filter(|node| !self.peers[node.index()].has_failed);
         let records = live.filter_map(|node| self.records.get(node));
         Value::list(records.filter_map(|record| record.state.values.get(key)).cloned())
@@ -225,45 +231,59 @@ impl Membership {
 
     fn on_round_timer(&mut self, ctx: &mut Ctx<'_>) {
         if self.detector.needs_heartbeats() {
+            // The same announcement with a new version is the heartbeat.
             self.records.update(Rc::clone(&self.records.own().state));
         }
+
         if self.settings.rules.spreading == Spreading::Rounds
             && let Some(peer) = random_peer(ctx)
         {
             ctx.send(peer, MembershipMessage::Digest(self.records.digest()));
         }
+
         self.ping_next(ctx);
+        self.detect_failures(ctx);
+        self.update_view(ctx);
+        self.claim_values(ctx);
+
+        let period = self.settings.period;
+        let delay = ctx.random().duration(period * 9 / 10, period * 11 / 10);
+        ctx.set_timer(Timer::Round, delay);
+    }
+
+    /// Asks the detector about each peer, and reports those that have failed or recovered.
+    fn detect_failures(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
         for node in ctx.peers() {
             let has_failed = self.detector.has_failed(node, now);
-            let had_failed =
-                std::mem::replace(&mut self.peers[node.index()].has_failed, has_failed);
-            if had_failed != has_failed {
-                if has_failed && self.settings.rules.timeout == TimeoutRule::Fixed {
-                    ctx.note(|| {
-                        Note::from(format!("counts {node} as failed after a fixed time"))
-                            .contradicted_by(format!("it never measured how often {node} sends"))
-                    });
-                }
-                let opinion = if has_failed { Opinion::Suspects } else { Opinion::Trusts };
-                ctx.claim(Claims::Thinks { of: node, opinion });
+            let peer = &mut self.peers[node.index()];
+            if peer.has_failed == has_failed {
+                continue;
             }
+            peer.has_failed = has_failed;
+
+            if has_failed && self.settings.rules.timeout == TimeoutRule::Fixed {
+                ctx.note(|| {
+                    Note::from(format!("counts {node} as failed after a fixed time"))
+                        .contradicted_by(format!("it never measured how often {node} sends"))
+                });
+            }
+            let opinion = if has_failed { Opinion::Suspects } else { Opinion::Trusts };
+            ctx.claim(Claims::Thinks { of: node, opinion });
         }
-        self.update_view(ctx);
-        self.claim_values(ctx);
-        let period = self.settings.period;
-        let next = ctx.random().duration(period * 9 / 10, period * 11 / 10);
-        ctx.set_timer(Timer::Round, next);
     }
 
     /// Suspects the nodes that sent no ack, and pings the next ones.
     fn ping_next(&mut self, ctx: &mut Ctx<'_>) {
         let Some(swim) = self.detector.swim() else { return };
+
         let unanswered = swim.unanswered().iter().filter(|&&node| !swim.suspects(node));
         let suspected: Vec<_> = unanswered.map(|&node| (node, swim.incarnation(node))).collect();
+
         for &(node, incarnation) in &suspected {
             swim.suspect(node, incarnation, ctx.now());
         }
+
         let others = ctx.cluster_size() - 1;
         for node in self.detector.ping_next(others, ctx.random()) {
             let Some(swim) = self.detector.swim() else { return };
@@ -271,6 +291,7 @@ impl Membership {
             ctx.send(node, MembershipMessage::Ping { requester: ctx.id(), suspected });
             ctx.set_timer(Timer::PingTimeout, self.settings.period / 3);
         }
+
         if !suspected.is_empty() {
             let rules = self.settings.rules;
             for &(node, _) in &suspected {
@@ -283,17 +304,18 @@ impl Membership {
     /// Requests indirect pings of the nodes that sent no ack: the fault may be in the link, not in
     /// the node.
     fn send_ping_requests(&mut self, ctx: &mut Ctx<'_>) {
-        let DetectorOptions::Swim(count) = self.settings.detector else { return };
+        let DetectorOptions::Swim(helpers_max) = self.settings.detector else { return };
         if self.settings.rules.on_ping_timeout == OnPingTimeout::Suspect {
             return;
         }
+
         let Some(swim) = self.detector.swim() else { return };
         for target in swim.unanswered().to_vec() {
             // Takes consecutive nodes from a random start, so that no helper is chosen twice.
             let others: Vec<NodeId> = ctx.peers().filter(|&node| node != target).collect();
             let Some(&first) = ctx.random().pick(&others) else { return };
             let helpers = others.iter().cycle().skip_while(|node| **node != first);
-            for &helper in helpers.take(count.min(others.len())) {
+            for &helper in helpers.take(helpers_max.min(others.len())) {
                 ctx.send(helper, MembershipMessage::PingRequest { target });
             }
         }
@@ -308,6 +330,7 @@ impl Membership {
         Member { node: record.node, generation: record.version.generation }
     }
 
+    /// Changes this node's announcement, and gives it a new version.
     fn update_announcement<T>(
         &mut self,
         change: impl FnOnce(&mut Announcement) -> T,
@@ -317,7 +340,10 @@ impl Membership {
         let mut announcement = Announcement::clone(&previous);
         change(&mut announcement);
         self.records.update(Rc::new(announcement));
+
         self.update_peer(ctx.id(), ctx);
+
+        // Without gossip, the changed values go to all nodes right now, and never again.
         if self.settings.rules.spreading == Spreading::Once {
             let mut records = self.records.select(&[ctx.id()]);
             let sent = Rc::make_mut(&mut records[0].state);
@@ -342,10 +368,12 @@ impl Membership {
         updated
     }
 
+    /// Stores the received records that are newer, and acts on their suspicions and views.
     fn merge_records(&mut self, mut records: Vec<MemberRecord>, ctx: &mut Ctx<'_>) {
         if self.settings.rules.spreading == Spreading::Once {
             records = self.fill_in_values(records);
         }
+
         let generation = self.me().generation;
         let updated = self.records.merge(records);
         if self.me().generation != generation {
@@ -353,13 +381,18 @@ impl Membership {
             // new records.
             self.leave(ctx);
         }
+
         for node in updated {
             let announcement = Rc::clone(&self.update_peer(node, ctx).state);
             self.detector.on_record(node, announcement.incarnation, ctx.now());
+
             let suspected = self.announcement().suspects.get(&node);
-            if suspected.is_some_and(|suspected| *suspected < announcement.incarnation) {
+            let is_refuted =
+                suspected.is_some_and(|suspected| *suspected < announcement.incarnation);
+            if is_refuted {
                 self.update_announcement(|state| state.suspects.remove(&node), ctx);
             }
+
             for (&suspected, &incarnation) in &announcement.suspects {
                 self.on_suspicion(suspected, incarnation, ctx);
             }
@@ -370,24 +403,31 @@ impl Membership {
         self.claim_values(ctx);
     }
 
+    /// Adopts a suspicion of another node, or refutes a suspicion of this one.
     fn on_suspicion(&mut self, suspected: NodeId, incarnation: u64, ctx: &mut Ctx<'_>) {
         if suspected != ctx.id() {
             if let Some(swim) = self.detector.swim() {
                 swim.suspect(suspected, incarnation, ctx.now());
             }
-        } else if let Some(higher) = refute(self.announcement().incarnation, incarnation) {
-            ctx.cover("membership.suspicion-refuted");
-            let increments = self.settings.rules.refutation == Refutation::HigherIncarnation;
-            if !increments {
+            return;
+        }
+
+        let current = self.announcement().incarnation;
+        let Some(higher) = refute(current, incarnation) else { return };
+        ctx.cover("membership.suspicion-refuted");
+
+        let announced = match self.settings.rules.refutation {
+            Refutation::HigherIncarnation => higher,
+            Refutation::SameIncarnation => {
                 ctx.note(|| {
                     Note::from("announces that it is alive").contradicted_by(
                         "it uses the suspected incarnation, so the others ignore this",
                     )
                 });
+                current
             }
-            let incarnation = if increments { higher } else { self.announcement().incarnation };
-            self.update_announcement(|state| state.incarnation = incarnation, ctx);
-        }
+        };
+        self.update_announcement(|state| state.incarnation = announced, ctx);
     }
 
     /// Updates the state of a node after its record has changed.
@@ -396,10 +436,12 @@ impl Membership {
         let record = self.records.get(node).expect("only nodes with a record are updated");
         let view = record.state.view.as_ref().map_or(0, |view| view.number);
         let values_digest = Digest::of(&(node, &record.state.values));
+
         let peer = &mut self.peers[node.index()];
         if peer.values_digest != values_digest {
             ctx.note(|| messages::values_note(node, &record.state.values));
         }
+
         self.values_sum =
             self.values_sum.wrapping_sub(peer.values_digest).wrapping_add(values_digest);
         let generation = record.version.generation;
@@ -407,6 +449,7 @@ impl Membership {
         record
     }
 
+    /// Reports the digest of all announced values to the checkers, if it has changed.
     fn claim_values(&mut self, ctx: &mut Ctx<'_>) {
         if self.claimed_sum != self.values_sum {
             self.claimed_sum = self.values_sum;
@@ -424,8 +467,13 @@ fn new_generation(ctx: &mut Ctx<'_>) -> u64 {
     (clock & !0xffff) | ctx.random().below(1 << 16)
 }
 
+/// A random node other than this one; `None` in a cluster of one node.
 fn random_peer(ctx: &mut Ctx<'_>) -> Option<NodeId> {
     let others = ctx.cluster_size() as u64 - 1;
-    let nodes = ctx.cluster_size() as u32;
-    (others > 0).then(|| NodeId((ctx.id().0 + 1 + ctx.random().below(others) as u32) % nodes))
+    if others == 0 {
+        return None;
+    }
+
+    let distance = 1 + ctx.random().below(others) as u32;
+    Some(NodeId((ctx.id().0 + distance) % ctx.cluster_size() as u32))
 }

@@ -111,11 +111,15 @@ impl<C> Participant<C> {
     /// Reports the role to the checkers and the leader to the host, if they have changed. The
     /// generation must be durable.
     pub fn announce<M, T>(&mut self, generation: Generation, ctx: &mut PartContext<'_, M, T>) {
-        let (role, leader) = (self.role(), self.leader());
-        if self.claimed_role.replace((generation, role)) != Some((generation, role)) {
+        let role = self.role();
+        if self.claimed_role != Some((generation, role)) {
+            self.claimed_role = Some((generation, role));
             ctx.claim(Claim::Role { generation, role, reason: self.role_event });
         }
-        if std::mem::replace(&mut self.reported_leader, leader) != leader {
+
+        let leader = self.leader();
+        if self.reported_leader != leader {
+            self.reported_leader = leader;
             self.outputs.push_back(Output::Leader(leader));
         }
     }
@@ -131,7 +135,8 @@ impl<C> Participant<C> {
     /// election timeout. Vote requests do not count: a leader that restarts requests votes, but no
     /// longer leads.
     pub fn has_leader(&self, now: LocalTime) -> bool {
-        let is_recent = |contact| now.since(contact) < self.options.election_timeout.0;
+        let (timeout_min, _) = self.options.election_timeout;
+        let is_recent = |contact| now.since(contact) < timeout_min;
         match (self.role(), self.leadership.leader()) {
             (Role::Leader, _) => true,
             (Role::Follower, Some(_)) => self.last_leader_contact.is_some_and(is_recent),
@@ -158,8 +163,10 @@ impl<C> Participant<C> {
     /// [`first_leader`](EngineOptions::first_leader) gets a head start.
     pub fn start_election_timer<M>(&self, ctx: &mut PartContext<'_, M, EngineTimer>) {
         let mut timeout = self.draw_timeout(ctx.random());
-        if ctx.is_first_start() && self.options.first_leader.is_some_and(|first| first != self.id) {
-            timeout += self.options.election_timeout.1;
+        let another_goes_first = self.options.first_leader.is_some_and(|first| first != self.id);
+        if ctx.is_first_start() && another_goes_first {
+            let (_, timeout_max) = self.options.election_timeout;
+            timeout += timeout_max;
         }
         ctx.set_timer(EngineTimer::Election, timeout);
     }
@@ -207,9 +214,10 @@ impl<C> Participant<C> {
         ctx: &mut PartContext<'_, M, T>,
     ) -> bool {
         proof.on_majority_ack(proven);
-        if is_current {
-            self.outputs.extend(proof.advance_freshness(proven).map(Output::Fresh));
+        if is_current && let Some(freshness) = proof.advance_freshness(proven) {
+            self.outputs.push_back(Output::Fresh(freshness));
         }
+
         while let Some((index, read)) = proof.pop_ready_read(proven) {
             self.respond_to_read(read, Some(index), ctx);
         }

@@ -53,9 +53,11 @@ impl ObjectTree {
         let start =
             StorageStart { is_first: true, ..StorageStart::new(machine, ReadRetries::Left) };
         let mut disk = machine.disk();
+
         if let Some(tree) = self.tree.take() {
             tree.close(&mut disk);
         }
+
         LsmTree::delete(&mut disk, &self.options)?;
         match LsmTree::open(&mut disk, self.options.clone(), LsmRules::default(), start) {
             Ok(tree) => self.tree = Some(tree),
@@ -86,6 +88,7 @@ impl ObjectTree {
         let value = (*value != Value::Nil).then(|| encode_value(value));
         let tree = self.tree.as_mut().expect("the node has started");
         tree.insert(KeyVersion { key: &encode_value(key), sequence, value: value.as_deref() });
+
         loop {
             match tree.step(&mut machine.disk()) {
                 Ok(_) | Err(DiskError::Read) => {} // a merge is retried after a read error
@@ -101,11 +104,11 @@ impl ObjectTree {
         &self,
         machine: &mut Machine<'_>,
     ) -> Result<SortedMap<Value, Value>, DiskError> {
-        let pairs = self.tree().scan(&mut machine.disk(), (b"", None), LATEST)?;
-        Ok(pairs
-            .into_iter()
-            .map(|(key, value)| (decode_value(&key), decode_value(&value)))
-            .collect())
+        let all_keys = (b"".as_slice(), None);
+        let pairs = self.tree().scan(&mut machine.disk(), all_keys, LATEST)?;
+        let objects =
+            pairs.into_iter().map(|(key, value)| (decode_value(&key), decode_value(&value)));
+        Ok(objects.collect())
     }
 
     pub(super) fn restore(

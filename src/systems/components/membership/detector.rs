@@ -42,7 +42,9 @@ pub(super) enum Detector {
 
 impl Detector {
     pub fn start(settings: &Settings, ctx: &Ctx<'_>) -> Self {
-        let (nodes, now) = (ctx.cluster_size(), ctx.now());
+        let nodes = ctx.cluster_size();
+        let now = ctx.now();
+
         match settings.detector {
             _ if settings.rules.monitoring == Monitoring::Never => Self::Absent,
             DetectorOptions::FixedTimeout(timeout) => {

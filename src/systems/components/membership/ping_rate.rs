@@ -50,13 +50,15 @@ mod tests {
     #[test]
     fn an_isolated_node_soon_finds_all_missing_nodes() {
         let mut swim = Swim::new(NodeId(0), 1_000, Duration::from_millis(500));
-        let (mut ping_rate, mut random) =
-            (PingRate::default(), Stream::new(1, Purpose::Node, 0, 0));
+        let mut ping_rate = PingRate::default();
+        let mut random = Stream::new(1, Purpose::Node, 0, 0);
+        // Starts a period, and returns the number of pings in it.
         let mut period = |swim: &mut Swim, ping_rate: &mut PingRate| {
             let count = ping_rate.start_period(swim.unanswered().len(), 999);
             ping_rate.set_pinged(swim.ping_next(count, &mut random).len());
             swim.unanswered().len()
         };
+
         let counts = [(); 9].map(|()| period(&mut swim, &mut ping_rate));
         assert_eq!(counts, [1, 2, 4, 8, 16, 32, 64, 128, 256]);
         assert_eq!(
@@ -69,9 +71,11 @@ mod tests {
             [999, 1, 2],
             "now it knows"
         );
+
         let one = swim.unanswered()[0];
         assert!(swim.on_ack(one));
         assert_eq!(period(&mut swim, &mut ping_rate), 1, "half of them have answered");
+
         assert!(!swim.on_ack(one));
         ping_rate.on_late_ack();
         assert_eq!(period(&mut swim, &mut ping_rate), 1, "an ack comes late: the links are slow");

@@ -27,17 +27,24 @@ impl Membership {
         if !accepts || self.settings.rules.leadership == LeaderRule::LowestAddress {
             return;
         }
+
         if view.contains(me) { self.install(Rc::clone(view), ctx) } else { self.leave(ctx) }
     }
 
+    /// Makes `view` the view of this node, and reports its members and leader to the checkers.
     fn install(&mut self, view: Rc<View>, ctx: &mut Ctx<'_>) {
-        self.peers.iter_mut().for_each(|peer| peer.member_generation = 0);
+        for peer in &mut self.peers {
+            peer.member_generation = 0;
+        }
         for member in &view.members {
             self.peers[member.node.index()].member_generation = member.generation;
         }
+
         let leader = view.leader();
-        let old_leader = self.leader.replace(leader).filter(|&old_leader| old_leader != leader);
-        if let Some(old_leader) = old_leader {
+        let old_leader = self.leader.replace(leader);
+        if let Some(old_leader) = old_leader
+            && old_leader != leader
+        {
             ctx.cover("membership.leader-replaced");
             // A node that has left has discarded its whole view. Its new cluster may be another
             // one, in which the old leader is a younger member.
@@ -45,15 +52,18 @@ impl Membership {
                 ctx.claim(Claims::Left { member: old_leader.node });
             }
         }
-        let (me, epoch) = (self.me(), Generation(view.number));
-        let members = Digest::of(&view.members);
-        ctx.claim(Claims::Viewed { view: members, leader: leader.node });
-        ctx.claim(Claim::Holds { object: VIEW, digest: members });
+
+        let digest = Digest::of(&view.members);
+        ctx.claim(Claims::Viewed { view: digest, leader: leader.node });
+        ctx.claim(Claim::Holds { object: VIEW, digest });
+
+        let me = self.me();
         if leader == me {
-            ctx.claim(Ownership::Owns { range: ALL_KEYS, epoch });
+            ctx.claim(Ownership::Owns { range: ALL_KEYS, epoch: Generation(view.number) });
         } else if old_leader == Some(me) {
             ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
+
         self.update_announcement(|state| state.view = Some(view), ctx);
         for node in ctx.peers() {
             self.peers[node.index()].shares_view = self.shares_view(node);
@@ -63,12 +73,18 @@ impl Membership {
     /// Leaves the cluster, and waits to be admitted again.
     pub(super) fn leave(&mut self, ctx: &mut Ctx<'_>) {
         ctx.cover("membership.went-down");
-        if self.announcement().view.as_ref().is_some_and(|view| view.leader().node == ctx.id()) {
+        let view = self.announcement().view.as_ref();
+        let is_leader = view.is_some_and(|view| view.leader().node == ctx.id());
+        if is_leader {
             ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
+
         let generation = new_generation(ctx).max(self.me().generation + 1);
         self.records.begin_generation(generation);
-        self.peers.iter_mut().for_each(|peer| peer.member_generation = 0);
+        for peer in &mut self.peers {
+            peer.member_generation = 0;
+        }
+
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
         self.update_announcement(|state| state.view = None, ctx);
     }
@@ -77,8 +93,10 @@ impl Membership {
     /// node's view. If not, it may belong to another cluster that formed at the same time, although
     /// this node's view lists it.
     pub(super) fn shares_view(&self, node: NodeId) -> bool {
-        let view = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
-        let (Some(remote), Some(local)) = (view(node), view(self.me().node)) else { return false };
+        let view_of = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
+        let Some(remote) = view_of(node) else { return false };
+        let Some(local) = view_of(self.me().node) else { return false };
+
         // A node that has left or restarted may use one of its view numbers again.
         let is_same = remote.number == local.number && remote.publisher == local.publisher;
         is_same || remote.accepts(local)
@@ -100,6 +118,7 @@ impl Membership {
         if decision == SplitDecision::GoDown && view.is_some() {
             return self.leave(ctx);
         }
+
         let is_newcomer = |node: &NodeId| {
             let peer = &self.peers[node.index()];
             peer.view == 0 && peer.member_generation != peer.generation && peer.is_reachable()
@@ -117,12 +136,15 @@ impl Membership {
                         decision == SplitDecision::Stay
                     }
                 };
+
+                // Only the oldest member that stays may change the view.
                 let oldest = view.members.iter().find(|&&member| !is_leaving(member));
                 if oldest != Some(&self.me()) {
                     return;
                 }
-                let members = view
-                    .next_members(is_leaving, &self.to_members(ctx.nodes().filter(is_newcomer)));
+
+                let newcomers = self.to_members(ctx.nodes().filter(is_newcomer));
+                let members = view.next_members(is_leaving, &newcomers);
                 if members == view.members {
                     return;
                 }
@@ -132,6 +154,7 @@ impl Membership {
                 members
             }
         };
+
         if members[0] == self.me() {
             self.publish(members, ctx);
         }
@@ -144,16 +167,19 @@ impl Membership {
             peer.generation != 0 && !peer.has_failed
         };
         let members = self.to_members(ctx.nodes().filter(is_live));
+
         let is_new = self.announcement().view.as_ref().is_none_or(|view| view.members != members);
-        if is_new && decision != SplitDecision::Wait {
-            if self.leader.is_some_and(|old| old != members[0]) {
-                let lowest = members[0].node;
-                ctx.note(|| {
-                    format!("treats {lowest} as the leader, because it has the lowest address")
-                });
-            }
-            self.publish(members, ctx);
+        if !is_new || decision == SplitDecision::Wait {
+            return;
         }
+
+        if self.leader.is_some_and(|old| old != members[0]) {
+            let lowest = members[0].node;
+            ctx.note(|| {
+                format!("treats {lowest} as the leader, because it has the lowest address")
+            });
+        }
+        self.publish(members, ctx);
     }
 
     fn to_members(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<Member> {
@@ -167,6 +193,7 @@ impl Membership {
         // A node that forms a new cluster may not know the views of an earlier one. So it starts
         // from its generation, which comes from the clock and is higher than their numbers.
         let highest = if highest == 0 { self.me().generation } else { highest };
+
         let nodes = self.peers.len() as u64;
         let number = (highest / nodes + 1) * nodes + u64::from(ctx.id().0);
         self.install(Rc::new(View { number, publisher: self.me(), members }), ctx);
