@@ -144,6 +144,7 @@ impl Roles {
     fn new(settings: &Settings, nodes: &[NodeId]) -> Self {
         let store = settings.store.or(nodes.last().copied()).expect("a cluster has nodes");
         let core = settings.core.clone().unwrap_or_else(|| nodes.to_vec());
+
         let others = nodes.iter().copied().filter(|node| *node != store && !core.contains(node));
         let others: Vec<NodeId> = others.collect();
         let data = if others.is_empty() { nodes.to_vec() } else { others };
@@ -293,7 +294,9 @@ impl ConsistentCoreNode {
 
     fn start(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let nodes: Vec<NodeId> = ctx.nodes().collect();
-        let (me, roles) = (ctx.id(), Rc::new(Roles::new(&self.settings, &nodes)));
+        let roles = Rc::new(Roles::new(&self.settings, &nodes));
+        let me = ctx.id();
+
         if roles.store == me {
             self.open_store(ctx)?;
         }
@@ -302,7 +305,8 @@ impl ConsistentCoreNode {
             core.handle(GroupInput::Timer(GroupTimer::Start), ctx)?;
         }
         if roles.data.contains(&me) {
-            self.data.insert(DataNode::new(self.settings.clone(), roles, ctx)).report(ctx);
+            let data = self.data.insert(DataNode::new(self.settings.clone(), roles, ctx));
+            data.report(ctx);
         }
         Ok(())
     }
@@ -386,8 +390,12 @@ impl Node for ConsistentCoreNode {
     }
 }
 
+/// One short text for each partition that has an owner.
 fn shown_owners(owners: &Owners) -> Vec<Text> {
-    owners.iter().map(|(at, grant)| format!("p{at}\u{2192}{}", grant.holder.node).into()).collect()
+    let texts = owners
+        .iter()
+        .map(|(partition, grant)| format!("p{partition}\u{2192}{}", grant.holder.node));
+    texts.map(Text::from).collect()
 }
 
 fn partition_of(request: &Request, partitions: u64) -> u64 {

@@ -166,7 +166,10 @@ impl QuorumKv {
             Ok(Some(replica)) => {
                 // This system has no log.
                 ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
-                replica.timestamps().for_each(|seen| self.clock.observe(seen));
+
+                for seen in replica.timestamps() {
+                    self.clock.observe(seen);
+                }
                 self.replica = Some(replica);
                 self.last_request_id = ctx.random().word() >> 1;
                 ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
@@ -180,13 +183,15 @@ impl QuorumKv {
     /// it missed.
     fn run_anti_entropy(&mut self, ctx: &mut Ctx<'_>) {
         ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
+
         let last = self.last_anti_entropy_peer;
         let next = ctx.peers().find(|node| *node > last).or_else(|| ctx.peers().next());
-        if let (Some(next), Some(replica)) = (next, &mut self.replica) {
-            replica.drop_tombstones(ctx.machine());
-            self.last_anti_entropy_peer = next;
-            ctx.send(next, QuorumMessage::Compare(replica.digests()));
-        }
+        let Some(next) = next else { return };
+        let Some(replica) = &mut self.replica else { return };
+
+        replica.drop_tombstones(ctx.machine());
+        self.last_anti_entropy_peer = next;
+        ctx.send(next, QuorumMessage::Compare(replica.digests()));
     }
 
     fn handle_message(
@@ -253,25 +258,28 @@ impl Node for QuorumKv {
         if self.replica.is_none() {
             return ctx.reply(request.token, Reply::Refused("reading-its-disk"));
         }
+
         let result = self.coordinate(request, key, ctx);
         stop_on_failure(result, ctx.machine());
     }
 
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let stamp = self.parts.stamp;
-        let objects = self.replica.iter().flat_map(Replica::objects).map(|(key, it)| {
-            let (Key::Register(key) | Key::Cart(key)) = key;
-            let (value, at) = (object::contents(Some(it)), stamp(it.timestamp()));
-            Text::from(format!("k{key} = {value}, timestamp {at}"))
+        let objects = self.replica.iter().flat_map(Replica::objects).map(|(key, object)| {
+            let (Key::Register(name) | Key::Cart(name)) = key;
+            let value = object::contents(Some(object));
+            Text::from(format!("k{name} = {value}, timestamp {}", stamp(object.timestamp())))
         });
         let mut variables = vec![("objects", objects.collect())];
+
         for (_, object) in self.replica.iter().flat_map(Replica::objects) {
             if let Object::Siblings(siblings, _) = object {
                 let counters = siblings.vector().counters();
-                let counters = counters.map(|it| format!("{}: {}", it.node, it.number).into());
+                let counters = counters.map(|dot| format!("{}: {}", dot.node, dot.number).into());
                 variables.push(("vector", counters.collect()));
             }
         }
+
         // The counter is unused if timestamps come from the wall clock.
         let clock = stamp(self.clock.last());
         if clock.wall == WallTime::ZERO {

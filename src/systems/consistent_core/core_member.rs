@@ -47,8 +47,11 @@ pub struct CoreMember {
 impl CoreMember {
     pub(super) fn new(settings: &Settings, roles: &Roles) -> Self {
         let Settings { partitions, lease, changes_kept, engine, parts, .. } = settings;
-        let (options, members) = (engine.clone(), Some(roles.core.clone()));
-        let engine = RaftSettings { options, members, rules: parts.raft };
+        let engine = RaftSettings {
+            options: engine.clone(),
+            members: Some(roles.core.clone()),
+            rules: parts.raft,
+        };
         let initial = CoreState::new(*partitions, (parts.grant_length)(*lease), *changes_kept);
         let group = Group::new(GroupId(0), engine, initial);
         Self { group, watchers: SortedMap::new(), lease: *lease }
@@ -74,6 +77,7 @@ impl CoreMember {
     ) -> DiskResult {
         let watcher = Watcher { subscription, renewed: None, last_contact: ctx.now() };
         self.watchers.insert(report.member, watcher);
+
         match self.group.leader() {
             Some(leader) if leader != ctx.id() => ctx.send(leader, Message::Forwarded(report)),
             _ => self.propose(report, ctx)?,
@@ -88,14 +92,12 @@ impl CoreMember {
         let Some(state) = self.group.state() else { return Ok(()) };
         ctx.note_if(|| {
             let (partition, holder) = state.grant_of_silent_member(self.lease)?;
-            let note = Note::from(format!("leaves partition {partition} with {}", holder.node));
+            let text = format!("leaves partition {partition} with {}", holder.node);
             let silence = format_duration(self.lease);
-            Some(
-                note.contradicted_by(format!(
-                    "the process that got it has not reported for {silence}"
-                )),
-            )
+            let contradicted_by = format!("the process that got it has not reported for {silence}");
+            Some(Note::from(text).contradicted_by(contradicted_by))
         });
+
         let command = state.stamped(report, ctx.now());
         self.handle(GroupInput::Execute(command, ()), ctx)
     }
@@ -104,11 +106,13 @@ impl CoreMember {
     /// have ended.
     fn notify_watchers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return };
-        let (now, watcher_timeout) = (ctx.now(), self.lease);
+        let now = ctx.now();
+
         self.watchers.retain(|&member, watcher| {
-            if now.since(watcher.last_contact) >= watcher_timeout {
+            if now.since(watcher.last_contact) >= self.lease {
                 return false;
             }
+
             let renewed = facts.owners.leases.get(&member).map(|lease| lease.requested_at);
             let Some(content) = owner_update(watcher.subscription, facts) else { return true };
             let has_content = match &content {
@@ -119,10 +123,12 @@ impl CoreMember {
             if !has_content && renewed == watcher.renewed {
                 return true;
             }
+
             watcher.renewed = renewed;
             if let Subscription::ChangesAfter(revision) = &mut watcher.subscription {
                 *revision = facts.changes.revision;
             }
+
             // A full table or `Forgotten` ends the subscription. The data node subscribes again
             // with its next report.
             let stays_subscribed =
@@ -142,12 +148,17 @@ impl CoreMember {
 
     pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return Vec::new() };
+
         let history = &facts.changes;
         let first = history.revision + 1 - history.changes.len() as u64;
-        let changes = (first..).zip(&history.changes).map(|(revision, it)| match it.owner {
-            Some(grant) => format!("#{revision} p{}\u{2192}{}", it.partition, grant.holder.node),
-            None => format!("#{revision} p{} free", it.partition),
+        let changes = (first..).zip(&history.changes).map(|(revision, change)| {
+            let partition = change.partition;
+            match change.owner {
+                Some(grant) => format!("#{revision} p{partition}\u{2192}{}", grant.holder.node),
+                None => format!("#{revision} p{partition} free"),
+            }
         });
+
         vec![
             ("grants", shown_owners(&facts.owners.grants)),
             ("changes", changes.map(Text::from).collect()),
@@ -163,10 +174,10 @@ impl CoreMember {
 fn owner_update(subscription: Subscription, facts: &ConsistentCore<Member>) -> Option<OwnerUpdate> {
     Some(match subscription {
         Subscription::Nothing => OwnerUpdate::Nothing,
-        Subscription::Owners => {
-            let (revision, owners) = (facts.changes.revision, facts.owners.grants.clone());
-            OwnerUpdate::Owners { revision, owners }
-        }
+        Subscription::Owners => OwnerUpdate::Owners {
+            revision: facts.changes.revision,
+            owners: facts.owners.grants.clone(),
+        },
         Subscription::ChangesAfter(after) => match facts.changes.since(after) {
             ChangesSince::Changes(changes) => OwnerUpdate::Changes { after, changes },
             ChangesSince::Compacted => OwnerUpdate::Forgotten,

@@ -75,8 +75,10 @@ pub struct DataNode {
 
 impl DataNode {
     pub(super) fn new(settings: Settings, roles: Rc<Roles>, ctx: &mut Ctx<'_>) -> Self {
-        let (now, generation) = (ctx.now(), ctx.random().word());
+        let now = ctx.now();
+        let generation = ctx.random().word();
         let core_index = ctx.random().below(roles.core.len() as u64) as usize;
+
         Self {
             me: Member { node: ctx.id(), generation },
             lease: HeldLease::new(settings.lease),
@@ -97,28 +99,37 @@ impl DataNode {
 
     /// Reports to the core that this node is alive, and retries unanswered store requests.
     pub(super) fn report(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, lease) = (ctx.now(), self.settings.lease);
+        let now = ctx.now();
+        let lease = self.settings.lease;
         ctx.set_timer(Timer::Report, lease / REPORTS_PER_LEASE);
         self.retry_store_requests(ctx);
+
         if self.settings.parts.assigner == Assigner::EachNode {
-            let others = self.roles.data.iter().filter(|node| **node != self.me.node);
-            others.for_each(|node| ctx.send(*node, Message::Alive));
+            for &node in &self.roles.data {
+                if node != self.me.node {
+                    ctx.send(node, Message::Alive);
+                }
+            }
             let owners =
                 self.local_view.owners(self.me, &self.roles, self.settings.partitions, now);
             return self.apply_table(&owners, ctx);
         }
+
+        // If the chosen node of the core has not renewed the lease for a while, try the next one.
         let has_switched_node = now.since(self.core_contact) > lease / 4;
         if has_switched_node {
             ctx.cover("data.other-core-node");
             self.core_index = (self.core_index + 1) % self.roles.core.len();
             self.core_contact = now;
         }
+
         let table_age = now.since(self.table_requested_at);
         let watch = WatchState { position: self.position, table_age, has_switched_node };
         let subscription = (self.settings.parts.subscription)(&watch);
         if subscription == Subscription::Owners {
             self.table_requested_at = now;
         }
+
         let report = MemberReport { member: self.me, requested_at: now, released: self.released };
         ctx.send(self.roles.core[self.core_index], Message::Report(report, subscription));
     }
@@ -134,6 +145,7 @@ impl DataNode {
         }
     }
 
+    /// Applies the owners in a message from the core, and only then the lease renewal in it.
     fn on_update(&mut self, update: CoreUpdate, ctx: &mut Ctx<'_>) {
         let watcher = self.me.generation;
         match (update.content, &mut self.position) {
@@ -169,12 +181,14 @@ impl DataNode {
             (OwnerUpdate::Nothing, _) => {}
             _ => return, // a late message
         }
+
         if let Some(requested_at) = update.renewed {
             self.lease.renew(requested_at);
             let now = ctx.now();
             ctx.note(|| lease_note(self.me.node, self.lease.remaining(now)));
             self.core_contact = self.core_contact.max(requested_at);
         }
+
         if update.has_too_many && self.released.is_none() {
             self.release_idle_partition(ctx);
         }
@@ -184,9 +198,10 @@ impl DataNode {
     /// that this node still owns may have had another owner in between.
     fn start_watch(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
         ctx.cover("data.begins-anew");
-        let (watcher, from) = (self.me.generation, revision + 1);
-        ctx.claim(Delivery::Watches { watcher, object: OWNERS, from });
+        let watcher = self.me.generation;
+        ctx.claim(Delivery::Watches { watcher, object: OWNERS, from: revision + 1 });
         self.position = Some(WatchPosition { through: revision });
+
         let open: Vec<u64> = self.open.keys().copied().collect();
         for partition in open {
             self.close(partition, ctx);
@@ -207,33 +222,39 @@ impl DataNode {
             Some(grant) => drop(self.owners.insert(partition, grant)),
             None => drop(self.owners.remove(&partition)),
         }
+
         // The core may not have processed the release yet.
         let is_released =
             owner.is_some_and(|grant| self.released == Some((partition, grant.token)));
-        if !is_released {
-            self.released = self.released.filter(|(released, _)| *released != partition);
+        if !is_released && self.released.is_some_and(|(released, _)| released == partition) {
+            self.released = None;
         }
-        match owner.filter(|grant| grant.holder == self.me && !is_released) {
-            Some(grant) if !self.open.contains_key(&partition) => {
+
+        if let Some(grant) = owner
+            && grant.holder == self.me
+            && !is_released
+        {
+            if !self.open.contains_key(&partition) {
                 self.open(partition, grant.token, ctx);
             }
-            Some(_) => {}
-            None => self.close(partition, ctx),
+        } else {
+            self.close(partition, ctx);
         }
     }
 
     /// Closes one idle partition, and releases it with the next report.
     fn release_idle_partition(&mut self, ctx: &mut Ctx<'_>) {
         let idle = self.open.iter().rev().find(|(_, open)| open.is_idle());
-        let Some(partition) = idle.map(|(partition, _)| *partition) else { return };
+        let Some((&partition, _)) = idle else { return };
+
         ctx.cover("data.gives-back");
         self.released = self.owners.get(&partition).map(|grant| (partition, grant.token));
         self.close(partition, ctx);
     }
 
     pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
-        let cache = self.open.values().filter_map(|it| it.objects.as_ref()).flatten();
-        let position = self.position.iter().map(|it| format!("#{}", it.through).into());
+        let cache = self.open.values().filter_map(|partition| partition.objects.as_ref()).flatten();
+        let position = self.position.iter().map(|position| format!("#{}", position.through).into());
         vec![
             ("position", position.collect()),
             ("owners", shown_owners(&self.owners)),

@@ -47,10 +47,15 @@ impl LocalView {
         partitions: u64,
         now: LocalTime,
     ) -> Owners {
-        let others = roles.data.iter().filter(|node| **node != me.node);
-        others.for_each(|node| self.monitor.expect(*node, now));
+        for &node in &roles.data {
+            if node != me.node {
+                self.monitor.expect(node, now);
+            }
+        }
+
         let is_alive = |node: &NodeId| *node == me.node || !self.monitor.suspects(*node, now);
         self.live = roles.data.iter().copied().filter(is_alive).collect();
+
         let owner = |partition: u64| {
             let node = self.live[partition as usize % self.live.len()];
             let holder = if node == me.node { me } else { Member { node, generation: 0 } };

@@ -64,7 +64,7 @@ impl Partition {
     /// The queued requests, in words.
     pub(super) fn shown_queue(&self) -> impl Iterator<Item = Text> {
         let waiting = self.queues.values().flat_map(UpdateQueue::waiting);
-        waiting.map(|it| Text::quotation(it.operation.to_string()))
+        waiting.map(|request| Text::quotation(request.operation.to_string()))
     }
 
     /// A note if an update of this key begins while another one is running.
@@ -73,11 +73,10 @@ impl Partition {
             StoreAction::Put(other, value) if other == key => Some(value),
             _ => None,
         })?;
-        let note = Note::from(format!("begins an update of key {key} from the value {current}"));
-        Some(
-            note.contradicted_by(format!("it is still writing {written} to this key"))
-                .about(key.clone()),
-        )
+
+        let text = format!("begins an update of key {key} from the value {current}");
+        let contradicted_by = format!("it is still writing {written} to this key");
+        Some(Note::from(text).contradicted_by(contradicted_by).about(key.clone()))
     }
 }
 
@@ -87,8 +86,9 @@ impl DataNode {
         ctx.claim(Claim::LeaseHeld { resource: partition, token });
         let range = KeyRange { first: partition, last: partition };
         ctx.claim(Ownership::Owns { range, epoch: Generation(token) });
+
         self.open.insert(partition, Partition::default());
-        self.send_to_store((partition, MAIN_QUEUE), StoreAction::Open, None, ctx);
+        self.send_to_store(partition, MAIN_QUEUE, StoreAction::Open, None, ctx);
     }
 
     /// Stops serving a partition. The outcome of its pending update is unknown.
@@ -96,6 +96,7 @@ impl DataNode {
         let Some(closed) = self.open.remove(&partition) else { return };
         let range = KeyRange { first: partition, last: partition };
         ctx.claim(Ownership::Disowns { range });
+
         for mut queue in closed.queues.into_values() {
             if let Some((client, _)) = queue.finish().and_then(|pending| pending.client) {
                 ctx.reply(client, Reply::Unknown("the partition has another owner"));
@@ -127,25 +128,29 @@ impl DataNode {
             ctx.cover("data.lease-over");
             return ctx.reply(request.token, Reply::NotLeader(None));
         }
+
         let open = self.open.get_mut(&partition).expect("the partition is open");
         let objects = open.objects.as_ref().expect("its objects have arrived");
         let operation = &request.operation;
         let current = objects.get(&operation.key).cloned().unwrap_or_default();
+
         if functions::is_read(&operation.function) {
             self.note_answer(partition, ctx);
             return ctx.reply(request.token, Reply::ok(current));
         }
+
         let queue = (self.settings.parts.queue_of)(&request);
         if open.queue(queue).running().is_some() {
             return open.queue(queue).push(request);
         }
+
         ctx.note_if(|| open.note_on_concurrent_update(&operation.key, &current));
         match Update::parse(operation).map(|update| update.change.apply(&current)) {
             None => ctx.reply(request.token, Reply::Fail("malformed operation")),
             Some(Err(reason)) => ctx.reply(request.token, Reply::Fail(reason)),
             Some(Ok((value, answer))) => {
                 let put = StoreAction::Put(operation.key.clone(), value);
-                self.send_to_store((partition, queue), put, Some((request.token, answer)), ctx);
+                self.send_to_store(partition, queue, put, Some((request.token, answer)), ctx);
             }
         }
     }
@@ -161,17 +166,20 @@ impl DataNode {
         });
     }
 
+    /// Sends a request to the store. It blocks its queue until the store responds.
     fn send_to_store(
         &mut self,
-        (partition, queue): (u64, u64),
+        partition: u64,
+        queue: u64,
         action: StoreAction,
         client: Option<(ReplyToken, Value)>,
         ctx: &mut Ctx<'_>,
     ) {
         self.last_store_request += 1;
         let token = self.owners.get(&partition).map_or(0, |grant| grant.token);
-        let (owner, number) = (self.me, self.last_store_request);
-        let request = StoreRequest { owner, partition, token, number, action };
+        let number = self.last_store_request;
+        let request = StoreRequest { owner: self.me, partition, token, number, action };
+
         ctx.send(self.roles.store, Message::Store(request.clone()));
         let open = self.open.get_mut(&partition).expect("the partition is open");
         open.queue(queue).begin(PendingStoreRequest { request, client });
@@ -197,19 +205,25 @@ impl DataNode {
         let Some((partition, queue, open)) = answered else {
             return; // a duplicate answer, or the partition is closed by now
         };
+
         match outcome {
             StoreOutcome::Refused => return self.close(partition, ctx),
             StoreOutcome::Opened(objects) => open.objects = Some((*objects).clone()),
             StoreOutcome::Written => {}
         }
+
         let PendingStoreRequest { request, client } =
             open.queue(queue).finish().expect("this request is pending");
-        if let (StoreAction::Put(key, value), Some(objects)) = (request.action, &mut open.objects) {
+        if let StoreAction::Put(key, value) = request.action
+            && let Some(objects) = &mut open.objects
+        {
             objects.insert(key, value);
         }
         if let Some((client, answer)) = client {
             ctx.reply(client, Reply::ok(answer));
         }
+
+        // Serve the waiting requests, until one of them blocks the queue again.
         while let Some(open) = self.open.get_mut(&partition)
             && let Some(request) = open.queue(queue).take_next()
         {

@@ -52,6 +52,7 @@ impl QuorumKv {
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
         let Some(replica) = &self.replica else { return Ok(()) };
+
         self.last_request_id += 1;
         let pending = PendingRequest {
             request: request.id,
@@ -63,6 +64,7 @@ impl QuorumKv {
             deadline: ctx.now() + self.settings.request_deadline,
             key,
         };
+
         if self.requests.is_empty() {
             ctx.set_timer(Timer::Retry, RETRY_INTERVAL);
         }
@@ -80,6 +82,7 @@ impl QuorumKv {
             }
             _ => QuorumMessage::Read(id, pending.key.clone()),
         };
+
         for node in ctx.peers().filter(|node| !pending.responded.contains(node)) {
             ctx.send(node, message.clone());
         }
@@ -100,14 +103,17 @@ impl QuorumKv {
             (ReplicaResponse::Written, Round::Writing(_)) => {}
             _ => return Ok(()), // a late answer of the first round
         }
+
         pending.responded.insert(from);
         self.advance(id, ctx)
     }
 
     /// Ends the current round of a request if a quorum has responded.
     fn advance(&mut self, id: u64, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (nodes, quorum) = (ctx.cluster_size(), (self.parts.quorum)(ctx.cluster_size()));
+        let nodes = ctx.cluster_size();
+        let quorum = (self.parts.quorum)(nodes);
         let has_quorum = |pending: &PendingRequest| pending.responded.len() >= quorum;
+
         while self.requests.get(&id).is_some_and(has_quorum) {
             let mut pending = self.requests.remove(&id).expect("the loop has just found it");
             if let Round::Writing(value) = pending.round {
@@ -115,6 +121,7 @@ impl QuorumKv {
                 ctx.reply(pending.client, Reply::ok(value));
                 return Ok(());
             }
+
             let value = self.execute(&mut pending, ctx)?;
             pending.round = Round::Writing(value);
             // If no replica has the object, there is nothing to write, and this round ends at once.
@@ -135,19 +142,22 @@ impl QuorumKv {
         let replica = self.replica.as_mut().expect("a coordinator has read its disk");
         let before = pending.object.clone();
         let previous_timestamp = pending.object.as_ref().map(Object::timestamp);
-        let change = match pending.operation.function.as_ref() {
+        let new_value = match pending.operation.function.as_ref() {
             functions::WRITE | functions::DELETE => Some(pending.operation.value.clone()),
             object::ADD => Some(object::contents_with(before.as_ref(), &pending.operation.value)),
             _ => None,
         };
+
+        // An update gets a timestamp after all that the read round has seen.
         let mut issued = None;
-        if let Some(value) = change {
+        if let Some(value) = new_value {
             if let Some(seen) = previous_timestamp {
                 self.clock.observe(seen);
             }
             let reading = ctx.wall_clock();
             let timestamp = (self.parts.timestamp)(&mut self.clock, reading);
             issued = Some(timestamp);
+
             pending.object = Some(match &pending.key {
                 _ if pending.operation.function == functions::DELETE => {
                     Object::Tombstone(timestamp, reading.time)
@@ -159,17 +169,21 @@ impl QuorumKv {
                 }
             });
         }
+
         if let Some(object) = &pending.object {
             replica.merge(&pending.key, object, ctx.machine())?;
         }
+
         if let Some(timestamp) = issued {
-            let stamp = self.parts.stamp;
-            let (stamp, after) = (stamp(timestamp), previous_timestamp.map_or(Stamp::NONE, stamp));
+            let stamp = (self.parts.stamp)(timestamp);
+            let after = previous_timestamp.map_or(Stamp::NONE, self.parts.stamp);
             ctx.claim(Claim::Stamped { stamp, after, clock: WallTime::ZERO });
         }
+
         if let Key::Cart(_) = pending.key {
             Self::claim_versions(pending, before.as_ref(), ctx);
         }
+
         Ok(match pending.operation.function.as_ref() {
             functions::READ | object::ITEMS => object::contents(pending.object.as_ref()),
             _ => pending.operation.value.clone(),
@@ -178,8 +192,10 @@ impl QuorumKv {
 
     /// Claims which versions of a cart were read, and which one was written.
     fn claim_versions(pending: &PendingRequest, before: Option<&Object>, ctx: &mut Ctx<'_>) {
-        let (object, request) = (pending.key.claim_id(), pending.request);
+        let object = pending.key.claim_id();
+        let request = pending.request;
         let read = before.map(Object::versions).unwrap_or_default();
+
         if pending.operation.function == object::ITEMS {
             let siblings = read.len() as u32;
             ctx.claim(Versioning::Answered { object, request, siblings });
@@ -188,6 +204,7 @@ impl QuorumKv {
             }
             return;
         }
+
         let written = pending.object.as_ref().map(Object::versions).unwrap_or_default();
         let local_versions = written.into_iter().filter(|version| version.actor == ctx.id().0);
         let newer = local_versions.max().expect("this node has just written it");
@@ -197,6 +214,7 @@ impl QuorumKv {
         ctx.claim(Versioning::Wrote { object, dot: newer, request });
     }
 
+    /// Repeats the current round of each request, or gives the request up after its deadline.
     pub(super) fn on_retry_timer(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
         let ids: Vec<u64> = self.requests.keys().copied().collect();
@@ -206,6 +224,7 @@ impl QuorumKv {
                 self.send_round(id, ctx);
                 continue;
             }
+
             let may_have_written = pending.round != Round::Reading && !is_read(&pending.operation);
             let reply = if may_have_written {
                 Reply::Unknown("no majority in time")
@@ -215,22 +234,23 @@ impl QuorumKv {
             ctx.reply(pending.client, reply);
             self.requests.remove(&id);
         }
+
         if !self.requests.is_empty() {
             ctx.set_timer(Timer::Retry, RETRY_INTERVAL);
         }
     }
 }
 
-/// A note if the replicas of a read need not include one of the last write.
+/// A note if the quorums are so small that a read may miss all replicas of the last write.
 fn note_on_disjoint_quorums(quorum: usize, nodes: usize, operation: &Operation) -> Option<Note> {
-    (2 * quorum <= nodes).then(|| {
-        Note::from(format!("waits for only {quorum} of {nodes} replicas"))
-            .contradicted_by(format!(
-                "a read may then miss a write (R + W = {}, N = {nodes})",
-                2 * quorum
-            ))
-            .about(operation.key.clone())
-    })
+    if 2 * quorum > nodes {
+        return None;
+    }
+
+    let text = format!("waits for only {quorum} of {nodes} replicas");
+    let contradicted_by =
+        format!("a read may then miss a write (R + W = {}, N = {nodes})", 2 * quorum);
+    Some(Note::from(text).contradicted_by(contradicted_by).about(operation.key.clone()))
 }
 
 fn is_read(operation: &Operation) -> bool {

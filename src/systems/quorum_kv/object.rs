@@ -100,7 +100,7 @@ impl Object {
         }
     }
 
-    /// The values for a picture: one with its writer, or each sibling with the write that made it.
+    /// The values to display: one with its writer, or each sibling with the write that made it.
     #[must_use]
     pub fn shown_versions(&self) -> Vec<StoredVersion> {
         let shown =
@@ -112,7 +112,7 @@ impl Object {
             Self::Siblings(siblings, _) if siblings.values().count() == 1 => {
                 let counters = siblings.vector().counters();
                 let counters: Vec<_> =
-                    counters.map(|it| format!("{}: {}", it.node, it.number)).collect();
+                    counters.map(|dot| format!("{}: {}", dot.node, dot.number)).collect();
                 vec![shown(&contents(Some(self)), format!("{{{}}}", counters.join(", ")))]
             }
             Self::Siblings(siblings, _) => siblings
@@ -178,11 +178,18 @@ pub fn write_cart(
         Some(Object::Siblings(siblings, _)) => siblings.clone(),
         _ => Siblings::default(),
     };
-    let (mut all, read) = (siblings(local), siblings(read));
+    let read = siblings(read);
+
+    let mut all = siblings(local);
     all.merge(&read);
     all.write(at.node, read.vector(), contents);
     Object::Siblings(all, at)
 }
+
+/// The tags of the variants of [`Object`] on disk.
+const LAST_WRITE_WINS: u8 = 0;
+const SIBLINGS: u8 = 1;
+const TOMBSTONE: u8 = 2;
 
 /// Writes a key and its object.
 pub fn encode(key: &Key, object: &Object, writer: &mut Writer) {
@@ -192,33 +199,36 @@ pub fn encode(key: &Key, object: &Object, writer: &mut Writer) {
     };
     writer.tag(tag);
     writer.value(name);
-    let dot = |dot: Dot, writer: &mut Writer| {
-        writer.node(dot.node);
-        writer.number(dot.number);
+
+    let tag = match object {
+        Object::LastWriteWins(..) => LAST_WRITE_WINS,
+        Object::Siblings(..) => SIBLINGS,
+        Object::Tombstone(..) => TOMBSTONE,
     };
+    let at = object.timestamp();
+    writer.tag(tag);
+    write_dot(Dot { node: at.node, number: at.counter }, writer);
+
     match object {
-        Object::LastWriteWins(at, value) => {
-            writer.tag(0);
-            dot(Dot { node: at.node, number: at.counter }, writer);
-            writer.value(value);
-        }
-        Object::Tombstone(at, deleted_at) => {
-            writer.tag(2);
-            dot(Dot { node: at.node, number: at.counter }, writer);
-            writer.number(deleted_at.as_nanos().cast_unsigned());
-        }
-        Object::Siblings(siblings, at) => {
-            writer.tag(1);
-            dot(Dot { node: at.node, number: at.counter }, writer);
+        Object::LastWriteWins(_, value) => writer.value(value),
+        Object::Tombstone(_, deleted_at) => writer.number(deleted_at.as_nanos().cast_unsigned()),
+        Object::Siblings(siblings, _) => {
             writer.number(siblings.vector().counters().count() as u64);
-            siblings.vector().counters().for_each(|counter| dot(counter, writer));
+            for dot in siblings.vector().counters() {
+                write_dot(dot, writer);
+            }
             writer.number(siblings.values().count() as u64);
-            for (version, value) in siblings.values() {
-                dot(version, writer);
+            for (dot, value) in siblings.values() {
+                write_dot(dot, writer);
                 writer.value(value);
             }
         }
     }
+}
+
+fn write_dot(dot: Dot, writer: &mut Writer) {
+    writer.node(dot.node);
+    writer.number(dot.number);
 }
 
 /// Reads what [`encode`] wrote; `None` if the bytes are invalid.
@@ -228,28 +238,34 @@ pub fn decode(reader: &mut Reader<'_>) -> Option<(Key, Object)> {
         (1, name) => Key::Cart(name),
         _ => return None,
     };
-    let dot =
-        |reader: &mut Reader<'_>| Some(Dot { node: reader.node()?, number: reader.number()? });
-    let (tag, at) = (reader.tag()?, dot(reader)?);
-    let at = Timestamp { counter: at.number, node: at.node };
-    if tag == 0 {
-        return Some((key, Object::LastWriteWins(at, reader.value()?)));
-    }
-    if tag == 2 {
-        return Some((
-            key,
-            Object::Tombstone(at, WallTime::from_nanos(reader.number()?.cast_signed())),
-        ));
-    }
+
+    let tag = reader.tag()?;
+    let dot = read_dot(reader)?;
+    let at = Timestamp { counter: dot.number, node: dot.node };
+
+    let object = match tag {
+        LAST_WRITE_WINS => Object::LastWriteWins(at, reader.value()?),
+        TOMBSTONE => Object::Tombstone(at, WallTime::from_nanos(reader.number()?.cast_signed())),
+        _ => Object::Siblings(read_siblings(reader)?, at),
+    };
+    Some((key, object))
+}
+
+fn read_siblings(reader: &mut Reader<'_>) -> Option<Siblings<Value>> {
     let mut vector = VersionVector::default();
     for _ in 0..reader.count()? {
-        vector.add(dot(reader)?);
+        vector.add(read_dot(reader)?);
     }
+
     let mut values = SortedMap::new();
     for _ in 0..reader.count()? {
-        values.insert(dot(reader)?, reader.value()?);
+        values.insert(read_dot(reader)?, reader.value()?);
     }
-    Some((key, Object::Siblings(Siblings::new(values, vector), at)))
+    Some(Siblings::new(values, vector))
+}
+
+fn read_dot(reader: &mut Reader<'_>) -> Option<Dot> {
+    Some(Dot { node: reader.node()?, number: reader.number()? })
 }
 
 #[cfg(test)]
@@ -265,6 +281,7 @@ mod tests {
         let cart = write_cart(None, None, contents_with(None, &Value::Int(7)), at(3, 1));
         let cart =
             write_cart(None, Some(&cart), contents_with(Some(&cart), &Value::Int(8)), at(4, 2));
+
         for (key, object) in [
             (Key::Register(Value::Int(1)), Object::LastWriteWins(at(5, 0), Value::from("x"))),
             (Key::Register(Value::Int(2)), Object::Tombstone(at(6, 1), WallTime::from_nanos(-7))),
@@ -277,11 +294,12 @@ mod tests {
     }
 
     #[test]
-    fn no_two_objects_have_the_same_number() {
+    fn no_two_objects_have_the_same_claim_id() {
         let names = [0, 1, -1, i64::MAX, i64::MIN].map(Value::Int);
-        let keys = names.into_iter().flat_map(|it| [Key::Register(it.clone()), Key::Cart(it)]);
-        let numbers: SortedSet<u64> = keys.map(|key| key.claim_id()).collect();
-        assert_eq!(numbers.len(), 10);
+        let keys =
+            names.into_iter().flat_map(|name| [Key::Register(name.clone()), Key::Cart(name)]);
+        let ids: SortedSet<u64> = keys.map(|key| key.claim_id()).collect();
+        assert_eq!(ids.len(), 10);
     }
 
     #[test]
@@ -289,6 +307,7 @@ mod tests {
         let mut register = Object::LastWriteWins(at(2, 0), Value::Int(2));
         register.merge(&Object::LastWriteWins(at(1, 1), Value::Int(1)));
         assert_eq!(contents(Some(&register)), Value::Int(2));
+
         let mut cart = write_cart(None, None, contents_with(None, &Value::Int(2)), at(2, 0));
         cart.merge(&write_cart(None, None, contents_with(None, &Value::Int(1)), at(1, 1)));
         assert_eq!(contents(Some(&cart)), Value::list([Value::Int(1), Value::Int(2)]));

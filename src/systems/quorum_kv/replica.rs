@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use elara_base::claim::Claim;
-use elara_base::history::Value;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::DiskError;
 use elara_base::node::note::{Note, NoteKind};
@@ -17,11 +16,15 @@ use elara_patterns::lamport_clock::Timestamp;
 use crate::components::codec::{Reader, Writer};
 use crate::quorum_kv::object::{Key, Object, contents, decode, encode, items};
 
-/// An item that is in one of two versions of a cart, but not in the merged one.
-fn lost_item(merged: &Object, versions: [&Object; 2]) -> Option<Value> {
+/// A note if one of two versions of a cart has an item that the merged one lacks.
+fn note_on_lost_item(merged: &Object, versions: [&Object; 2]) -> Option<Note> {
     let merged = contents(Some(merged));
-    let all = versions.into_iter().flat_map(|version| items(&contents(Some(version))).to_vec());
-    all.into_iter().find(|item| !items(&merged).contains(item))
+    let mut all = versions.into_iter().flat_map(|version| items(&contents(Some(version))).to_vec());
+    let lost = all.find(|item| !items(&merged).contains(item))?;
+
+    let text = format!("replaces the cart with {lost} by the newer cart {merged}");
+    let contradicted_by = format!("nobody has taken {lost} out");
+    Some(Note::from(text).contradicted_by(contradicted_by).kind(NoteKind::Replicated))
 }
 
 /// Whether a replica keeps a tombstone of this age.
@@ -47,11 +50,13 @@ impl Replica {
         if !machine.is_first_start() && machine.disk().list("")?.is_empty() {
             return Err(DiskError::Lost);
         }
+
         let (journal, records) = Journal::open(&mut machine.disk(), "objects")?;
         let changes = records.iter().map(|record| {
             decode(&mut Reader::new(record)).expect("its checksum is valid, and `merge` wrote it")
         });
         let objects: SortedMap<Key, Object> = changes.collect();
+
         for (key, object) in &objects {
             machine.claim(Claim::Holds { object: key.claim_id(), digest: Digest::of(object) });
         }
@@ -101,14 +106,7 @@ impl Replica {
             object.clone_from(local);
             object.merge(remote);
             if let Key::Cart(_) = key {
-                machine.note_if(|| {
-                    let lost = lost_item(&object, [local, remote])?;
-                    let newer = contents(Some(&object));
-                    let text = format!("replaces the cart with {lost} by the newer cart {newer}");
-                    let contradicted_by = format!("nobody has taken {lost} out");
-                    let note = Note::from(text).contradicted_by(contradicted_by);
-                    Some(note.kind(NoteKind::Replicated))
-                });
+                machine.note_if(|| note_on_lost_item(&object, [local, remote]));
             }
             if object == *local {
                 return Ok(());
@@ -116,10 +114,12 @@ impl Replica {
         } else if self.age_if_expired(remote, machine).is_some() {
             return Ok(()); // otherwise two replicas would give it back to each other for ever
         }
+
         let mut writer = Writer::default();
         encode(key, &object, &mut writer);
         self.journal.append(&mut machine.disk(), &writer.finish())?;
         self.journal.sync(&mut machine.disk())?;
+
         machine.claim(Claim::Holds { object: key.claim_id(), digest: Digest::of(&object) });
         self.objects.insert(key.clone(), object);
         machine.note(|| self.contents_note());
@@ -131,25 +131,27 @@ impl Replica {
         let Object::Tombstone(_, deleted_at) = object else { return None };
         let age = machine.wall_clock().time.as_nanos().saturating_sub(deleted_at.as_nanos());
         let age = Duration::from_nanos(age.max(0).unsigned_abs());
-        (!(self.keeps_tombstone)(age)).then_some(age)
+        if (self.keeps_tombstone)(age) { None } else { Some(age) }
     }
 
     /// Drops the tombstones that this replica does not keep. The journal still has them, so a
     /// restart repeats this.
     pub fn drop_tombstones(&mut self, machine: &mut Machine<'_>) {
-        let objects = self.objects.iter();
-        let expired =
-            objects.filter_map(|(key, it)| Some((self.age_if_expired(it, machine)?, key.clone())));
-        for (age, key) in expired.collect::<Vec<_>>() {
+        let mut expired = Vec::new();
+        for (key, object) in &self.objects {
+            if let Some(age) = self.age_if_expired(object, machine) {
+                expired.push((key.clone(), age));
+            }
+        }
+
+        for (key, age) in expired {
             self.objects.remove(&key);
             let (Key::Register(name) | Key::Cart(name)) = key;
             machine.note(|| {
-                Note::from(format!(
-                    "drops the tombstone of key {name} after {}",
-                    format_duration(age)
-                ))
-                .contradicted_by("another replica may have an older value of it")
-                .about(name)
+                let age = format_duration(age);
+                Note::from(format!("drops the tombstone of key {name} after {age}"))
+                    .contradicted_by("another replica may have an older value of it")
+                    .about(name)
             });
             machine.note(|| self.contents_note());
         }
