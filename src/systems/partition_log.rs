@@ -194,7 +194,7 @@ pub struct Settings {
     pub parts: Parts,
 }
 
-/// The frames that a follower accepts when one arrives, given the last position of its log.
+/// Given an arriving frame and the last position of a follower's log, returns the frames to accept.
 pub type ReceiveRule = fn(&mut ChannelReceiver<Batch>, Frame<Batch>, Position) -> Vec<Frame<Batch>>;
 
 /// The reaction of a follower to a connection from another node than its leader, with an older
@@ -328,7 +328,7 @@ impl Node for PartitionLog {
             PartitionMessage::Propose(assignment) => broker.on_proposal(assignment, ctx),
             PartitionMessage::Frame(frame) => broker.on_frame(from, frame, ctx),
             PartitionMessage::Acknowledge { epoch, sequence, through } => {
-                broker.on_acknowledgement(from, (epoch, sequence), through, ctx);
+                broker.on_acknowledgement(from, epoch, sequence, through, ctx);
                 Ok(())
             }
         });

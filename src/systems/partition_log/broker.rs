@@ -22,7 +22,8 @@ use crate::components::raft::log::LogStore;
 use crate::components::raft::options::OnLeaderTimeout;
 use crate::components::raft::{Raft, RaftSettings};
 use crate::components::storage::{
-    HardState, ReadRetries, Storage, StorageCondition, StorageStart, WRITE_BACK_EVERY, WritePolicy,
+    HardState, LogRecord, ReadRetries, Storage, StorageCondition, StorageStart, WRITE_BACK_EVERY,
+    WritePolicy,
 };
 use crate::partition_log::leader::Leadership;
 use crate::partition_log::metadata::{self, Assignment, Metadata};
@@ -35,6 +36,11 @@ pub(super) const POLL_EVENTS_MAX: usize = 100;
 /// epochs grow with it.
 const fn epoch_before(generation: Generation) -> u64 {
     generation.0 << 32
+}
+
+/// The generation to which a connection with this epoch belongs.
+pub(super) const fn generation_of(epoch: u64) -> Generation {
+    Generation(epoch >> 32)
 }
 
 /// A node that has read its disk.
@@ -82,6 +88,7 @@ impl Broker {
             ctx.stop(reason);
             return Ok(None);
         }
+
         let in_sync = Voters::of(ctx.nodes());
         let initial = Assignment { generation: Generation(0), leader: None, in_sync };
         let engine = RaftSettings {
@@ -89,17 +96,20 @@ impl Broker {
             members: None,
             rules: settings.parts.metadata,
         };
+
         let mut log = ReplicatedLog::default();
         for record in &opened.records {
             let event = Payload::decode(Rc::clone(&record.payload));
             let event: Payload<ProducedEvent> = event.expect("the checksum of the record is valid");
-            let (index, generation, digest) = (record.index, record.generation, event.digest());
-            ctx.claim(Claim::Append { index, generation, digest });
+            let LogRecord { index, generation, .. } = *record;
+            ctx.claim(Claim::Append { index, generation, digest: event.digest() });
             log.append(generation, event);
         }
+
         let last = log.last_index();
         ctx.claim(Claim::Recovered { last, applied: LogIndex(0), state: 0 });
         ctx.claim(Claim::Durable { index: last });
+
         let epoch = opened.hard_state.generation.0;
         Ok(Some(Self {
             settings: settings.clone(),
@@ -107,7 +117,7 @@ impl Broker {
             log: LogStore::new(log, opened.storage),
             high_water_mark: HighWaterMark::default(),
             newest_epoch: epoch,
-            generation: Generation(epoch >> 32),
+            generation: generation_of(epoch),
             leader: None,
             leadership: None,
             channel: ChannelReceiver::after(epoch),
@@ -124,15 +134,18 @@ impl Broker {
     pub fn start_timers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         self.reset_leader_timeout(ctx);
         let options = &self.settings.options;
-        if let Some(first) = options.first_leader.filter(|_| ctx.is_first_start()) {
-            let is_first = first == ctx.id();
-            self.leader_timeout =
-                if is_first { Duration::ZERO } else { 2 * options.election_timeout.1 };
+        if let Some(first) = options.first_leader
+            && ctx.is_first_start()
+        {
+            let (_, timeout_max) = options.election_timeout;
+            self.leader_timeout = if first == ctx.id() { Duration::ZERO } else { 2 * timeout_max };
         }
+
         ctx.set_timer(Timer::Heartbeat, options.heartbeat);
         if self.settings.parts.log.writes == WritePolicy::WriteBack {
             ctx.set_timer(Timer::WriteBack, WRITE_BACK_EVERY);
         }
+
         self.handle_metadata(GroupInput::Timer(GroupTimer::Start), ctx)
     }
 
@@ -153,10 +166,12 @@ impl Broker {
         else {
             return Ok(());
         };
+
         let epoch = epoch_before(generation);
         if epoch <= self.newest_epoch {
             return Ok(());
         }
+
         self.enter_epoch(epoch, leader, ctx)?;
         self.channel = ChannelReceiver::after(epoch);
         if leader == ctx.id() { self.become_leader(epoch, ctx) } else { Ok(()) }
@@ -164,7 +179,9 @@ impl Broker {
 
     /// Proposes an assignment. It may be lost, or come too late.
     pub fn propose(&mut self, assignment: Assignment, ctx: &mut Ctx<'_>) -> DiskResult {
-        if let Some(leader) = self.metadata.leader().filter(|leader| *leader != ctx.id()) {
+        if let Some(leader) = self.metadata.leader()
+            && leader != ctx.id()
+        {
             ctx.send(leader, PartitionMessage::Propose(assignment));
             return Ok(());
         }
@@ -175,16 +192,19 @@ impl Broker {
     /// each believe that the other one leads the metadata.
     pub fn on_proposal(&mut self, assignment: Assignment, ctx: &mut Ctx<'_>) -> DiskResult {
         // In a partial partition, the two sides would otherwise depose each other for ever.
-        if assignment.leader != self.leader && self.hears_leader(ctx.now()) {
+        if assignment.leader != self.leader && self.has_live_leader(ctx.now()) {
             return Ok(());
         }
         self.handle_metadata(GroupInput::Execute(assignment, ()), ctx)
     }
 
-    fn hears_leader(&self, now: LocalTime) -> bool {
+    /// Whether this node leads, or has heard from its leader within the minimum election timeout.
+    fn has_live_leader(&self, now: LocalTime) -> bool {
+        if self.leadership.is_some() {
+            return true;
+        }
         let (timeout_min, _) = self.settings.options.election_timeout;
-        self.leadership.is_some()
-            || self.leader.is_some() && now.since(self.last_contact) < timeout_min
+        self.leader.is_some() && now.since(self.last_contact) < timeout_min
     }
 
     /// Enters a connection and its generation. The epoch is saved first, so this node never accepts
@@ -199,13 +219,16 @@ impl Broker {
         let newest =
             HardState { generation: Generation(self.newest_epoch), ..HardState::default() };
         self.log.save_hard_state(newest, ctx.machine())?;
+
         self.last_sequence = 0;
         self.leader = Some(leader);
         self.reset_leader_timeout(ctx);
-        let generation = Generation(epoch >> 32);
-        // Only without majorities can another node lead the same generation as this one.
+
+        let generation = generation_of(epoch);
+        // Another node can lead the same generation as this one only if majority quorums are off.
         if generation > self.generation || self.leadership.is_some() {
-            (self.generation, self.leadership) = (generation, None);
+            self.generation = generation;
+            self.leadership = None;
             let is_leader = leader == ctx.id();
             ctx.claim_role(generation, if is_leader { Role::Leader } else { Role::Follower });
             if !is_leader {
@@ -238,17 +261,24 @@ impl Broker {
         while let Some(producer) = self.waiting.expire(ctx.now()) {
             ctx.reply(producer, Reply::Unknown("not on all in-sync replicas in time"));
         }
+
         if self.leadership.is_some() {
             return self.maintain_followers(ctx);
         }
+
         let has_timed_out = ctx.now().since(self.last_contact) > self.leader_timeout;
-        let Some(assignment) = self.metadata.state().filter(|_| has_timed_out) else {
-            return Ok(());
-        };
-        let waits = (self.settings.parts.on_leader_timeout)(assignment) == OnLeaderTimeout::Wait;
-        if waits || !assignment.in_sync.contains(ctx.id()) || self.metadata.leader().is_none() {
+        if !has_timed_out {
             return Ok(());
         }
+        let Some(assignment) = self.metadata.state() else { return Ok(()) };
+
+        // Only an in-sync replica has all acknowledged events, so no other one may take over.
+        let is_in_sync = assignment.in_sync.contains(ctx.id());
+        let waits = (self.settings.parts.on_leader_timeout)(assignment) == OnLeaderTimeout::Wait;
+        if waits || !is_in_sync || self.metadata.leader().is_none() {
+            return Ok(());
+        }
+
         let next = assignment.successor(ctx.id(), assignment.in_sync.clone());
         self.reset_leader_timeout(ctx);
         self.propose(next, ctx)
@@ -275,24 +305,24 @@ impl Broker {
     fn poll(&self, request: &Request, ctx: &mut Ctx<'_>) {
         let from = request.operation.value.as_int().unwrap_or_default();
         let from = LogIndex(u64::try_from(from).unwrap_or_default());
+
         let last = self.log.last_index();
         let committed = self.high_water_mark.get();
         let mark = (self.settings.parts.visible_through)(committed, last).min(last);
         let visible =
             self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark);
+
         let mut events = Vec::new();
         for (index, entry) in visible {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
             if index > committed {
-                let note = || {
+                ctx.note(|| {
+                    let contradicted_by =
+                        format!("it knows its log as committed only through {committed}");
                     Note::from(format!("shows a reader {index}"))
                         .about(request.operation.key.clone())
-                };
-                ctx.note(|| {
-                    note().contradicted_by(format!(
-                        "it knows its log as committed only through {committed}"
-                    ))
+                        .contradicted_by(contradicted_by)
                 });
             }
             events.push(Value::list([Value::Int(index.0 as i64), event.value.clone()]));
@@ -308,11 +338,13 @@ impl Broker {
     ) {
         let before = self.high_water_mark.get();
         let Some(mark) = advance(&mut self.high_water_mark) else { return };
+
         ctx.claim(Claim::Commit { index: mark });
-        for (index, entry) in self.log.entries_from(before.next(), (mark.0 - before.0) as usize) {
+        let count = (mark.0 - before.0) as usize;
+        for (index, entry) in self.log.entries_from(before.next(), count) {
             let EntryContent::Command(event) = entry.command.content() else { continue };
-            let (digest, request) = (entry.command.digest(), Some(event.request));
-            ctx.claim(Claim::Apply { index, digest, request });
+            let digest = entry.command.digest();
+            ctx.claim(Claim::Apply { index, digest, request: Some(event.request) });
             if let Some(producer) = self.waiting.complete((index, entry.generation)) {
                 ctx.reply(producer, Reply::ok(Value::Int(index.0 as i64)));
             }
@@ -329,6 +361,7 @@ impl Broker {
         self.log.sync_ended(ticket, result, ctx.machine())?;
         self.append_pending(ctx)?;
         self.log.start_sync(ctx.machine())?;
+
         if self.leadership.is_some() {
             self.commit_replicated(ctx);
         } else {
@@ -339,8 +372,10 @@ impl Broker {
 
     /// The event that this node waits for, in words.
     pub fn waits_for(&self) -> String {
-        let (mark, last) = (self.high_water_mark.get(), self.log.last_index());
+        let mark = self.high_water_mark.get();
+        let last = self.log.last_index();
         let state = format!("{}; its log ends at {last}, committed {mark}", self.generation);
+
         match self.leader {
             _ if self.leadership.is_some() => format!("its in-sync replicas ({state})"),
             Some(leader) => format!("{leader} ({state})"),

@@ -45,6 +45,7 @@ impl EveryNodeAppends {
             self.insert(event.expect("its checksum is valid, and `append` wrote it"));
         }
         self.journal = Some(journal);
+
         // This node makes no claims about its log.
         ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
         Ok(())
@@ -68,6 +69,7 @@ impl EveryNodeAppends {
         Ok(self.offsets[&event.request])
     }
 
+    /// The next events from the offset `from` on, each with its offset.
     fn poll(&self, from: i64) -> Value {
         let events = (1..).zip(&self.values).skip_while(|(offset, _)| *offset < from);
         let pair = |(offset, value): (i64, &Value)| Value::list([offset.into(), value.clone()]);
@@ -94,10 +96,8 @@ impl Node for EveryNodeAppends {
         match &*operation.function {
             functions::OPEN_SESSION => ctx.reply(token, Reply::ok(Value::Nil)),
             functions::POLL => {
-                ctx.reply(
-                    token,
-                    Reply::ok(self.poll(operation.value.as_int().unwrap_or_default())),
-                );
+                let from = operation.value.as_int().unwrap_or_default();
+                ctx.reply(token, Reply::ok(self.poll(from)));
             }
             functions::SEND => {
                 let event = ProducedEvent { request: id, value: operation.value };

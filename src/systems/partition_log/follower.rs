@@ -4,12 +4,12 @@ use elara_base::claim::delivery::{ChannelFrame, Delivery};
 use elara_base::node::disk::DiskResult;
 use elara_base::node::note::Note;
 use elara_base::primitives::digest::Digest;
-use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::ids::{LogIndex, NodeId};
 use elara_patterns::replicated_log::{Position, ReplicatedLog};
 use elara_patterns::single_socket_channel::{ChannelReceiver, Frame};
 
 use crate::components::engine::Payload;
-use crate::partition_log::broker::Broker;
+use crate::partition_log::broker::{Broker, generation_of};
 use crate::partition_log::{Batch, Ctx, OnOlderEpoch, PartitionMessage, ProducedEvent};
 
 /// A frame, as claims report it.
@@ -17,6 +17,10 @@ pub(super) fn channel_frame(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> C
     let channel = u64::from(from.0) << 32 | u64::from(to.0);
     let digest = Digest::of(&frame.content);
     ChannelFrame { channel, epoch: frame.epoch, sequence: frame.sequence, digest }
+}
+
+const fn is_first_of_connection(frame: &Frame<Batch>) -> bool {
+    frame.sequence == 1
 }
 
 /// The last entry of each generation in a log.
@@ -47,25 +51,29 @@ impl Broker {
     pub fn on_frame(&mut self, from: NodeId, frame: Frame<Batch>, ctx: &mut Ctx<'_>) -> DiskResult {
         if frame.epoch > self.channel.epoch() {
             self.enter_epoch(frame.epoch, from, ctx)?;
-        } else if frame.sequence == 1 && self.settings.parts.on_older_epoch == OnOlderEpoch::Follow
+        } else if is_first_of_connection(&frame)
+            && self.settings.parts.on_older_epoch == OnOlderEpoch::Follow
         {
             self.follow_older(frame.epoch, from, ctx);
         }
         if frame.epoch >= self.channel.epoch() {
             self.last_contact = ctx.now();
         }
+
         let frames = (self.settings.parts.receive)(&mut self.channel, frame, self.log.last());
         for frame in frames {
             ctx.claim(Delivery::FrameDelivered(channel_frame(from, ctx.id(), &frame)));
-            let Batch { generation_ends, entries, high_water_mark: mark } = frame.content;
-            if frame.sequence == 1 {
-                self.truncate_to_leader(&generation_ends, mark, ctx)?;
+            let mark = frame.content.high_water_mark;
+            if is_first_of_connection(&frame) {
+                self.truncate_to_leader(&frame.content.generation_ends, mark, ctx)?;
             }
-            self.log.extend(entries, ctx.machine())?;
+
+            self.log.extend(frame.content.entries, ctx.machine())?;
             let last = self.log.last_index();
             self.advance_high_water_mark(ctx, |local| local.learn(mark, last));
             self.last_sequence = frame.sequence;
         }
+
         self.log.start_sync(ctx.machine())?;
         self.acknowledge(ctx);
         Ok(())
@@ -76,16 +84,20 @@ impl Broker {
         if self.leadership.is_some() || self.leader.is_none_or(|leader| leader == from) {
             return;
         }
+
         ctx.note(|| {
-            let (led, note) = (Generation(epoch >> 32), Note::from(format!("follows {from}")));
+            let note = Note::from(format!("follows {from}"));
+            let generation = generation_of(epoch);
             // After it has followed an older leader, it may come back to the current one.
-            if led < self.generation {
-                note.contradicted_by(format!("{from} is the deposed leader of {led}"))
+            if generation < self.generation {
+                note.contradicted_by(format!("{from} is the deposed leader of {generation}"))
             } else {
                 note
             }
         });
-        (self.leader, self.last_sequence) = (Some(from), 0);
+
+        self.leader = Some(from);
+        self.last_sequence = 0;
         self.channel = ChannelReceiver::after(epoch - 1);
     }
 
@@ -97,10 +109,13 @@ impl Broker {
         mark: LogIndex,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
-        let (parts, last) = (self.settings.parts, self.log.last_index());
+        let parts = self.settings.parts;
+        let last = self.log.last_index();
         let common = last_common(&generation_ends(&self.log), leader_ends);
+
         let verified = (parts.verified_through)(common, last);
         self.advance_high_water_mark(ctx, |local| local.learn(mark, verified));
+
         let last_kept = (parts.truncate_after)(common, self.high_water_mark.get()).min(last);
         if last_kept < last {
             ctx.cover("partition.log-cut");
@@ -111,17 +126,27 @@ impl Broker {
 
     /// Acknowledges frames to the leader, with the last durable entry.
     pub(super) fn acknowledge(&self, ctx: &mut Ctx<'_>) {
-        let Some(leader) = self.leader.filter(|_| self.last_sequence > 0) else { return };
-        let (epoch, sequence, through) =
-            (self.channel.epoch(), self.last_sequence, self.log.durable());
-        ctx.send(leader, PartitionMessage::Acknowledge { epoch, sequence, through });
+        let Some(leader) = self.leader else { return };
+        if self.last_sequence == 0 {
+            return;
+        }
+
+        let acknowledgement = PartitionMessage::Acknowledge {
+            epoch: self.channel.epoch(),
+            sequence: self.last_sequence,
+            through: self.log.durable(),
+        };
+        ctx.send(leader, acknowledgement);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::Generation;
+
     use super::*;
 
+    /// The generation ends of a log, from pairs of a generation and its last index.
     fn log(pairs: &[(u64, u64)]) -> Vec<Position> {
         let position = |&(generation, index)| Position {
             generation: Generation(generation),

@@ -52,7 +52,8 @@ struct Follower {
 impl Broker {
     /// Starts leading: opens a connection to each follower.
     pub(super) fn become_leader(&mut self, epoch: u64, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (now, catch_up_target) = (ctx.now(), self.log.last_index());
+        let now = ctx.now();
+        let catch_up_target = self.log.last_index();
         let follower = |node| {
             let follower = Follower {
                 channel: ChannelSender::open(epoch),
@@ -66,12 +67,16 @@ impl Broker {
             (node, follower)
         };
         let followers = ctx.peers().map(follower).collect();
+
         let assignment = self.metadata.state().expect("the metadata names this node as the leader");
         let required = assignment.in_sync.members().iter().copied().collect();
         let producers = Producers::of(&self.log);
         self.leadership =
             Some(Leadership { epoch, followers, required, proposes_since: None, producers });
-        ctx.peers().for_each(|peer| self.connect(peer, ctx));
+
+        for peer in ctx.peers() {
+            self.connect(peer, ctx);
+        }
         // The only replica gets no acknowledgement that would commit its old events.
         self.commit_replicated(ctx);
         self.log.start_sync(ctx.machine())
@@ -86,11 +91,9 @@ impl Broker {
             follower.channel = ChannelSender::open(leadership.epoch);
             follower.next = None;
         }
-        self.send(
-            to,
-            Batch { generation_ends: generation_ends(&self.log), ..self.heartbeat() },
-            ctx,
-        );
+
+        let first = Batch { generation_ends: generation_ends(&self.log), ..self.heartbeat() };
+        self.send(to, first, ctx);
     }
 
     /// A batch without entries.
@@ -112,13 +115,17 @@ impl Broker {
 
     /// Sends a follower the entries that it lacks, as many as the window allows.
     fn send_entries(&mut self, to: NodeId, ctx: &mut Ctx<'_>) {
-        let (window, batch_max) = (self.settings.options.window, self.settings.options.batch_max);
+        let window = self.settings.options.window as u64;
+        let batch_max = self.settings.options.batch_max;
         let last = self.log.last_index();
+
         while let Some(follower) = self.follower(to)
-            && let Some(next) = follower.next.filter(|next| *next <= last)
-            && follower.channel.in_flight() < window as u64
+            && let Some(next) = follower.next
+            && next <= last
+            && follower.channel.in_flight() < window
         {
-            follower.next = Some(LogIndex(last.0.min(next.0 + batch_max as u64 - 1) + 1));
+            let batch_last = last.0.min(next.0 + batch_max as u64 - 1);
+            follower.next = Some(LogIndex(batch_last + 1));
             let entries =
                 self.log.entries_from(next, batch_max).map(|(_, entry)| entry.clone()).collect();
             self.send(to, Batch { entries, ..self.heartbeat() }, ctx);
@@ -130,7 +137,10 @@ impl Broker {
         if self.pending.is_empty() || self.log.is_syncing() {
             return Ok(());
         }
-        let (mut events, mut producers) = (Vec::new(), Vec::new());
+
+        // A retry gets the offset of its first copy, and is not appended again.
+        let mut events = Vec::new();
+        let mut producers = Vec::new();
         for (event, producer) in std::mem::take(&mut self.pending) {
             let next = LogIndex(self.log.last_index().0 + 1 + events.len() as u64);
             let offset = self.offset_of(event.request, next);
@@ -141,12 +151,16 @@ impl Broker {
             }
             producers.push((offset, producer));
         }
+
         self.log.append(self.generation, events, ctx.machine())?;
         for (offset, producer) in producers {
             self.answer_producer(offset, producer, ctx);
         }
+
         self.log.start_sync(ctx.machine())?;
-        ctx.peers().for_each(|peer| self.send_entries(peer, ctx));
+        for peer in ctx.peers() {
+            self.send_entries(peer, ctx);
+        }
         Ok(())
     }
 
@@ -154,16 +168,20 @@ impl Broker {
     pub fn on_acknowledgement(
         &mut self,
         from: NodeId,
-        (epoch, sequence): (u64, u64),
+        epoch: u64,
+        sequence: u64,
         through: LogIndex,
         ctx: &mut Ctx<'_>,
     ) {
-        let (now, last) = (ctx.now(), self.log.last_index());
+        let now = ctx.now();
+        let last = self.log.last_index();
         let resume_after = self.settings.parts.resume_after;
+
         let Some(follower) = self.follower(from) else { return };
         if !follower.channel.on_ack(epoch, sequence, now) {
             return;
         }
+
         follower.next.get_or_insert_with(|| resume_after(through, last).next());
         follower.match_index = through;
         follower.last_contact = now;
@@ -172,6 +190,7 @@ impl Broker {
             follower.target_set_at = now;
             follower.has_caught_up = true;
         }
+
         self.commit_replicated(ctx);
         self.send_entries(from, ctx);
     }
@@ -180,16 +199,17 @@ impl Broker {
     pub(super) fn commit_replicated(&mut self, ctx: &mut Ctx<'_>) {
         let Some(Leadership { followers, required, .. }) = &self.leadership else { return };
         let durable = self.log.durable();
+        // This node is the only required one that is not a follower.
         let match_of = |node| followers.get(node).map_or(durable, |follower| follower.match_index);
         let committed = required.iter().map(match_of).min().unwrap_or_default();
         self.advance_high_water_mark(ctx, |mark| mark.advance(committed));
     }
 
-    /// Sends heartbeats, and reopens broken connections. Then steps down if no majority responds,
-    /// or proposes a new in-sync set if necessary.
-    pub(super) fn maintain_followers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (timeout_min, timeout_max) = self.settings.options.election_timeout;
+    /// Sends each follower a heartbeat, or reopens its connection if that is broken.
+    fn send_heartbeats(&mut self, ctx: &mut Ctx<'_>) {
+        let (timeout_min, _) = self.settings.options.election_timeout;
         let is_broken = self.settings.parts.is_broken;
+
         for peer in ctx.peers() {
             let now = ctx.now();
             let channel = self.follower(peer).map(|follower| &follower.channel);
@@ -200,28 +220,40 @@ impl Broker {
                 self.send(peer, self.heartbeat(), ctx);
             }
         }
-        let (now, mark) = (ctx.now(), self.high_water_mark.get());
+    }
+
+    /// Sends heartbeats. Then steps down if no majority responds, or proposes a new in-sync set if
+    /// necessary.
+    pub(super) fn maintain_followers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
+        self.send_heartbeats(ctx);
+
+        let now = ctx.now();
+        let (_, timeout_max) = self.settings.options.election_timeout;
         let quorum = (self.settings.parts.in_sync_min)(ctx.cluster_size());
         let Some(Leadership { followers, required, proposes_since, .. }) = &mut self.leadership
         else {
             return Ok(());
         };
+
         let is_responsive =
             |follower: &&Follower| now.since(follower.last_contact) <= 2 * timeout_max;
-        if 1 + followers.values().filter(is_responsive).count() < quorum {
+        let responsive_nodes = 1 + followers.values().filter(is_responsive).count();
+        if responsive_nodes < quorum {
             self.step_down(ctx);
             return Ok(());
         }
+
+        // A follower stays in sync while it keeps up. To join, it must have all committed events.
         let Some(assignment) = self.metadata.state() else { return Ok(()) };
-        let add_required = self.settings.parts.add_required;
+        let mark = self.high_water_mark.get();
         let is_in_sync = |node: &NodeId| {
-            followers.get(node).is_none_or(|follower| {
-                let has_committed = follower.has_caught_up && follower.match_index >= mark;
-                now.since(follower.target_set_at) <= timeout_max
-                    && (has_committed || assignment.in_sync.contains(*node))
-            })
+            let Some(follower) = followers.get(node) else { return true }; // the leader itself
+            let keeps_up = now.since(follower.target_set_at) <= timeout_max;
+            let has_all_committed = follower.has_caught_up && follower.match_index >= mark;
+            keeps_up && (has_all_committed || assignment.in_sync.contains(*node))
         };
         let in_sync = Voters::of(ctx.nodes().filter(is_in_sync));
+
         let is_current = assignment.generation == self.generation;
         // A node of a lost proposal stays required until a new generation rules that proposal out.
         let is_unchanged =
@@ -230,13 +262,16 @@ impl Broker {
             *proposes_since = None;
             return Ok(());
         }
+
         // A leader that cannot reach the leader of the metadata would block the log for ever.
-        if now.since(*proposes_since.get_or_insert(now)) > PROPOSAL_TIMEOUTS * timeout_max {
+        let first_proposed_at = *proposes_since.get_or_insert(now);
+        if now.since(first_proposed_at) > PROPOSAL_TIMEOUTS * timeout_max {
             self.step_down(ctx);
             return Ok(());
         }
+
         ctx.cover("partition.in-sync-changed");
-        add_required(required, &in_sync);
+        (self.settings.parts.add_required)(required, &in_sync);
         let next = assignment.successor(ctx.id(), in_sync);
         self.propose(next, ctx)
     }
@@ -244,7 +279,8 @@ impl Broker {
     /// Steps down because no majority responds, or the metadata is out of reach. Another node may
     /// already lead, so producers must not wait here.
     fn step_down(&mut self, ctx: &mut Ctx<'_>) {
-        (self.leadership, self.leader) = (None, None);
+        self.leadership = None;
+        self.leader = None;
         ctx.claim_role(self.generation, Role::Follower);
         self.fail_producers(ctx);
         self.reset_leader_timeout(ctx);

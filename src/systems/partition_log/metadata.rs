@@ -13,6 +13,9 @@ use crate::components::raft::Raft;
 /// The id of the Raft group for the metadata.
 pub const GROUP: GroupId = GroupId(1);
 
+/// The encoding of an assignment without a leader.
+const NO_LEADER: NodeId = NodeId(u32::MAX);
+
 /// One node's replica of the metadata. Proposals are retried until they take effect, so they need
 /// no results.
 pub type Metadata = Group<Raft<Assignment>, Assignment, ()>;
@@ -40,16 +43,20 @@ impl Assignment {
 impl Command for Assignment {
     fn encode(&self, writer: &mut Writer) {
         writer.number(self.generation.0);
-        writer.node(self.leader.unwrap_or(NodeId(u32::MAX)));
+        writer.node(self.leader.unwrap_or(NO_LEADER));
         writer.number(self.in_sync.members().len() as u64);
-        self.in_sync.members().iter().for_each(|&node| writer.node(node));
+        for &node in self.in_sync.members() {
+            writer.node(node);
+        }
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        let (generation, leader) = (Generation(reader.number()?), reader.node()?);
+        let generation = Generation(reader.number()?);
+        let leader = reader.node()?;
         let count = reader.count()?;
         let in_sync = (0..count).map(|_| reader.node()).collect::<Option<Vec<_>>>()?;
-        let leader = Some(leader).filter(|leader| *leader != NodeId(u32::MAX));
+
+        let leader = if leader == NO_LEADER { None } else { Some(leader) };
         Some(Self { generation, leader, in_sync: Voters::of(in_sync) })
     }
 }

@@ -18,7 +18,7 @@ use crate::partition_log::broker::Broker;
 use crate::partition_log::{Ctx, ProducedEvent};
 
 /// Sessions last as long as their events, so they need no time.
-const ALWAYS: LogTime = LogTime(0);
+const NO_TIME: LogTime = LogTime(0);
 
 /// The offset of the last event of each producer in a leader's log.
 #[derive(Default)]
@@ -36,9 +36,9 @@ impl Producers {
     }
 
     fn record(&mut self, request: RequestId, offset: LogIndex) {
-        self.0.open(request.session, ALWAYS);
+        self.0.open(request.session, NO_TIME);
         // A producer sends one event at a time, so it no longer waits for earlier ones.
-        self.0.record(request, request.sequence, ALWAYS, offset);
+        self.0.record(request, request.sequence, NO_TIME, offset);
     }
 }
 
@@ -67,12 +67,14 @@ impl Broker {
         let Some(offset) = offset else {
             return ctx.reply(producer, Reply::Unknown("a later event has overtaken it"));
         };
+
         let is_committed = offset <= self.high_water_mark.get();
         if is_committed || self.settings.parts.acknowledge == Acknowledge::WhenAppended {
             return ctx.reply(producer, Reply::ok(Value::Int(offset.0 as i64)));
         }
+
         let entry = (offset, self.log.generation_at(offset).expect("a leader removes no event"));
-        // A retry takes the place of the attempt before it.
+        // A retry replaces the earlier attempt in the waiting list.
         self.waiting.complete(entry);
         self.waiting.add(entry, ctx.now() + self.settings.request_deadline, producer);
     }
