@@ -246,12 +246,22 @@ impl TxnKv {
 
     /// Reads the clock's last timestamp from disk. If that fails, the next tick retries.
     fn start_clock(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (issue, retries) = (self.parts.issue_timestamp, self.read_attempts.retries());
-        self.clock =
-            self.read_attempts.result(DurableClock::start(issue, retries, ctx.machine()))?;
+        let retries = self.read_attempts.retries();
+        let started = DurableClock::start(self.parts.issue_timestamp, retries, ctx.machine());
+        self.clock = self.read_attempts.result(started)?;
         Ok(())
     }
 
+    /// Reads the clock and the logs of all groups from disk.
+    fn start(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
+        self.start_clock(ctx)?;
+        for group in (0..self.settings.groups).map(GroupId) {
+            self.handle_group(group, GroupInput::Timer(GroupTimer::Start), ctx)?;
+        }
+        Ok(())
+    }
+
+    /// Starts to coordinate a client's request, or refuses it.
     fn begin(&mut self, request: Request, ctx: &mut Ctx<'_>) -> DiskResult {
         let (phase, steps) = match self.plan(&request.operation, ctx) {
             Ok(plan) => plan,
@@ -260,10 +270,12 @@ impl TxnKv {
                 return Ok(());
             }
         };
+
         let Some(clock) = &mut self.clock else {
             ctx.reply(request.token, Reply::Refused("the disk is not read yet"));
             return Ok(());
         };
+
         // The deadline comes first, because issuing a timestamp may wait for the disk. Other nodes
         // recover the transaction a fixed time after its timestamp.
         let deadline = ctx.now() + self.settings.deadline;
@@ -272,6 +284,7 @@ impl TxnKv {
             ctx.note(|| Note::from(format!("reads the state of {began}")).kind(NoteKind::Routine));
             ctx.note_if(|| self.note_on_scattered_read(&steps));
         }
+
         let id = TransactionId { began, number: ctx.random().word() };
         if steps.len() > 1 {
             ctx.cover("txn.several-groups");
@@ -286,6 +299,7 @@ impl TxnKv {
             let participants = steps.len() as u32;
             ctx.claim(Agreement::Began { transaction: id.number, participants });
         }
+
         self.transactions.insert(id, Transaction::new(Some(request), steps, phase, deadline));
         self.send_requests(id, ctx);
         Ok(())
@@ -317,6 +331,7 @@ impl TxnKv {
         if self.clock.is_none() {
             self.start_clock(ctx)?;
         }
+
         self.recover_abandoned(ctx);
         self.move_ranges(ctx);
         self.claim_owned(ctx);
@@ -331,26 +346,25 @@ impl Node for TxnKv {
 
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
         self.id = ctx.id();
-        let (parts, partitioning) = (self.parts, self.partitioning());
+
+        let partitioning = self.partitioning();
         let nodes = ctx.cluster_size() as u32;
-        let initial = self.settings.initial_groups.min(self.settings.groups);
-        let initial: Vec<GroupId> = (0..initial).map(GroupId).collect();
-        let group = |number: u32| {
-            let mut engine = RaftSettings { rules: parts.raft, ..self.settings.engine.clone() };
+        let initial_count = self.settings.initial_groups.min(self.settings.groups);
+        let initial_groups: Vec<GroupId> = (0..initial_count).map(GroupId).collect();
+        let new_group = |number: u32| {
+            let mut engine =
+                RaftSettings { rules: self.parts.raft, ..self.settings.engine.clone() };
             engine.options.directory = format!("group-{number}");
             // This spreads the leaders over the nodes, until faults change that.
             engine.options.first_leader.get_or_insert(NodeId(number % nodes));
+
             let id = GroupId(number);
-            let ownership = GroupRanges::initial(id, partitioning, &initial);
-            Group::new(id, engine, Store::new(parts, ownership))
+            let ownership = GroupRanges::initial(id, partitioning, &initial_groups);
+            Group::new(id, engine, Store::new(self.parts, ownership))
         };
-        self.groups = (0..self.settings.groups).map(group).collect();
-        let started = self.start_clock(ctx);
-        let started = started.and_then(|()| {
-            let start = || GroupInput::Timer(GroupTimer::Start);
-            (0..self.settings.groups)
-                .try_for_each(|id| self.handle_group(GroupId(id), start(), ctx))
-        });
+        self.groups = (0..self.settings.groups).map(new_group).collect();
+
+        let started = self.start(ctx);
         self.schedule_tick(ctx);
         stop_on_failure(started, ctx.machine());
     }
@@ -361,7 +375,7 @@ impl Node for TxnKv {
                 self.handle_group(group, GroupInput::Message(from, message), ctx)
             }
             TxnMessage::Ask(id, group, command) => {
-                self.admit_command((from, id), group, command, ctx)
+                self.admit_command(from, id, group, command, ctx)
             }
             TxnMessage::Answer(id, group, answer) => self.on_response(id, group, answer, ctx),
         };

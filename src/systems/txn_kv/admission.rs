@@ -37,18 +37,25 @@ impl TxnKv {
     /// Proposes a command to a group, or drops it. The coordinator retries until its deadline.
     pub(super) fn admit_command(
         &mut self,
-        (coordinator, id): (NodeId, TransactionId),
+        coordinator: NodeId,
+        id: TransactionId,
         group: GroupId,
         command: TxnCommand,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
-        let (now, command_digest) = (ctx.now(), Digest::of(&command));
-        let waiters = || self.groups[group.0 as usize].waiters();
-        let is_proposed = waiters().any(|other| {
-            (other.coordinator, other.id, other.command_digest) == (coordinator, id, command_digest)
+        let now = ctx.now();
+        let command_digest = Digest::of(&command);
+        let replica = &self.groups[group.0 as usize];
+
+        let is_proposed = replica.waiters().any(|other| {
+            other.coordinator == coordinator
+                && other.id == id
+                && other.command_digest == command_digest
         });
-        let has_backlog = (waiters().next())
-            .is_some_and(|oldest| now.since(oldest.since) > self.settings.retry_interval());
+        let oldest = replica.waiters().next();
+        let has_backlog =
+            oldest.is_some_and(|oldest| now.since(oldest.since) > self.settings.retry_interval());
+
         // Shed only new requests. Keys stay unavailable until transactions and moves finish.
         let is_new_work = matches!(
             command,
@@ -57,6 +64,7 @@ impl TxnKv {
         if is_proposed || (has_backlog && is_new_work) {
             return Ok(());
         }
+
         let waiter = Waiter { coordinator, id, command_digest, since: now };
         self.handle_group(group, GroupInput::Execute(command, waiter), ctx)
     }

@@ -35,6 +35,20 @@ pub struct TransactionStep {
 }
 impl_encodable!(struct TransactionStep { index, key, change, epoch });
 
+impl TransactionStep {
+    /// The point of its key.
+    pub(super) const fn point(&self) -> u64 {
+        let (point, _) = self.key;
+        point
+    }
+
+    /// Its key as the client wrote it, without the point.
+    pub(super) const fn client_key(&self) -> &Value {
+        let (_, key) = &self.key;
+        key
+    }
+}
+
 /// A key, preceded by its point in the key space: the number of its partition, or its position in
 /// the order of keys.
 pub type RoutedKey = (u64, Value);
@@ -149,34 +163,21 @@ impl Command for TxnCommand {
 /// The reads and changes that a client's request consists of, in order; `None` if it is malformed.
 #[must_use]
 pub fn reads_and_changes(operation: &Operation) -> Option<Vec<(Value, Option<Change>)>> {
-    let list = |value: &Value| match value {
-        Value::List(items) => Some(items.to_vec()),
-        _ => None,
-    };
     Some(match operation.function.as_ref() {
         functions::TRANSACTION => {
-            let parse_step = |part: &Value| {
-                let [function, key, value] = <[Value; 3]>::try_from(list(part)?).ok()?;
-                let Value::Text(function) = function else { return None };
-                let change = match &*function {
-                    "r" => None,
-                    "w" => Some(Change::Write(value)),
-                    "append" => Some(Change::Append(value)),
-                    _ => return None,
-                };
-                Some((key, change))
-            };
-            list(&operation.value)?.iter().map(parse_step).collect::<Option<_>>()?
+            as_list(&operation.value)?.iter().map(parse_micro_operation).collect::<Option<_>>()?
         }
         functions::TRANSFER => {
-            let [from, to, amount] = <[Value; 3]>::try_from(list(&operation.value)?).ok()?;
+            let [from, to, amount] = as_list(&operation.value)? else { return None };
             let amount = amount.as_int()?;
             vec![
-                (from, Some(Change::Increment(amount.checked_neg()?))),
-                (to, Some(Change::Increment(amount))),
+                (from.clone(), Some(Change::Increment(amount.checked_neg()?))),
+                (to.clone(), Some(Change::Increment(amount))),
             ]
         }
-        functions::BALANCES => list(&operation.value)?.into_iter().map(|key| (key, None)).collect(),
+        functions::BALANCES => {
+            as_list(&operation.value)?.iter().map(|key| (key.clone(), None)).collect()
+        }
         function if functions::is_read(function) => vec![(operation.key.clone(), None)],
         _ => {
             let Update { key, change } = Update::parse(operation)?;
@@ -185,13 +186,34 @@ pub fn reads_and_changes(operation: &Operation) -> Option<Vec<(Value, Option<Cha
     })
 }
 
+/// Parses a part of a transaction in the format of Jepsen: `[function, key, value]`.
+fn parse_micro_operation(part: &Value) -> Option<(Value, Option<Change>)> {
+    let [Value::Text(function), key, value] = as_list(part)? else { return None };
+    let change = match &**function {
+        "r" => None,
+        "w" => Some(Change::Write(value.clone())),
+        "append" => Some(Change::Append(value.clone())),
+        _ => return None,
+    };
+    Some((key.clone(), change))
+}
+
+fn as_list(value: &Value) -> Option<&[Value]> {
+    match value {
+        Value::List(items) => Some(items),
+        _ => None,
+    }
+}
+
 /// The value in the reply to a client, from the results of its steps in order.
 pub fn reply_value(operation: &Operation, results: impl Iterator<Item = Value>) -> Value {
     let Value::List(arguments) = &operation.value else {
         return results.last().unwrap_or_default();
     };
+
     match operation.function.as_ref() {
         functions::TRANSACTION => {
+            // The reply repeats the request, with the result in each read.
             Value::list(arguments.iter().zip(results).map(|(part, result)| match part {
                 Value::List(part) if part[0] == "r".into() => {
                     Value::list([part[0].clone(), part[1].clone(), result])

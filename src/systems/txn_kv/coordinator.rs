@@ -20,12 +20,14 @@ impl TxnKv {
     pub(super) fn send_requests(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         transaction.retry_at = ctx.now() + self.settings.retry_interval();
+
         // Send no prepare close to the deadline: the participant would lock its keys and vote
         // yes, but the coordinator would time out and abort before the vote arrives.
         let remaining = transaction.deadline.since(ctx.now());
         if transaction.phase == Phase::Prepare && remaining < self.settings.deadline / 2 {
             return;
         }
+
         for &group in transaction.coordinator.missing() {
             if let Some(leader) = self.groups[group.0 as usize].leader() {
                 ctx.send(leader, TxnMessage::Ask(id, group, transaction.command_for(id, group)));
@@ -33,6 +35,7 @@ impl TxnKv {
         }
     }
 
+    /// Handles the answer of a group. The last answer of a phase begins the next one.
     pub(super) fn on_response(
         &mut self,
         id: TransactionId,
@@ -55,17 +58,24 @@ impl TxnKv {
             }
             (Phase::Prepare, CommandResult::Yes(at, results)) => {
                 let Some(clock) = &mut self.clock else { return Ok(()) };
-                if !clock.observe(at, ctx.machine()) || !transaction.record_response(group, results)
-                {
+                if !clock.observe(at, ctx.machine()) {
                     return Ok(());
                 }
-                let at = clock.now(ctx.machine())?;
-                transaction.enter(Phase::Decide(Some(at)));
-                self.send_requests(id, ctx);
+                let is_last = transaction.record_response(group, results);
+                if is_last {
+                    // The clock has observed all votes, so this time is acceptable to every group.
+                    let at = clock.now(ctx.machine())?;
+                    transaction.enter(Phase::Decide(Some(at)));
+                    self.send_requests(id, ctx);
+                }
             }
             (Phase::Execute, CommandResult::Executed(at, results)) => {
                 let Some(clock) = &mut self.clock else { return Ok(()) };
-                if clock.observe(at, ctx.machine()) && transaction.record_response(group, results) {
+                if !clock.observe(at, ctx.machine()) {
+                    return Ok(());
+                }
+                let is_last = transaction.record_response(group, results);
+                if is_last {
                     let at = clock.now(ctx.machine())?;
                     self.reply_ok(id, at, ctx);
                     self.transactions.remove(&id);
@@ -88,9 +98,11 @@ impl TxnKv {
                 // releases the locks that remain.
                 self.abort(id, Reply::Unknown("others have ended the transaction"), ctx);
             }
-            (Phase::Finish(_), CommandResult::Done)
-                if transaction.record_response(group, Vec::new()) =>
-            {
+            (Phase::Finish(_), CommandResult::Done) => {
+                let is_last = transaction.record_response(group, Vec::new());
+                if !is_last {
+                    return Ok(());
+                }
                 if transaction.advance_to_decider(group) {
                     self.send_requests(id, ctx);
                 } else {
@@ -117,7 +129,8 @@ impl TxnKv {
                 && let Some(transaction) = self.transactions.get(&id)
                 && let Some(step) = transaction.steps.values().flatten().next()
             {
-                let (key, earliest) = (&step.key.1, HybridTime::at(earliest));
+                let key = step.client_key();
+                let earliest = HybridTime::at(earliest);
                 ctx.note(|| {
                     let text =
                         format!("shows the change of key {key}, which has the timestamp {at}");
@@ -125,9 +138,11 @@ impl TxnKv {
                     Note::from(text).contradicted_by(contradicted_by).about(key.clone())
                 });
             }
+
             self.reply_ok(id, at, ctx);
             self.next_phase(id, Phase::Finish(Some(at)), ctx);
         }
+
         if let Some(remaining) = self.commit_waits.remaining(earliest) {
             ctx.cover("txn.hidden");
             // The earliest possible time advances more slowly than the clock, because the clock's
@@ -162,6 +177,7 @@ impl TxnKv {
         if let Some(client) = transaction.client.take() {
             ctx.reply(client.token, reply);
         }
+
         if matches!(transaction.phase, Phase::Read | Phase::Execute | Phase::Place { .. }) {
             self.transactions.remove(&id);
             return;
@@ -206,18 +222,21 @@ impl TxnKv {
     pub(super) fn recover_abandoned(&mut self, ctx: &mut Ctx<'_>) {
         let grace_period = 2 * self.settings.deadline;
         let cutoff = HybridTime::at(ctx.wall_clock().earliest).minus(grace_period);
-        let led = self.groups.iter().filter(|group| group.leader() == Some(ctx.id()));
-        let abandoned =
-            led.filter_map(|group| group.state()).flat_map(|state| state.prepared_before(cutoff));
         let deadline = ctx.now() + self.settings.deadline;
-        let new: Vec<(TransactionId, Transaction)> = abandoned
-            .filter(|(id, _)| !self.transactions.contains_key(id))
-            .map(|(id, participants)| {
-                let steps = participants.iter().map(|group| (*group, Vec::new())).collect();
-                (id, Transaction::new(None, steps, Phase::Decide(None), deadline))
-            })
-            .collect();
-        for (id, transaction) in new {
+
+        let mut abandoned = Vec::new();
+        let led_groups = self.groups.iter().filter(|group| group.leader() == Some(ctx.id()));
+        for state in led_groups.filter_map(|group| group.state()) {
+            for (id, participants) in state.prepared_before(cutoff) {
+                if !self.transactions.contains_key(&id) {
+                    let steps = participants.iter().map(|group| (*group, Vec::new())).collect();
+                    let transaction = Transaction::new(None, steps, Phase::Decide(None), deadline);
+                    abandoned.push((id, transaction));
+                }
+            }
+        }
+
+        for (id, transaction) in abandoned {
             ctx.cover("txn.left-behind");
             self.transactions.insert(id, transaction);
             self.send_requests(id, ctx);

@@ -25,10 +25,11 @@ impl TxnKv {
         let Value::List(nodes) = nodes else { return None };
         let count = i64::from(self.settings.groups);
         let group = |node: &Value| Some(GroupId(node.as_int()?.rem_euclid(count) as u32));
+
         let mut groups: Vec<GroupId> = nodes.iter().map(group).collect::<Option<_>>()?;
         groups.sort_unstable();
         groups.dedup();
-        (!groups.is_empty()).then_some(groups)
+        if groups.is_empty() { None } else { Some(groups) }
     }
 
     fn state(&self, group: GroupId) -> Option<&Store> {
@@ -44,9 +45,11 @@ impl TxnKv {
             let is_in_flight = self.last_move_requests.get(&group).is_some_and(|(before, at)| {
                 *before == state.ownership && now.since(*at) < self.settings.retry_interval()
             });
-            if is_in_flight || self.groups[group.0 as usize].leader() != Some(ctx.id()) {
+            let is_leader = self.groups[group.0 as usize].leader() == Some(ctx.id());
+            if is_in_flight || !is_leader {
                 continue;
             }
+
             let Some((to, command)) = self.next_step(group, state) else { continue };
             if let Some(leader) = self.groups[to.0 as usize].leader() {
                 ctx.send(leader, TxnMessage::Ask(TransactionId::default(), to, command));
@@ -65,12 +68,16 @@ impl TxnKv {
                 (to, state.adopt_command(range))
             });
         }
+
+        // A released range still has locked keys: wait until their transactions have finished.
         if !state.ownership.leaving.is_empty() {
             return None;
         }
+
         if let Some((first, to)) = self.range_to_move(group, state) {
             return Some((group, TxnCommand::Release { first, to }));
         }
+
         let Partitioning::Ranges(keys_max) = self.partitioning() else { return None };
         let at = state.ownership.split_point(&state.points(), keys_max)?;
         Some((group, TxnCommand::Split { at }))
@@ -84,13 +91,19 @@ impl TxnKv {
             let mut placed = owned.keys().map(|&partition| (partition, table.owner(partition)));
             return placed.find(|(_, owner)| *owner != group);
         }
+
         let states = self.groups.iter().map(TxnGroup::state);
         let counts = (0..).map(GroupId).zip(states).filter_map(|(group, state)| {
             let ownership = &state?.ownership;
             Some((ownership.owned.ranges.len() + ownership.leaving.len(), group))
         });
         let (fewest, target) = counts.min()?;
-        let (last, _) = owned.last_key_value().filter(|_| owned.len() > fewest + 1)?;
+
+        // With a difference of one, the range would move back and forth.
+        if owned.len() <= fewest + 1 {
+            return None;
+        }
+        let (last, _) = owned.last_key_value()?;
         Some((*last, target))
     }
 
@@ -100,16 +113,17 @@ impl TxnKv {
     pub(super) fn claim_owned(&mut self, ctx: &mut Ctx<'_>) {
         let mut served: SortedMap<u64, KeyInterval> = SortedMap::new();
         for group in self.groups.iter().filter(|group| group.leader() == Some(ctx.id())) {
-            let ranges =
-                group.state().into_iter().flat_map(|state| state.ownership.owned.ranges.values());
-            for range in ranges {
+            let Some(state) = group.state() else { continue };
+            for range in state.ownership.owned.ranges.values() {
                 let epoch = Generation(range.epoch.0 * GENERATIONS_MAX + group.generation().0);
                 served.insert(range.first, KeyInterval { epoch, ..*range });
             }
         }
+
         if served == self.claimed_ranges {
             return;
         }
+
         let keys = |range: &KeyInterval| KeyRange { first: range.first, last: range.last };
         for old in self.claimed_ranges.values() {
             ctx.claim(Ownership::Disowns { range: keys(old) });

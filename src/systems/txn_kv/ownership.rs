@@ -75,17 +75,23 @@ impl GroupRanges {
     /// The ranges of a group in a new cluster.
     #[must_use]
     pub fn initial(group: GroupId, partitioning: Partitioning, groups: &[GroupId]) -> Self {
-        let (mut owned, epoch) = (KeyRanges::default(), Generation(1));
         let table = match partitioning {
             Partitioning::Fixed(count) => Some(FixedPartitions::new(count, groups)),
             Partitioning::Ranges(_) => None,
         };
+
+        let epoch = Generation(1);
+        let mut owned = KeyRanges::default();
         if let Some(table) = &table {
-            let partitions = (0..).zip(&table.owners).filter(|(_, owner)| **owner == group);
-            partitions.for_each(|(at, _)| owned.insert(KeyInterval { first: at, last: at, epoch }));
+            for (partition, owner) in (0..).zip(&table.owners) {
+                if *owner == group {
+                    owned.insert(KeyInterval { first: partition, last: partition, epoch });
+                }
+            }
         } else if groups.first() == Some(&group) {
             owned.insert(KeyInterval { first: 0, last: u64::MAX, epoch });
         }
+
         Self { owned, leaving: SortedMap::new(), adopted: SortedMap::new(), table }
     }
 
@@ -112,14 +118,15 @@ impl GroupRanges {
 
     /// Takes over a range. Returns `false` for a duplicate.
     pub fn adopt(&mut self, range: KeyInterval) -> bool {
-        let is_new = !self.has_adopted(&range);
-        if is_new {
-            self.adopted.insert(range.first, range.epoch);
-            // If any part of a range comes back, its move to another group is over.
-            self.leaving.retain(|_, leaving| !leaving.range.overlaps(&range));
-            self.owned.insert(range);
+        if self.has_adopted(&range) {
+            return false;
         }
-        is_new
+
+        self.adopted.insert(range.first, range.epoch);
+        // If any part of a range comes back, its move to another group is over.
+        self.leaving.retain(|_, leaving| !leaving.range.overlaps(&range));
+        self.owned.insert(range);
+        true
     }
 
     /// Forgets a range that its target has taken over.
@@ -133,8 +140,11 @@ impl GroupRanges {
     pub fn split_point(&self, points: &SortedSet<u64>, keys_max: usize) -> Option<u64> {
         self.owned.ranges.values().find_map(|range| {
             let inside: Vec<u64> = points.range(&range.first..=&range.last).copied().collect();
-            let middle = inside.get(inside.len() / 2).filter(|_| inside.len() > keys_max);
-            middle.copied().filter(|&middle| middle > range.first)
+            if inside.len() <= keys_max {
+                return None;
+            }
+            let middle = inside[inside.len() / 2];
+            (middle > range.first).then_some(middle)
         })
     }
 }
@@ -149,17 +159,21 @@ mod tests {
     #[test]
     fn a_range_moves_there_and_back_and_late_copies_of_the_commands_do_nothing() {
         let initial = |group| GroupRanges::initial(group, Partitioning::Fixed(4), &[ONE, TWO]);
-        let (mut one, mut two) = (initial(ONE), initial(TWO));
+        let mut one = initial(ONE);
+        let mut two = initial(TWO);
+
         one.release(2, TWO);
         assert_eq!((one.owned.find(2), one.owned.find(0).is_some()), (None, true));
         let first = one.leaving[&2].range;
         assert!(two.adopt(first) && !two.adopt(first));
+
         two.release(2, ONE);
         let second = two.leaving[&2].range;
         assert!(one.adopt(second), "it is back before the first move was finished");
         one.finish_release(&first);
         assert!(one.stores(2), "its data is needed");
         assert!(!two.adopt(first) && two.stores(2));
+
         two.finish_release(&second);
         assert!(!two.stores(2) && one.owned.find(2) == Some(second));
     }
@@ -167,13 +181,17 @@ mod tests {
     #[test]
     fn half_a_range_comes_back_and_a_late_copy_of_a_command_does_not_delete_it() {
         let initial = |group| GroupRanges::initial(group, Partitioning::Ranges(3), &[ONE, TWO]);
-        let (mut one, mut two) = (initial(ONE), initial(TWO));
+        let mut one = initial(ONE);
+        let mut two = initial(TWO);
+
         one.release(0, TWO);
         let whole = one.leaving[&0].range;
         assert!(two.adopt(whole) && two.owned.split(50));
+
         two.release(50, ONE);
         assert!(one.adopt(two.leaving[&50].range));
         assert!(one.leaving.is_empty(), "the other group has had all of it");
+
         one.finish_release(&whole);
         assert!(one.stores(50) && !one.stores(49));
     }

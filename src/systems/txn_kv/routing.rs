@@ -24,6 +24,7 @@ impl TxnKv {
         let Some(table) = &self.groups[0].state()?.ownership.table else {
             return Some(point_in_order(key));
         };
+
         let hash = Digest::of(key);
         let partition = (self.parts.partition)(table, hash);
         ctx.claim(Ownership::Mapped { key: hash, partition });
@@ -48,6 +49,8 @@ impl TxnKv {
         ctx: &mut Ctx<'_>,
     ) -> Result<(Phase, SortedMap<GroupId, Vec<TransactionStep>>), Reply> {
         const MALFORMED: Reply = Reply::Fail("malformed operation");
+        const NO_OWNER: Reply = Reply::Refused("a partition is not there yet");
+
         if operation.function == functions::RECONFIGURE {
             let groups = self.groups_of(&operation.value).ok_or(MALFORMED)?;
             let table = self.groups[0].state().and_then(|state| state.ownership.table.as_ref());
@@ -55,23 +58,23 @@ impl TxnKv {
             let steps = [(GroupId(0), Vec::new())].into_iter().collect();
             return Ok((Phase::Place { groups, after }, steps));
         }
-        let accesses = reads_and_changes(operation).filter(|list| !list.is_empty());
-        let accesses = accesses.ok_or(MALFORMED)?;
+
+        let accesses = reads_and_changes(operation).ok_or(MALFORMED)?;
+        if accesses.is_empty() {
+            return Err(MALFORMED);
+        }
         let is_read_only = accesses.iter().all(|(_, change)| change.is_none());
+
         let mut steps: SortedMap<GroupId, Vec<TransactionStep>> = SortedMap::new();
         for (index, (key, change)) in (0..).zip(accesses) {
-            let point = self.point_of(&key, ctx);
-            let owner = point.and_then(|point| Some((point, self.owner_of(point)?)));
-            let (point, (epoch, group)) =
-                owner.ok_or(Reply::Refused("a partition is not there yet"))?;
-            steps.entry(group).or_default().push(TransactionStep {
-                index,
-                key: (point, key),
-                change,
-                epoch,
-            });
+            let point = self.point_of(&key, ctx).ok_or(NO_OWNER)?;
+            let (epoch, group) = self.owner_of(point).ok_or(NO_OWNER)?;
+            let step = TransactionStep { index, key: (point, key), change, epoch };
+            steps.entry(group).or_default().push(step);
         }
-        Ok((if is_read_only { Phase::Read } else { (self.parts.first_phase)() }, steps))
+
+        let phase = if is_read_only { Phase::Read } else { (self.parts.first_phase)() };
+        Ok((phase, steps))
     }
 
     /// A note if a read of neighbouring keys needs several groups, in a cluster that was meant to
@@ -83,11 +86,17 @@ impl TxnKv {
         if self.partitioning() == self.settings.partitioning || steps.len() == 1 {
             return None;
         }
-        let keys = steps.values().flatten().map(|step| step.key.1.as_int());
+
+        let keys = steps.values().flatten().map(|step| step.client_key().as_int());
         let mut keys: Vec<i64> = keys.collect::<Option<_>>()?;
         keys.sort_unstable();
         let are_neighbours = keys.windows(2).all(|pair| pair[0].abs_diff(pair[1]) == 1);
-        let (first, last) = (keys.first().filter(|_| are_neighbours)?, keys.last()?);
+        if !are_neighbours {
+            return None;
+        }
+
+        let first = keys.first()?;
+        let last = keys.last()?;
         let note =
             Note::from(format!("asks {} groups for the keys {first} to {last}", steps.len()));
         Some(note.contradicted_by("these keys are neighbours: only their hashes are far apart"))

@@ -92,17 +92,22 @@ impl Store {
     /// An empty store for these ranges.
     #[must_use]
     pub fn new(parts: Parts, ownership: GroupRanges) -> Self {
-        let (values, transactions) = (VersionedStore::default(), Participant::default());
-        Self { parts, clock: HybridClock::without_reservations(), values, transactions, ownership }
+        Self {
+            parts,
+            clock: HybridClock::without_reservations(),
+            values: VersionedStore::default(),
+            transactions: Participant::default(),
+            ownership,
+        }
     }
 
     /// A released range in which no key is locked any more.
     #[must_use]
     pub fn range_to_hand_over(&self) -> Option<&ReleasedRange> {
-        let all_prepared = || self.transactions.prepared.values();
         let is_locked = |range: &KeyInterval| {
-            all_prepared()
-                .any(|prepared| prepared.locked.iter().any(|&(point, _)| range.contains(point)))
+            let mut locked =
+                self.transactions.prepared.values().flat_map(|prepared| &prepared.locked);
+            locked.any(|&(point, _)| range.contains(point))
         };
         self.ownership.leaving.values().find(|leaving| !is_locked(&leaving.range))
     }
@@ -122,18 +127,23 @@ impl Store {
         self.values.versions.keys().map(|((point, _), _)| *point).collect()
     }
 
+    /// Whether this group serves the keys of all steps, in the epochs that they name.
     fn serves(&self, steps: &[TransactionStep], machine: &mut Machine<'_>) -> bool {
-        let find = |step: &TransactionStep| self.ownership.owned.find(step.key.0);
-        let serves = steps.iter().all(|step| (self.parts.serves)(find(step), step.epoch));
-        for step in steps.iter().filter(|step| serves && find(step).is_none()) {
-            let (group, key) = (machine.group(), &step.key.1);
+        let range_of = |step: &TransactionStep| self.ownership.owned.find(step.point());
+        if !steps.iter().all(|step| (self.parts.serves)(range_of(step), step.epoch)) {
+            return false;
+        }
+
+        // Only an ablation serves a key that the group does not own.
+        for step in steps.iter().filter(|step| range_of(step).is_none()) {
+            let group = machine.group();
+            let key = step.client_key();
             note(machine, key, || {
-                let text = format!("serves key {key} in {group}");
-                Note::from(text)
+                Note::from(format!("serves key {key} in {group}"))
                     .contradicted_by(format!("{group} has given this key to another group"))
             });
         }
-        serves
+        true
     }
 
     /// The transactions that began before this time and are prepared but not finished here, with
@@ -148,6 +158,7 @@ impl Store {
             .map(|(id, prepared)| (*id, &prepared.participants[..]))
     }
 
+    /// Reads the keys of these steps in the snapshot at the time `at`.
     fn read(
         &mut self,
         at: HybridTime,
@@ -160,38 +171,60 @@ impl Store {
         if !self.serves(steps, machine) {
             return MOVED;
         }
+
+        // From now on, no transaction can prepare to commit at or before `at`. One that is already
+        // prepared still can.
         self.clock.observe(at);
-        let mut all_prepared =
-            self.transactions.prepared.values().filter(|prepared| prepared.earliest_commit <= at);
-        if all_prepared
-            .any(|prepared| steps.iter().any(|step| prepared.writes.contains_key(&step.key)))
-        {
+        let may_change_snapshot = |prepared: &Prepared| {
+            prepared.earliest_commit <= at
+                && steps.iter().any(|step| prepared.writes.contains_key(&step.key))
+        };
+        if self.transactions.prepared.values().any(may_change_snapshot) {
             return CommandResult::InDoubt;
         }
+
         let snapshot = (self.parts.read_at)(at);
-        let value = |key: &RoutedKey, at| self.values.get(key, at).cloned().unwrap_or_default();
-        let is_newer = |step: &&TransactionStep| {
-            snapshot != at && value(&step.key, snapshot) != value(&step.key, at)
-        };
-        if let Some(step) = steps.iter().find(is_newer) {
-            let (key, value) = (&step.key.1, value(&step.key, snapshot));
+        self.note_read(steps, at, snapshot, machine);
+        let results = steps.iter().map(|step| (step.index, self.value_at(&step.key, snapshot)));
+        CommandResult::Values(results.collect())
+    }
+
+    /// The committed value of a key at this time; nil if it has none.
+    fn value_at(&self, key: &RoutedKey, at: HybridTime) -> Value {
+        self.values.get(key, at).cloned().unwrap_or_default()
+    }
+
+    /// Notes what a read at the time `at` finds. `snapshot` differs from `at` only in an ablation.
+    fn note_read(
+        &self,
+        steps: &[TransactionStep],
+        at: HybridTime,
+        snapshot: HybridTime,
+        machine: &mut Machine<'_>,
+    ) {
+        let value_of = |step: &TransactionStep| self.value_at(&step.key, snapshot);
+
+        if snapshot != at
+            && let Some(step) =
+                steps.iter().find(|step| value_of(step) != self.value_at(&step.key, at))
+        {
+            let key = step.client_key();
+            let value = value_of(step);
             note(machine, key, || {
                 let contradicted_by = format!("this value is newer than the read's timestamp {at}");
                 Note::from(format!("reads {value} from key {key}")).contradicted_by(contradicted_by)
             });
         }
+
         machine.note(|| {
-            let found = steps.iter().map(|step| (step.key.1.clone(), value(&step.key, snapshot)));
-            let snapshot = match steps {
-                [step] => self.placed(step.key.0, at),
+            let found = steps.iter().map(|step| (step.client_key().clone(), value_of(step)));
+            let label = match steps {
+                [step] => self.version_label(step.point(), at),
                 _ => at.to_string(),
             };
             Note::from(format!("reads its keys as of {at}"))
-                .showing(ShownState::Reads { snapshot, found: found.collect() })
+                .showing(ShownState::Reads { snapshot: label, found: found.collect() })
         });
-        CommandResult::Values(
-            steps.iter().map(|step| (step.index, value(&step.key, snapshot))).collect(),
-        )
     }
 
     /// Locks the keys of a transaction, and computes its writes.
@@ -209,6 +242,7 @@ impl Store {
         if steps.iter().any(|step| is_locked(&step.key)) {
             return Err(LOCKED);
         }
+
         let mut prepared = Prepared {
             earliest_commit: HybridTime::default(),
             locked: steps.iter().map(|step| step.key.clone()).collect(),
@@ -216,8 +250,10 @@ impl Store {
             results: Results::new(),
             participants: participants.to_vec(),
         };
+
         for TransactionStep { index, key, change, .. } in steps {
-            let newest = || self.values.get(key, HybridTime::MAX).cloned().unwrap_or_default();
+            // A step sees the writes of the earlier steps of its transaction.
+            let newest = || self.value_at(key, HybridTime::MAX);
             let current = prepared.writes.get(key).cloned().unwrap_or_else(newest);
             let result = match change {
                 None => current,
@@ -234,6 +270,7 @@ impl Store {
         Ok(prepared)
     }
 
+    /// The first phase of two-phase commit: votes on this group's part of a transaction.
     fn prepare(
         &mut self,
         id: TransactionId,
@@ -248,16 +285,17 @@ impl Store {
         if self.transactions.has_ended(&id) {
             return ALREADY_FINISHED;
         }
+
         let prepared = self.lock_and_execute(steps, participants, machine);
         let vote = if prepared.is_ok() { CommitVote::Yes } else { CommitVote::No };
-        let (transaction, participant) = (id.number, u64::from(machine.group().0));
-        machine.claim(Agreement::Voted { transaction, participant, vote });
-        self.keep(id, prepared)
+        let participant = u64::from(machine.group().0);
+        machine.claim(Agreement::Voted { transaction: id.number, participant, vote });
+        self.record_vote(id, prepared)
     }
 
     /// Keeps the locks and the writes of a transaction until it is finished, or remembers that it
     /// was refused.
-    fn keep(
+    fn record_vote(
         &mut self,
         id: TransactionId,
         prepared: Result<Prepared, CommandResult>,
@@ -269,6 +307,7 @@ impl Store {
                 return refusal;
             }
         };
+
         self.clock.observe(id.began);
         prepared.earliest_commit = self.clock.now(id.began.time());
         let yes = CommandResult::Yes(prepared.earliest_commit, prepared.results.clone());
@@ -276,6 +315,8 @@ impl Store {
         yes
     }
 
+    /// Logs a decision, unless there is one. Also returns the client's request if this call has
+    /// committed it.
     fn decide(
         &mut self,
         id: TransactionId,
@@ -289,22 +330,27 @@ impl Store {
         if is_new {
             claim_decided(id, decision, machine);
         }
-        (CommandResult::Decided(decision), request.filter(|_| is_new && decision.is_some()))
+
+        let committed_request = if is_new && decision.is_some() { request } else { None };
+        (CommandResult::Decided(decision), committed_request)
     }
 
     /// Applies a decision, and releases the locks. The group that logged the decision does this
     /// last.
     fn finish(&mut self, id: TransactionId, commit: Option<HybridTime>, machine: &mut Machine<'_>) {
-        self.transactions
-            .forget_before(TransactionId { began: self.clock.last().minus(RETENTION), number: 0 });
+        let oldest_kept = TransactionId { began: self.clock.last().minus(RETENTION), number: 0 };
+        self.transactions.forget_before(oldest_kept);
         self.transactions.forget(id);
+
         let Some(prepared) = self.transactions.finish(id) else { return };
         claim_decided(id, commit, machine);
+
         let Some(at) = commit else { return };
         self.clock.observe(at);
         let horizon = self.clock.last().minus(RETENTION);
         for (key, value) in prepared.writes {
-            self.values.put(key.clone(), at, (value != Value::Nil).then_some(value));
+            let value = if value == Value::Nil { None } else { Some(value) };
+            self.values.put(key.clone(), at, value);
             self.values.compact(&key, horizon);
         }
     }
@@ -323,12 +369,14 @@ impl Store {
         if table.epoch != after && new != *table {
             return CommandResult::No(Reply::Unknown("the partitions were placed again meanwhile"));
         }
+
         claim_placed(table, machine);
         *table = new;
         claim_placed(table, machine);
         CommandResult::Done
     }
 
+    /// Executes a step of a move or a split, and deletes the values that are no longer needed here.
     fn change_ownership(&mut self, command: &TxnCommand, machine: &mut Machine<'_>) {
         match command {
             TxnCommand::Release { first, to } => self.ownership.release(*first, *to),
@@ -349,14 +397,14 @@ impl Store {
             }
             _ => unreachable!("the other commands are about transactions"),
         }
+
         self.values.versions.retain(|((point, _), _), _| self.ownership.stores(*point));
     }
 }
 
 fn claim_placed(table: &FixedPartitions<GroupId>, machine: &mut Machine<'_>) {
     for (partition, owner) in (0..).zip(&table.owners) {
-        let (on, epoch) = (NodeId(owner.0), table.epoch);
-        machine.claim(Ownership::Placed { partition, on, epoch });
+        machine.claim(Ownership::Placed { partition, on: NodeId(owner.0), epoch: table.epoch });
     }
 }
 
@@ -367,8 +415,8 @@ fn note(machine: &mut Machine<'_>, key: &Value, decision: impl FnOnce() -> Note)
 
 fn claim_decided(id: TransactionId, commit: Option<HybridTime>, machine: &mut Machine<'_>) {
     let decision = if commit.is_some() { Decision::Commit } else { Decision::Abort };
-    let (transaction, participant) = (id.number, u64::from(machine.group().0));
-    machine.claim(Agreement::Decided { transaction, participant, decision });
+    let participant = u64::from(machine.group().0);
+    machine.claim(Agreement::Decided { transaction: id.number, participant, decision });
 }
 
 impl GroupState for Store {
@@ -401,6 +449,7 @@ impl GroupState for Store {
                 CommandResult::Done
             }
         };
+
         machine.note(|| self.contents_note());
         (answer, None)
     }
@@ -439,10 +488,12 @@ mod tests {
                 groups: groups.to_vec(),
                 after: Generation(after),
             };
-            let (first, second) = (place(&groups[..2], 1), place(&groups, 2));
+            let first = place(&groups[..2], 1);
+            let second = place(&groups, 2);
             for command in [&first, &first, &second] {
                 assert_eq!(store.apply(command, machine).0, CommandResult::Done);
             }
+
             let placed = store.ownership.clone();
             assert!(matches!(store.apply(&first, machine).0, CommandResult::No(Reply::Unknown(_))));
             assert_eq!(store.ownership, placed);

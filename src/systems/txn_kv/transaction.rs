@@ -95,20 +95,19 @@ impl Transaction {
 
     /// Begins the next phase, without any answers.
     pub fn enter(&mut self, phase: Phase) {
-        let all = self.steps.len();
+        let groups = self.steps.keys().copied();
         // The first group has the decision, so it finishes a commit after the others.
-        let (first, count) = match phase {
-            Phase::Decide(_) => (0, 1),
-            Phase::CommitWait => (0, 0),
-            Phase::Finish(Some(_)) if all > 1 => (1, all),
+        self.coordinator = match phase {
+            Phase::Decide(_) => Coordinator::new(groups.take(1)),
+            Phase::CommitWait => Coordinator::new([]),
+            Phase::Finish(Some(_)) if self.steps.len() > 1 => Coordinator::new(groups.skip(1)),
             Phase::Read
             | Phase::Prepare
             | Phase::Execute
             | Phase::Finish(_)
-            | Phase::Place { .. } => (0, all),
+            | Phase::Place { .. } => Coordinator::new(groups),
         };
         self.phase = phase;
-        self.coordinator = Coordinator::new(self.steps.keys().copied().skip(first).take(count));
     }
 
     /// Call this when all awaited groups have finished; `last` responded last. From now on, only
@@ -130,10 +129,14 @@ impl Transaction {
     /// a vote.
     #[must_use]
     pub fn note_on_partial_execution(&self) -> Option<Note> {
-        let mut missing = self.coordinator.missing();
-        let done =
-            self.steps.keys().find(|group| !self.coordinator.missing().any(|it| it == *group))?;
-        let missing = missing.next().filter(|_| self.phase == Phase::Execute)?;
+        if self.phase != Phase::Execute {
+            return None;
+        }
+
+        let has_responded =
+            |group: &&GroupId| self.coordinator.missing().all(|missing| missing != *group);
+        let done = self.steps.keys().find(has_responded)?;
+        let missing = self.coordinator.missing().next()?;
         let note =
             Note::from(format!("gives up a transaction whose part in {missing} is not confirmed"));
         Some(note.contradicted_by(format!("{done} has applied its part already")))

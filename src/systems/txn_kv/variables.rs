@@ -14,12 +14,14 @@ impl TxnKv {
     pub(super) fn shown_variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let mut all: SortedMap<&'static str, Vec<String>> = SortedMap::new();
         all.insert("coordinator", self.transactions.values().map(progress).collect());
-        all.insert("clock", self.clock.iter().map(|it| it.last().to_string()).collect());
+        all.insert("clock", self.clock.iter().map(|clock| clock.last().to_string()).collect());
         all.insert("mapping", self.mapping().unwrap_or_default());
-        let led = self.groups.iter().filter(|group| group.leader() == Some(self.id));
-        for (name, items) in led.filter_map(TxnGroup::state).flat_map(Store::variables) {
+
+        let led_groups = self.groups.iter().filter(|group| group.leader() == Some(self.id));
+        for (name, items) in led_groups.filter_map(TxnGroup::state).flat_map(Store::variables) {
             all.entry(name).or_default().extend(items);
         }
+
         all.iter().map(|(name, items)| (*name, items.iter().map(Text::from).collect())).collect()
     }
 
@@ -33,6 +35,7 @@ impl TxnKv {
     }
 }
 
+/// The phase of a transaction, in words.
 fn progress(transaction: &Transaction) -> String {
     let groups = transaction.steps.len();
     let answered = groups - transaction.coordinator.missing().count();

@@ -1,4 +1,4 @@
-//! The state of a group as pictures show it: its partitions or ranges, and its first keys with
+//! The state of a group as animations show it: its partitions or ranges, and its first keys with
 //! their versions.
 
 use elara_base::history::Value;
@@ -18,30 +18,29 @@ impl Store {
     /// The note that shows the keys: first their committed versions, then the values that
     /// transactions have prepared.
     pub(super) fn contents_note(&self) -> Note {
-        let committed = self
-            .values
-            .versions
-            .iter()
-            .map(|(((point, key), at), value)| (key, value.as_ref(), Some((*point, *at))));
-        let writes =
-            self.transactions.prepared.values().flat_map(|prepared| prepared.writes.iter());
-        let all = committed.chain(writes.map(|((_, key), value)| (key, Some(value), None)));
+        // Each value has its point and its timestamp if it is committed.
         let mut versions: SortedMap<&Value, Vec<_>> = SortedMap::new();
-        for (key, value, at) in all {
-            versions.entry(key).or_default().push((value, at));
+        for (((point, key), at), value) in &self.values.versions {
+            versions.entry(key).or_default().push((value.as_ref(), Some((*point, *at))));
         }
-        let keys = versions.into_iter().take(SHOWN_KEYS_MAX).map(|(key, all)| {
-            let newest = all[all.len().saturating_sub(VERSIONS_MAX)..].iter().map(|(value, at)| {
-                StoredVersion {
-                    value: value.cloned().unwrap_or_default(),
-                    version: at.map(|(point, at)| self.placed(point, at)),
-                }
+        for prepared in self.transactions.prepared.values() {
+            for ((_, key), value) in &prepared.writes {
+                versions.entry(key).or_default().push((Some(value), None));
+            }
+        }
+
+        let mut keys = Vec::new();
+        for (key, all) in versions.into_iter().take(SHOWN_KEYS_MAX) {
+            let newest = &all[all.len().saturating_sub(VERSIONS_MAX)..];
+            let shown = newest.iter().map(|(value, committed)| StoredVersion {
+                value: value.cloned().unwrap_or_default(),
+                version: committed.map(|(point, at)| self.version_label(point, at)),
             });
-            StoredKey { key: key.clone(), versions: newest.collect() }
-        });
+            keys.push(StoredKey { key: key.clone(), versions: shown.collect() });
+        }
+
         let share = self.share();
-        Note::from(format!("stores {share}"))
-            .showing(ShownState::Stores { share, keys: keys.collect() })
+        Note::from(format!("stores {share}")).showing(ShownState::Stores { share, keys })
     }
 
     /// The keys that have a committed version.
@@ -51,10 +50,11 @@ impl Store {
 
     /// The group's part of the [variables](elara_base::node::Node::variables) of its leader.
     pub(crate) fn variables(&self) -> [(&'static str, Vec<String>); 5] {
-        let locked = self.transactions.prepared.values().flat_map(|it| it.locked.iter());
+        let locked = self.transactions.prepared.values().flat_map(|prepared| &prepared.locked);
         let versions = self.values.versions.iter().map(|(((_, key), at), value)| {
             format!("k{key} = {} at {at}", value.clone().unwrap_or_default())
         });
+
         let partitions = self.ownership.owned.ranges.values().map(|range| {
             let is_fixed = self.ownership.table.is_some();
             let name = if is_fixed { format!("p{}", range.first) } else { bounds(range) };
@@ -62,6 +62,7 @@ impl Store {
             let keys: Vec<String> = keys.map(|(_, key)| format!("k{key}")).collect();
             if keys.is_empty() { name } else { format!("{name}: {}", keys.join(" ")) }
         });
+
         [
             ("locks", locked.map(|(_, key)| format!("k{key}")).collect()),
             ("decisions", vec!["commit".to_owned(); self.transactions.decided.len()]),
@@ -71,25 +72,30 @@ impl Store {
         ]
     }
 
-    /// A timestamp, after the number of its key's partition if the group has several fixed ones.
-    pub(super) fn placed(&self, point: u64, at: HybridTime) -> String {
+    /// A timestamp as text. If the group has several fixed partitions, the partition comes first.
+    pub(super) fn version_label(&self, point: u64, at: HybridTime) -> String {
         let has_several = self.ownership.table.is_some() && self.ownership.owned.ranges.len() > 1;
         if has_several { format!("p{point}, {at}") } else { at.to_string() }
     }
 
+    /// The part of the key space that this group owns, in words.
     fn share(&self) -> String {
         let ranges = self.ownership.owned.ranges.values();
-        let (noun, parts): (_, Vec<String>) = match self.ownership.table {
-            Some(_) => ("partitions", ranges.map(|range| range.first.to_string()).collect()),
-            None => ("keys", ranges.map(bounds).collect()),
-        };
-        match &parts[..] {
-            [] => format!("no {noun}"),
-            [only] if self.ownership.table.is_some() => format!("partition {only}"),
-            [_, _, _, _, _, ..] if self.ownership.table.is_some() => {
-                format!("{} {noun}", parts.len())
-            }
-            _ => format!("{noun} {}", parts.join(", ")),
+        if self.ownership.table.is_none() {
+            let ranges: Vec<String> = ranges.map(bounds).collect();
+            return if ranges.is_empty() {
+                "no keys".into()
+            } else {
+                format!("keys {}", ranges.join(", "))
+            };
+        }
+
+        let partitions: Vec<String> = ranges.map(|range| range.first.to_string()).collect();
+        match partitions.len() {
+            0 => "no partitions".into(),
+            1 => format!("partition {}", partitions[0]),
+            2..=4 => format!("partitions {}", partitions.join(", ")),
+            count => format!("{count} partitions"),
         }
     }
 }

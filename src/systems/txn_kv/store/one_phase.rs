@@ -16,8 +16,9 @@ impl Store {
         if self.transactions.has_ended(&id) {
             return ALREADY_FINISHED;
         }
+
         let executed = self.lock_and_execute(steps, &[], machine);
-        match self.keep(id, executed) {
+        match self.record_vote(id, executed) {
             CommandResult::Yes(at, results) => {
                 self.finish(id, Some(at), machine);
                 CommandResult::Executed(at, results)
