@@ -314,7 +314,7 @@ impl Checkers {
 
     /// Settles the verdicts of the checkers that await convergence now, before the requests of
     /// clients can repair anything.
-    pub fn judge_convergence(&mut self, now: Instant) {
+    pub fn settle_convergence_verdicts(&mut self, now: Instant) {
         for check in &mut self.active {
             if check.awaits_convergence(now, &self.run) {
                 check.early_verdict = Some(check.finish(now, &mut self.run));
@@ -322,7 +322,7 @@ impl Checkers {
         }
     }
 
-    /// Takes the violations that [`judge_convergence`](Self::judge_convergence) has found. They
+    /// Takes the violations that [`settle_convergence_verdicts`](Self::settle_convergence_verdicts) has found. They
     /// stand however the run has ended since.
     pub fn take_early_violations(&mut self) -> Vec<(Property, Violation)> {
         let mut violations = Vec::new();

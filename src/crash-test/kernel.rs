@@ -17,7 +17,7 @@ use elara_base::primitives::time::{Instant, LinearClock};
 use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
 pub(crate) use elara_process::inputs::InputWatch;
-use elara_process::last_words::LastWords;
+use elara_process::last_words::RecentErrors;
 use elara_process::{Kernel, KernelStep, StartError, catch_host_error, command};
 use elara_simulation::world::disk::SimulatedDisk;
 
@@ -140,7 +140,7 @@ impl LoneMachine<'_> {
         kernel.write_input(input);
         kernel.close_input();
 
-        let mut last_words = LastWords::default();
+        let mut last_words = RecentErrors::default();
         let mut sdk = SdkReader::default();
         loop {
             let KernelStep { output, errors, assertions, next_after, end, refused, .. } =

@@ -31,7 +31,7 @@ use crate::kernel;
 use crate::recording::host::Host;
 use crate::report::{ChosenCrash, SecondStart};
 use crate::step::DiskStep;
-use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
+use crate::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -352,7 +352,7 @@ impl Subject for RecordedCommand<'_> {
         disk.unsynced(now)
     }
 
-    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult {
         let disk = self.crashed_disk(point, losses);
         let input = &self.printed(point);
         let start = self.execution.ended + PAUSE;
@@ -360,7 +360,7 @@ impl Subject for RecordedCommand<'_> {
 
         if !self.execution.is_possible_on(point.file_system) {
             let reason = "no call fails in that way on this file system".to_owned();
-            return Tested { state, verdict: StateVerdict::Unknown(reason) };
+            return StateResult { state, verdict: StateVerdict::Unknown(reason) };
         }
 
         let cached = Arc::clone(
@@ -385,7 +385,7 @@ impl Subject for RecordedCommand<'_> {
                 }),
             }
         });
-        Tested { state, verdict: verdict.clone() }
+        StateResult { state, verdict: verdict.clone() }
     }
 
     fn is_same_failure(&self, one: &Complaint, other: &Complaint) -> bool {

@@ -24,9 +24,9 @@ use elara_run::shard::Shard;
 
 use crate::report::{ChosenCrash, CrashCase, CrashReport, SeenState};
 pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
-pub use crate::search::groups::{Explained, KnownMistake};
+pub use crate::search::groups::{DiagnosedFailure, KnownMistake};
 use crate::step::DiskStep;
-use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
+use crate::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The default of [`CrashOptions::budget`].
 const BUDGET: usize = 4096;
@@ -117,7 +117,7 @@ pub struct CrashProgress {
 }
 
 /// Explains a failed state. `None` if it does not fail again.
-pub type Explain<'a> = &'a (dyn Fn(&CrashCase) -> Option<Explained> + Sync);
+pub type Explain<'a> = &'a (dyn Fn(&CrashCase) -> Option<DiagnosedFailure> + Sync);
 
 /// Visits every crash point of a subject.
 #[must_use]
@@ -140,7 +140,7 @@ struct Trial {
     case: CrashCase,
     /// The signature of the last step.
     step: String,
-    tested: Tested,
+    tested: StateResult,
 }
 
 impl Trial {
@@ -179,7 +179,7 @@ struct Tally<'a> {
     /// One case for each of the first states that has passed. Second crashes start from these.
     passed: Vec<CrashCase>,
     unexplained: Vec<FailedState>,
-    groups: Vec<Explained>,
+    groups: Vec<DiagnosedFailure>,
     unknown: Option<UnknownStates>,
     was_stopped: bool,
 }
@@ -229,7 +229,7 @@ impl<'a> Tally<'a> {
     }
 
     fn add(&mut self, trial: Trial) {
-        let Trial { case, step, tested: Tested { state, verdict } } = trial;
+        let Trial { case, step, tested: StateResult { state, verdict } } = trial;
         let is_further = case.error.is_some() || case.second_crash.is_some();
         if let Some(seen) = self.seen.get_mut(&state) {
             seen.is_further &= is_further;
@@ -256,7 +256,7 @@ impl<'a> Tally<'a> {
         self.unknown.get_or_insert(UnknownStates { count: 0, first_reason: reason }).count += count;
     }
 
-    fn finish(mut self, add_places: &(dyn Fn(&mut Explained) + Sync)) -> CrashReport {
+    fn finish(mut self, add_places: &(dyn Fn(&mut DiagnosedFailure) + Sync)) -> CrashReport {
         assert!(self.unexplained.is_empty(), "each phase explains its failures");
 
         let groups = self.finish_groups(add_places);

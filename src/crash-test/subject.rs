@@ -36,7 +36,7 @@ impl Complaint {
 
 /// The result of testing one state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tested {
+pub struct StateResult {
     /// Equal for states that the subject cannot tell apart.
     pub state: u64,
     /// The verdict.
@@ -77,7 +77,7 @@ pub trait Subject: Sync {
     fn unsynced(&self, point: &CrashPoint) -> Unsynced;
 
     /// Lets power fail at this point with these losses, and tests the recovery.
-    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested;
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult;
 
     /// Whether two complaints are about the same failure. A subject that reports only one kind of
     /// failure leaves this as it is.

@@ -35,7 +35,7 @@ pub(crate) struct Call<'a> {
     pub memory: Memory,
     pub progress: Progress,
     /// Whether other calls of this step had used the disk when this attempt began.
-    pub began_ahead: bool,
+    pub began_with_pending_disk_io: bool,
     /// The events that the thread waits for, once the handler has called [`block`](Self::block).
     pub wait: Option<Wait>,
 }
@@ -143,7 +143,7 @@ impl Call<'_> {
     /// Whether waiting for the next step helps. If a call has waited before, and no other one has
     /// used the disk in this step, the next attempt would be the same as this one.
     pub const fn may_end_step(&self) -> bool {
-        !self.progress.has_blocked || self.began_ahead
+        !self.progress.has_blocked || self.began_with_pending_disk_io
     }
 
     /// Ends the present step now. The handler runs again in the next one.

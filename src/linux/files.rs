@@ -100,13 +100,13 @@ pub(crate) struct Files {
     closed: disk::Closed,
     /// Whether this step has used the disk. Those operations complete later in virtual time, so a
     /// crash may still undo them.
-    pub is_ahead: bool,
+    pub has_pending_disk_io: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
     failed_at: Option<LocalTime>,
     /// The size of the real files that were copied, so that they could be changed.
     copied_bytes: u64,
     /// Whether a command has run since its stores to shared mappings were last written to the disk.
-    pub owes_stores: bool,
+    pub has_unwritten_stores: bool,
     /// The path of the first regular file in memory that the program has changed.
     pub first_in_memory: Option<Vec<u8>>,
 }
@@ -139,10 +139,10 @@ impl Files {
             lock_waits: Vec::new(),
             syncs: BTreeMap::new(),
             closed: disk::Closed::default(),
-            is_ahead: false,
+            has_pending_disk_io: false,
             failed_at: None,
             copied_bytes: 0,
-            owes_stores: false,
+            has_unwritten_stores: false,
             first_in_memory: None,
         })
     }
@@ -167,7 +167,7 @@ impl Files {
     /// Writes a command's stores to shared mappings to the disk. Call it before anything that could
     /// depend on them, with no content borrowed.
     pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
-        if std::mem::take(&mut self.owes_stores) {
+        if std::mem::take(&mut self.has_unwritten_stores) {
             let mut disk = machine.disk();
             let outer = disk.replace_error_visibility(ErrorVisibility::Hidden);
             for inode in self.page_cache.mapped() {
@@ -179,7 +179,7 @@ impl Files {
 
     /// Closes the disk files whose handles were dropped during the step.
     pub fn after_step(&mut self, machine: &mut Machine<'_>) {
-        self.is_ahead = false;
+        self.has_pending_disk_io = false;
         for file in self.closed.take() {
             machine.disk().close(file);
         }

@@ -372,7 +372,7 @@ impl Kernel {
         let thread = self.thread(tid);
         let pid = thread.process;
         let memory = thread.tracee.memory();
-        let began_ahead = self.files.is_ahead;
+        let began_with_pending_disk_io = self.files.has_pending_disk_io;
 
         Call {
             kernel: self,
@@ -381,7 +381,7 @@ impl Kernel {
             pid,
             memory,
             progress,
-            began_ahead,
+            began_with_pending_disk_io,
             wait: None,
         }
     }

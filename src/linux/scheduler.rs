@@ -125,7 +125,7 @@ impl Scheduler {
     pub fn continues_turn(&mut self, thread: Pid) -> bool {
         match self.strategy {
             Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
-                self.give_way(thread);
+                self.yield_turn(thread);
             }
             Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => {
                 self.starving = Some(thread);
@@ -138,7 +138,7 @@ impl Scheduler {
     }
 
     /// Ends a thread's turn, and puts it behind all others.
-    pub fn give_way(&mut self, thread: Pid) {
+    pub fn yield_turn(&mut self, thread: Pid) {
         self.lowest -= 1;
         *self.priorities.get_mut(&thread).expect("it runs") = self.lowest;
         self.calls_left = 0;

@@ -231,7 +231,7 @@ impl Kernel {
         if self.process(pid).end.is_none() {
             self.prepare_signal(pid, information.signal());
             self.process_mut(pid).pending.add(information);
-            self.act_on_signals(pid);
+            self.apply_unhandled_signals(pid);
         }
     }
 
@@ -239,7 +239,7 @@ impl Kernel {
         let pid = self.thread(tid).process;
         self.prepare_signal(pid, information.signal());
         self.thread_mut(tid).pending.add(information);
-        self.act_on_signals(pid);
+        self.apply_unhandled_signals(pid);
     }
 
     /// Sends a signal in the kernel's name to all processes of a group.
@@ -278,14 +278,14 @@ impl Kernel {
         if actions.disposition(signal) == Disposition::Ignore {
             self.discard_signals(pid, SignalSet::of(&[signal]));
         }
-        self.act_on_signals(pid);
+        self.apply_unhandled_signals(pid);
     }
 
     pub(crate) fn set_mask(&mut self, tid: Pid, mask: SignalSet) {
         let thread = self.thread_mut(tid);
         thread.mask = mask.blockable();
         let pid = thread.process;
-        self.act_on_signals(pid);
+        self.apply_unhandled_signals(pid);
     }
 
     /// Restores the mask that a call such as `ppoll` has replaced. If a handler was entered, its
@@ -297,7 +297,7 @@ impl Kernel {
     }
 
     /// Applies the pending signals that are not blocked and have no handler.
-    pub(crate) fn act_on_signals(&mut self, pid: Pid) {
+    pub(crate) fn apply_unhandled_signals(&mut self, pid: Pid) {
         let shared = self.process(pid).pending.set();
         let mut unblocked = SignalSet::EMPTY;
         for thread in self.threads_of(pid) {

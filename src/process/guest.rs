@@ -23,7 +23,7 @@ use elara_tcp::orphan::OrphanedConnection;
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
-use crate::last_words::LastWords;
+use crate::last_words::RecentErrors;
 use crate::lines::LineBuffer;
 use crate::program::output::Output;
 use crate::program::{ProgramMessage, Timer};
@@ -48,7 +48,7 @@ pub(crate) struct Guest {
     /// Whether it has been asked to stop.
     is_stopping: bool,
     pub output: Output,
-    last_words: LastWords,
+    last_words: RecentErrors,
     pub output_lines: LineBuffer,
     error_lines: LineBuffer,
     sdk: SdkReader,
@@ -276,7 +276,7 @@ impl Guest {
     pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
         self.has_ended = true;
-        self.crash_backtraces = kernel.places();
+        self.crash_backtraces = kernel.thread_backtraces();
 
         let text = self.last_words.explain(&end.to_string());
         let signature = self.last_words.signature(&end.to_string(), host_names);
@@ -313,7 +313,7 @@ impl Guest {
     /// The symptoms of the program. If it `is_silent`, they show where its threads wait.
     pub fn symptoms(&self, state: String, hint: String, is_silent: bool) -> Symptoms {
         let threads = match &self.kernel {
-            Some(kernel) if is_silent => kernel.places(),
+            Some(kernel) if is_silent => kernel.thread_backtraces(),
             _ => self.crash_backtraces.clone(),
         };
         let standard_error = self.output.last_errors();

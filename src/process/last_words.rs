@@ -20,14 +20,14 @@ const ERRORS_MAX: usize = 64 << 10;
 
 /// The recent errors of a program, and its last refusal.
 #[derive(Debug, Default)]
-pub struct LastWords {
+pub struct RecentErrors {
     /// Standard error, with the time of its last write.
     errors: Option<(LocalTime, String)>,
     /// The last thing that the kernel refused, with its time.
     refused: Option<(LocalTime, String)>,
 }
 
-impl LastWords {
+impl RecentErrors {
     /// Takes the standard error and the refusal of a step that ends `now`.
     pub fn add(&mut self, now: LocalTime, errors: &str, refused: Option<String>) {
         for words in [&mut self.errors, &mut self.refused] {
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_signature_has_the_end_and_the_error_without_the_details_of_one_run() {
         let signature = |errors: &str| {
-            let mut words = LastWords::default();
+            let mut words = RecentErrors::default();
             words.add(LocalTime::default(), errors, None);
             words.signature("code 1", &["east".to_owned()])
         };
@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn errors_and_refusals_of_earlier_steps_count_until_they_expire() {
         let at = |millis| LocalTime::default() + Duration::from_millis(millis);
-        let mut words = LastWords::default();
+        let mut words = RecentErrors::default();
         words.add(at(1), "", Some("a thread".into()));
         words.add(at(3), "Error: no", None);
         words.add(at(5), " thread\n", None);

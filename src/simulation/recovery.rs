@@ -251,7 +251,7 @@ impl Simulation {
                 Some(since) if since + span <= self.now => self.next_step(),
                 None if step == Step::LastSettle(span) => self.next_step(),
                 None if is_overdue => {
-                    self.observer.checkers.judge_convergence(self.now);
+                    self.observer.checkers.settle_convergence_verdicts(self.now);
                     self.record_milestone(Milestone::LimitPassed);
                     self.continue_with(vec![Step::ReadOnce, Step::LastSettle(span)]);
                 }

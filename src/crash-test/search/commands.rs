@@ -13,7 +13,7 @@ use crate::Commands;
 use crate::finding::{CrashFinding, Mistake};
 use crate::recording::RecordedCommand;
 use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport, SecondStart};
-use crate::search::groups::{self, Explained};
+use crate::search::groups::{self, DiagnosedFailure};
 use crate::search::second_crash::{
     add_first_crash, crash_recoveries, crash_second_lives, fails_without_loss,
 };
@@ -325,7 +325,7 @@ fn explain(
     run: &RecordedCommand<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<Explained> {
+) -> Option<DiagnosedFailure> {
     let explained =
         with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
     run.check_host().ok()?;
@@ -345,7 +345,7 @@ fn explain(
     Some(explained)
 }
 
-fn add_places(run: &RecordedCommand<'_>, group: &mut Explained) {
+fn add_places(run: &RecordedCommand<'_>, group: &mut DiagnosedFailure) {
     let case = group.case.clone();
     let added = with_subject(run, &case, |subject, _| groups::add_places(subject, group));
     assert!(added.is_ok() || run.check_host().is_err(), "the case was tested");

@@ -36,7 +36,7 @@ const PLACED_GROUPS_MAX: usize = 10;
 
 /// A diagnosed failure.
 #[derive(Clone)]
-pub struct Explained {
+pub struct DiagnosedFailure {
     /// Its cause.
     pub diagnosis: CrashDiagnosis,
     /// Its state.
@@ -88,7 +88,7 @@ pub(super) fn explain(
     case: &CrashCase,
     crash: &ChosenCrash,
     options: &CrashOptions<'_>,
-) -> Option<Explained> {
+) -> Option<DiagnosedFailure> {
     let keeps_apart = !options.known.is_empty();
     let diagnosis = diagnose_command(subject, &options.point(crash.at), &crash.loses, keeps_apart)?;
 
@@ -98,10 +98,10 @@ pub(super) fn explain(
         Some((_, second)) => *second = reduced,
         None => case.crash = reduced,
     }
-    Some(Explained { diagnosis, case, known: None })
+    Some(DiagnosedFailure { diagnosis, case, known: None })
 }
 
-pub(super) fn add_places(subject: &dyn Subject, group: &mut Explained) {
+pub(super) fn add_places(subject: &dyn Subject, group: &mut DiagnosedFailure) {
     group.diagnosis = group.diagnosis.clone().with_places(subject);
 }
 
@@ -206,7 +206,7 @@ impl Tally<'_> {
         self.was_stopped |= end.is_break();
     }
 
-    fn add_to_group(&mut self, explained: Option<Explained>, members: &[&FailedState]) {
+    fn add_to_group(&mut self, explained: Option<DiagnosedFailure>, members: &[&FailedState]) {
         let Some(mut explained) = explained else {
             let reason = "it failed once, but not when it was repeated".to_owned();
             self.add_unknown(members.len() as u64, reason);
@@ -246,7 +246,7 @@ impl Tally<'_> {
     /// The groups with their places in the source, and with the patterns that accept them.
     pub(super) fn finish_groups(
         &mut self,
-        add_places: &(dyn Fn(&mut Explained) + Sync),
+        add_places: &(dyn Fn(&mut DiagnosedFailure) + Sync),
     ) -> Vec<FailureGroup> {
         let groups = &self.groups;
         let CrashOptions { pool, stop, known, runs_until_stopped, .. } = *self.options;

@@ -14,7 +14,7 @@ use elara_base::words::{format_duration, with_thousands_separators};
 use elara_crash_test::diagnosis::CrashDiagnosis;
 use elara_crash_test::finding::{CrashFinding, Likeness, Mistake};
 use elara_crash_test::report::{CrashCase, CrashReport};
-use elara_crash_test::search::{CrashOptions, Explained, visit};
+use elara_crash_test::search::{CrashOptions, DiagnosedFailure, visit};
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::Complaint;
 use elara_explanation::Explanation;
@@ -260,7 +260,7 @@ fn explain(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<(Explained, (String, Scenario))> {
+) -> Option<(DiagnosedFailure, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
     let first = subject.trials.report(&scenario, RunOptions::default())?;
@@ -295,7 +295,7 @@ fn explain(
         ViolationStatus::Known(name) => Some(name.clone()),
         ViolationStatus::Counts | ViolationStatus::Excused(_) => None,
     };
-    let explained = Explained { diagnosis, case: case.clone(), known };
+    let explained = DiagnosedFailure { diagnosis, case: case.clone(), known };
     Some((explained, (name, failure_scenario(&scenario, &run)?)))
 }
 

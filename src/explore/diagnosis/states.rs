@@ -6,7 +6,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
-use elara_crash_test::subject::{Complaint, StateVerdict, Tested};
+use elara_crash_test::subject::{Complaint, StateResult, StateVerdict};
 use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, NodePowerLoss, RunReport, ViolationReport};
 use elara_scenario::Scenario;
@@ -20,7 +20,7 @@ pub(crate) type StateTrials<'a> = Trials<'a, TestedState>;
 
 /// The parts of a run that a diagnosis needs.
 pub(crate) struct TestedState {
-    pub tested: Tested,
+    pub tested: StateResult,
     power_losses: Vec<NodePowerLoss>,
 }
 
@@ -48,7 +48,7 @@ impl StateTrials<'_> {
                 Ok(trial) => (self.state_verdict(&trial), trial.run.overview.power_losses),
                 Err(Ended) => (StateVerdict::Unknown("the test was stopped".into()), Vec::new()),
             };
-            TestedState { tested: Tested { state, verdict }, power_losses }
+            TestedState { tested: StateResult { state, verdict }, power_losses }
         })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use elara_base::node::unsynced::{Loss, Unsynced};
 use elara_base::primitives::time::Instant;
 use elara_crash_test::step::DiskStep;
-use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject, Tested};
+use elara_crash_test::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::options::RunOptions;
 use elara_run::programs::place_of_disk_call;
 use elara_scenario::Scenario;
@@ -133,8 +133,8 @@ impl Subject for ScenarioSubject<'_> {
 
     /// Runs the scenario with a power failure at this point that has these losses. The verdict is
     /// unknown if the power failure has missed its step.
-    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
-        let unknown = |state, reason: &str| Tested {
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult {
+        let unknown = |state, reason: &str| StateResult {
             state,
             verdict: StateVerdict::Unknown(reason.to_owned()),
         };

@@ -210,7 +210,7 @@ fn begin_program(call: &mut Call<'_>, name: Vec<u8>, program: ProgramImage) {
     process.aio_contexts.clear();
     process.actions.on_exec();
 
-    kernel.act_on_signals(pid);
+    kernel.apply_unhandled_signals(pid);
     kernel.process_changes.wake();
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn sendto(
     let to = destination(call.memory, address, address_length)?;
     let message =
         Outgoing { buffers: &buffers, to, control: Vec::new(), flags: socket.flags(flags) };
-    Socket::alone(call, |call, done| socket.send(call, &message, done))
+    Socket::with_call_progress(call, |call, done| socket.send(call, &message, done))
 }
 
 pub(crate) fn recvfrom(
@@ -63,7 +63,8 @@ pub(crate) fn recvfrom(
     let buffers = Buffers::single(call.memory, buffer.0, length);
     let flags = socket.flags(flags);
 
-    let received = Socket::alone(call, |call, done| socket.receive(call, &buffers, flags, done))?;
+    let received =
+        Socket::with_call_progress(call, |call, done| socket.receive(call, &buffers, flags, done))?;
     if !address.is_null() {
         write_address(call.memory, &received.envelope.from, address, address_length)?;
     }
@@ -77,7 +78,9 @@ pub(crate) fn sendmsg(
     flags: i32,
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    Socket::alone(call, |call, done| send_message(call, &socket, message.0, flags, done))
+    Socket::with_call_progress(call, |call, done| {
+        send_message(call, &socket, message.0, flags, done)
+    })
 }
 
 pub(crate) fn recvmsg(
@@ -87,7 +90,9 @@ pub(crate) fn recvmsg(
     flags: i32,
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    Socket::alone(call, |call, done| receive_message(call, &socket, message.0, flags, done))
+    Socket::with_call_progress(call, |call, done| {
+        receive_message(call, &socket, message.0, flags, done)
+    })
 }
 
 pub(crate) fn sendmmsg(

@@ -42,11 +42,11 @@ pub(super) fn perform<T>(
     operation: impl FnOnce(&mut Disk<'_>) -> DiskResult<T>,
 ) -> Result<T> {
     let files = &mut call.kernel.files;
-    if !files.is_ahead {
+    if !files.has_pending_disk_io {
         // No earlier operation is pending, so no crash can undo a removal any more.
         files.page_cache.forget_removed();
     }
-    files.is_ahead = true;
+    files.has_pending_disk_io = true;
 
     // No crash can undo a store to a mapping. So the program must not continue before the operation
     // has completed.
@@ -82,7 +82,11 @@ pub(super) fn fail(call: &mut Call<'_>, error: DiskError) -> Errno {
 ///
 /// A copy from the disk reads its source again in each attempt. It waits for that read only once.
 pub(super) fn wait_for_operations(call: &mut Call<'_>) -> Result {
-    if call.kernel.files.is_ahead && call.may_end_step() { Err(call.end_step()) } else { Ok(()) }
+    if call.kernel.files.has_pending_disk_io && call.may_end_step() {
+        Err(call.end_step())
+    } else {
+        Ok(())
+    }
 }
 
 pub(super) fn open(call: &mut Call<'_>, path: &str, mode: OpenMode) -> Result<Handle> {

@@ -53,7 +53,7 @@ impl Kernel {
     /// The backtraces of the program's oldest threads. If it has ended: only that of the thread
     /// which crashed or exceeded a limit, if there is one.
     #[must_use]
-    pub fn places(&self) -> Vec<ThreadBacktrace> {
+    pub fn thread_backtraces(&self) -> Vec<ThreadBacktrace> {
         if self.end.is_some() {
             return self.failed_thread.iter().cloned().collect();
         }

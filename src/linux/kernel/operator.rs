@@ -80,7 +80,7 @@ impl Kernel {
     ///
     /// # Errors
     /// A clause, if it cannot be executed.
-    pub fn start_beside(
+    pub fn start_side_command(
         &mut self,
         launch: Launch,
         machine: &mut Machine<'_>,

@@ -102,7 +102,7 @@ impl Kernel {
 
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
-        self.files.owes_stores = self.kind.has_exact_order();
+        self.files.has_unwritten_stores = self.kind.has_exact_order();
 
         // Two threads that spin must not wake each other for ever.
         if !matches!(halt, Halt::Spins { has_moved: false }) {

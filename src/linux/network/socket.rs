@@ -212,7 +212,7 @@ impl Socket {
 
     /// Runs a transfer that is the only one of its call, and keeps its number of bytes in the
     /// call's progress.
-    pub fn alone<T>(
+    pub fn with_call_progress<T>(
         call: &mut Call<'_>,
         transfer: impl FnOnce(&mut Call<'_>, &mut usize) -> Result<T>,
     ) -> Result<T> {
@@ -268,15 +268,16 @@ impl File for Socket {
         }
 
         let flags = flags_of(transfer);
-        let received =
-            Self::alone(call, |call, done| self.receive(call, transfer.buffers, flags, done))?;
+        let received = Self::with_call_progress(call, |call, done| {
+            self.receive(call, transfer.buffers, flags, done)
+        })?;
         Ok(received.count)
     }
 
     fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
         let flags = flags_of(transfer);
         let message = Outgoing { buffers: transfer.buffers, to: None, control: Vec::new(), flags };
-        Self::alone(call, |call, done| self.send(call, &message, done))
+        Self::with_call_progress(call, |call, done| self.send(call, &message, done))
     }
 
     fn ioctl(&self, call: &mut Call<'_>, request: u32, argument: Pointer) -> Result<i64> {

@@ -13,7 +13,7 @@ use elara_linux::{Kernel, Launch, SideCommand, StallPoint};
 use regex_lite::Regex;
 
 use crate::guest::GuestContext;
-use crate::last_words::LastWords;
+use crate::last_words::RecentErrors;
 use crate::lines::LineBuffer;
 
 const COMMAND_LINE_CHARACTERS_MAX: usize = 100;
@@ -49,7 +49,7 @@ struct Execution {
     command: SideCommand,
     lines: LineBuffer,
     /// `None` once its end is reported.
-    last_words: Option<LastWords>,
+    last_words: Option<RecentErrors>,
 }
 
 impl Interventions {
@@ -132,7 +132,7 @@ impl Interventions {
                 Some(InterventionResult::Reset(kernel.reset_connections()))
             }
             Intervention::Execute(text) => {
-                let command = match kernel.start_beside(launch(text, ctx), ctx.machine()) {
+                let command = match kernel.start_side_command(launch(text, ctx), ctx.machine()) {
                     Ok(command) => command,
                     Err(why) => {
                         let end = CommandEnd::Failed(interned(&why));
@@ -140,7 +140,7 @@ impl Interventions {
                     }
                 };
 
-                let last_words = Some(LastWords::default());
+                let last_words = Some(RecentErrors::default());
                 self.commands
                     .insert(fault, Execution { command, lines: LineBuffer::default(), last_words });
                 self.last_interference = Some(ctx.now());

@@ -240,8 +240,7 @@ fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
     let min = min.as_secs().max(window / spare_operations(scenario));
 
-    scenario.duration =
-        scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
+    scenario.duration = scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
     Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))
 }
 

@@ -153,7 +153,7 @@ impl Simulation {
         if !unconverged.is_empty() {
             if wait.failed_after.is_none() {
                 wait.failures = unconverged.iter().map(|&name| (name, None)).collect();
-                self.observer.checkers.judge_convergence(self.now);
+                self.observer.checkers.settle_convergence_verdicts(self.now);
             }
             wait.failed_after = Some(self.observer.outcome.operations.total());
             wait.repair = match offered {

@@ -14,7 +14,7 @@ use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_crash_test::search::{CrashOptions, visit};
 use elara_crash_test::step::{DiskStep, DiskStepKind};
-use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject, Tested};
+use elara_crash_test::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::pool::Pool;
 use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::options::DiskOptions;
@@ -216,10 +216,10 @@ impl Subject for Program {
         self.disks[point.steps].clone().unsynced(time(point.steps))
     }
 
-    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult {
         let (state, failure) = self.crash(point.steps, losses);
         self.visited.lock().unwrap().insert(state, failure);
-        Tested { state: Digest::of(&state), verdict: StateVerdict::Passed }
+        StateResult { state: Digest::of(&state), verdict: StateVerdict::Passed }
     }
 
     fn place(&self, _: usize) -> Option<String> {

@@ -221,7 +221,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         remaining.take(LOOKAHEAD).any(|&call| {
             let class = self.classes.class(self.required[call as usize]);
             let Precondition::Exactly { before, .. } = class.precondition else {
-                unreachable!("`exact` lists only these operations");
+                unreachable!("`needs_exact_state` lists only these operations");
             };
             let current = self.states[class.object].state;
             self.reachability.is_unreachable(&self.classes, before, current)

@@ -16,7 +16,7 @@ use elara_patterns::tombstone_retention::MergedVersion;
 
 use crate::components::lsm::tree::LEVEL_0_RUNS_MAX;
 use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError, flush_marker};
-use crate::components::storage::test_disk::{TestDisk, TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestDisk, TestMachine, UnsyncedData};
 use crate::components::storage::{ReadRetries, StorageStart};
 
 type Map = SortedMap<Vec<u8>, Vec<u8>>;
@@ -180,13 +180,13 @@ impl StoreAndModel {
     }
 
     /// Checks the recovery from this disk after a power failure.
-    fn check_crash(&self, disk: &TestDisk, fate: UnsyncedFate<'_>) -> Result<(), Violation> {
+    fn check_crash(&self, disk: &TestDisk, fate: UnsyncedData<'_>) -> Result<(), Violation> {
         let mut machine = TestMachine::new();
         machine.disk = disk.clone();
         machine.disk.fail(fate);
 
         let first = self.recover(&mut machine);
-        machine.disk.fail(UnsyncedFate::Lost);
+        machine.disk.fail(UnsyncedData::Lost);
         let result = first.and_then(|_| self.recover(&mut machine));
         match result {
             Err(violation) if !(self.parts.ignored)(&violation) => Err(violation),
@@ -265,9 +265,9 @@ fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation>
             if operations % stride() != 0 {
                 continue;
             }
-            harness.check_crash(disk, UnsyncedFate::Lost)?;
-            harness.check_crash(disk, UnsyncedFate::Survives)?;
-            harness.check_crash(disk, UnsyncedFate::Random(&mut stream))?;
+            harness.check_crash(disk, UnsyncedData::Lost)?;
+            harness.check_crash(disk, UnsyncedData::Survives)?;
+            harness.check_crash(disk, UnsyncedData::Random(&mut stream))?;
         }
 
         if matches!(call, StoreCall::Sync) {
@@ -315,7 +315,7 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
                 continue;
             }
 
-            disk.fail(UnsyncedFate::Random(&mut stream));
+            disk.fail(UnsyncedData::Random(&mut stream));
             let mut machine = TestMachine::new();
             machine.disk = disk;
             machine.disk.recorded = Some(Vec::new());
@@ -326,7 +326,7 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
                 interrupted += 1;
                 let mut again = TestMachine::new();
                 again.disk = disk;
-                again.disk.fail(UnsyncedFate::Random(&mut stream));
+                again.disk.fail(UnsyncedData::Random(&mut stream));
                 assert_eq!(harness.recover(&mut again), Ok(last), "a recovery changes nothing");
             }
         }

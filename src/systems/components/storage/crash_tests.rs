@@ -10,7 +10,7 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
 
-use crate::components::storage::test_disk::{TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestMachine, UnsyncedData};
 use crate::components::storage::{
     HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition,
     StorageOptions, StorageStart,
@@ -235,7 +235,7 @@ fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &
     let opened = open(machine, RESTART).expect("the disk works");
     allowed.check(&opened, context);
 
-    machine.disk.fail(UnsyncedFate::Lost);
+    machine.disk.fail(UnsyncedData::Lost);
     let again = open(machine, RESTART).expect("the disk works");
     if opened.condition != StorageCondition::Sound {
         assert_ne!(again.condition, StorageCondition::Sound, "{context}");
@@ -247,19 +247,19 @@ fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &
     let next = record(storage.last_index().0 + 1, 9);
     machine.with(|disk| storage.append(disk, std::slice::from_ref(&next))).expect("it works");
     machine.with(|disk| storage.sync(disk)).expect("it works");
-    machine.disk.fail(UnsyncedFate::Lost);
+    machine.disk.fail(UnsyncedData::Lost);
     let last = open(machine, RESTART).expect("the disk works").records.pop();
     assert_eq!(last, Some(next), "{context}: the store accepts records");
 }
 
 /// Calls `visit` with each kind of failure, and its description.
-fn for_each_failure(stream: &mut Stream, visit: &mut dyn FnMut(UnsyncedFate<'_>, &str)) {
-    visit(UnsyncedFate::StaysCached, "the process dies");
-    visit(UnsyncedFate::StaysUnwritten, "the process dies after a failed sync");
-    visit(UnsyncedFate::Lost, "nothing unsynced survives");
-    visit(UnsyncedFate::Survives, "everything unsynced survives");
+fn for_each_failure(stream: &mut Stream, visit: &mut dyn FnMut(UnsyncedData<'_>, &str)) {
+    visit(UnsyncedData::StaysCached, "the process dies");
+    visit(UnsyncedData::StaysUnwritten, "the process dies after a failed sync");
+    visit(UnsyncedData::Lost, "nothing unsynced survives");
+    visit(UnsyncedData::Survives, "everything unsynced survives");
     for draw in 0..6 {
-        visit(UnsyncedFate::Random(&mut *stream), &format!("draw {draw}"));
+        visit(UnsyncedData::Random(&mut *stream), &format!("draw {draw}"));
     }
 }
 
@@ -315,8 +315,8 @@ fn an_interrupted_recovery_is_repeated() {
         let Some(allowed) = run(&mut machine) else { return };
 
         let mut unwritten = machine.disk.clone();
-        unwritten.fail(UnsyncedFate::StaysUnwritten);
-        machine.disk.fail(UnsyncedFate::Random(&mut stream));
+        unwritten.fail(UnsyncedData::StaysUnwritten);
+        machine.disk.fail(UnsyncedData::Random(&mut stream));
 
         for disk in [machine.disk.clone(), unwritten] {
             for more in 0.. {
@@ -326,7 +326,7 @@ fn an_interrupted_recovery_is_repeated() {
                     break;
                 }
 
-                machine.disk.fail(UnsyncedFate::Random(&mut stream));
+                machine.disk.fail(UnsyncedData::Random(&mut stream));
                 let context =
                     format!("operation {operations}, then operation {more} of the recovery");
                 check_recovery(&mut machine, &allowed, &context);
@@ -355,7 +355,7 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
         machine.disk.operations_max = Some(machine.disk.operations + operations);
         let mut storage = damaged.storage;
         let result = machine.with(|disk| storage.reset(disk));
-        machine.disk.fail(UnsyncedFate::Lost);
+        machine.disk.fail(UnsyncedData::Lost);
 
         let again = open(&mut machine, RESTART).expect("the disk works");
         assert_ne!(again.condition, StorageCondition::Sound, "operation {operations}");

@@ -44,7 +44,7 @@ impl TestMachine {
 }
 
 /// The effect of a crash or a power failure on data that is not synced.
-pub(crate) enum UnsyncedFate<'a> {
+pub(crate) enum UnsyncedData<'a> {
     /// The process crashed: the cache survives.
     StaysCached,
     /// The process crashed after a failed sync: the cache still shows the data, but later syncs do
@@ -97,13 +97,13 @@ impl Default for TestDisk {
 
 impl TestDisk {
     /// Crashes the process, or cuts the power. Afterwards the disk works again.
-    pub(crate) fn fail(&mut self, unsynced: UnsyncedFate<'_>) {
+    pub(crate) fn fail(&mut self, unsynced: UnsyncedData<'_>) {
         self.operations_max = None;
 
         let DiskOptions { survival, tearing, .. } = DiskOptions::default();
         let (survival, tearing, seed) = match unsynced {
-            UnsyncedFate::StaysCached => return self.disk.crash(NOW),
-            UnsyncedFate::StaysUnwritten => {
+            UnsyncedData::StaysCached => return self.disk.crash(NOW),
+            UnsyncedData::StaysUnwritten => {
                 for path in self.files() {
                     let opened = self.disk.open(NOW, &path, OpenMode::Existing);
                     let file = opened.result.expect("it is listed");
@@ -112,9 +112,9 @@ impl TestDisk {
                 }
                 return self.disk.crash(NOW);
             }
-            UnsyncedFate::Lost => (Probability::NEVER, Probability::NEVER, 0),
-            UnsyncedFate::Survives => (Probability::ALWAYS, Probability::NEVER, 0),
-            UnsyncedFate::Random(stream) => (survival, tearing, stream.below(u64::MAX)),
+            UnsyncedData::Lost => (Probability::NEVER, Probability::NEVER, 0),
+            UnsyncedData::Survives => (Probability::ALWAYS, Probability::NEVER, 0),
+            UnsyncedData::Random(stream) => (survival, tearing, stream.below(u64::MAX)),
         };
 
         self.disk.set_power_odds(survival, tearing, Stream::new(seed, Purpose::Power, 0, 0));

@@ -8,7 +8,7 @@ use elara_base::node::disk::DiskError;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 
-use crate::components::storage::test_disk::{TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestMachine, UnsyncedData};
 use crate::components::storage::{
     DiscardRule, HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage,
     StorageCondition, StorageOptions, StorageStart, VotingRights, WritePolicy,
@@ -44,7 +44,7 @@ impl Harness {
     }
 
     /// Restarts the machine after a failure, and opens the store.
-    fn restart(&mut self, unsynced: UnsyncedFate<'_>) -> OpenedStorage {
+    fn restart(&mut self, unsynced: UnsyncedData<'_>) -> OpenedStorage {
         self.machine.disk.fail(unsynced);
         self.open().expect("the disk works")
     }
@@ -124,7 +124,7 @@ fn synced_records_survive_a_power_failure() {
     replica.append(4..=5).expect("the disk works");
     assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(3));
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.hard_state), (StorageCondition::Sound, vote(3)));
     assert_eq!(opened.records, records(1..=3));
 }
@@ -135,7 +135,7 @@ fn the_log_spans_segments() {
     replica.append_and_sync(1..=25);
     assert!(replica.machine.has_covered("wal.segment-rolled"));
     assert_eq!(replica.machine.disk.files().len(), 4); // the superblock and three segments
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=25));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=25));
 }
 
 #[test]
@@ -148,25 +148,25 @@ fn a_reset_store_must_be_readmitted() {
     assert_eq!(replica.storage.last_index(), LogIndex(0));
 
     replica.append_and_sync(1..=2);
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!(opened.condition, StorageCondition::Rejoining);
     assert_eq!(opened.hard_state, HardState { voting_rights: VotingRights::Rejoining, ..vote(3) });
     assert_eq!(opened.records, records(1..=2)); // it continues to catch up
 
     replica.storage = opened.storage;
     replica.vote(4);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).condition, StorageCondition::Sound);
+    assert_eq!(replica.restart(UnsyncedData::Lost).condition, StorageCondition::Sound);
 }
 
 #[test]
 fn a_reset_formats_a_wiped_disk() {
     let mut replica = Harness::new();
     replica.machine = TestMachine::new();
-    replica.storage = replica.restart(UnsyncedFate::Lost).storage;
+    replica.storage = replica.restart(UnsyncedData::Lost).storage;
 
     replica.machine.with(|disk| replica.storage.reset(disk)).expect("the disk works");
     replica.append_and_sync(1..=2);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=2));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=2));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_full_disk_leaves_the_log_as_it_was() {
     assert_eq!(replica.storage.last_index(), LogIndex(2));
 
     replica.append_and_sync(3..=3);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=3));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=3));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_roll_without_space_can_be_retried() {
     assert_eq!(replica.append(11..=11), Err(DiskError::Full));
 
     replica.append_and_sync(11..=12);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=12));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=12));
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn a_snapshot_without_space_keeps_the_previous_one() {
     replica.machine.disk.next_error = Some((2, DiskError::Full));
     let result = replica.machine.with(|disk| replica.storage.save_snapshot(disk, &snapshot(4)));
     assert_eq!(result, Err(DiskError::Full));
-    assert_eq!(replica.restart(UnsyncedFate::Lost).snapshot, Some(snapshot(2)));
+    assert_eq!(replica.restart(UnsyncedData::Lost).snapshot, Some(snapshot(2)));
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_snapshot_is_saved_despite_an_unreadable_directory() {
     replica.machine.disk.unreadable = None;
 
     replica.append_and_sync(6..=6);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).snapshot, Some(snapshot(4)));
+    assert_eq!(replica.restart(UnsyncedData::Lost).snapshot, Some(snapshot(4)));
     let snapshots =
         replica.machine.disk.files().into_iter().filter(|name| name.contains("snapshot"));
     assert_eq!(snapshots.count(), 1, "the old one is deleted");
@@ -249,14 +249,14 @@ fn a_recovery_keeps_the_previous_snapshot_until_the_new_one_is_durable() {
     let result = replica.machine.with(|disk| replica.storage.save_snapshot(disk, &snapshot(4)));
     assert_eq!(result, Err(DiskError::Sync));
 
-    replica.machine.disk.fail(UnsyncedFate::StaysCached);
+    replica.machine.disk.fail(UnsyncedData::StaysCached);
     replica.machine.disk.recorded = Some(Vec::new());
     assert_eq!(replica.open().expect("the disk works").snapshot, Some(snapshot(4)));
 
     for disk in replica.machine.disk.recorded.take().expect("it is recorded") {
         for _ in 0..32 {
             replica.machine.disk = disk.clone();
-            assert!(replica.restart(UnsyncedFate::Random(&mut stream)).snapshot.is_some());
+            assert!(replica.restart(UnsyncedData::Random(&mut stream)).snapshot.is_some());
         }
     }
 }
@@ -326,7 +326,7 @@ fn a_truncation_deletes_later_segments() {
 
     let from = LogIndex(11); // the first record of the second segment: that one stays, empty
     replica.machine.with(|disk| replica.storage.truncate_from(disk, from)).expect("it works");
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=10));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=10));
     assert_eq!(replica.machine.disk.files().len(), 3);
 }
 
@@ -338,7 +338,7 @@ fn truncated_records_are_not_reported_as_lost() {
 
     let from = LogIndex(4);
     replica.machine.with(|disk| replica.storage.truncate_from(disk, from)).expect("it works");
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(1..=3)));
 }
 
@@ -351,7 +351,7 @@ fn only_covered_segments_are_discarded() {
     replica.save_snapshot(29);
     assert_eq!(replica.discard(), 2); // record 30 is not covered, so its segment stays
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(21..=35)));
     assert_eq!((opened.boundary.index, opened.boundary.generation), (LogIndex(20), Generation(1)));
 }
@@ -366,7 +366,7 @@ fn a_rotated_log_has_a_gap_after_the_snapshot() {
     replica.append_and_sync(51..=51);
     assert_eq!(replica.storage.first_index(), LogIndex(11));
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     let hole = "records are missing between the snapshot and the log";
     assert_eq!(opened.condition, StorageCondition::Damaged(hole));
 }
@@ -384,14 +384,14 @@ fn an_installed_snapshot_keeps_a_matching_log() {
     assert_eq!(replica.storage.last_index(), LogIndex(5));
 
     install(&mut replica, &snapshot(2)).expect("the disk works"); // delayed and outdated
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.snapshot, opened.records), (Some(snapshot(3)), records(1..=5)));
 
     replica.storage = opened.storage;
     let other = Snapshot { generation: Generation(2), ..snapshot(4) };
     install(&mut replica, &other).expect("the disk works");
     assert_eq!(replica.storage.last_index(), LogIndex(4));
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.snapshot, opened.records), (Some(other), Vec::new()));
     assert_eq!((opened.boundary.index, opened.boundary.generation), (LogIndex(4), Generation(2)));
 }
@@ -407,7 +407,7 @@ fn with_write_back_a_power_failure_loses_synced_records() {
     assert_eq!(replica.storage.acknowledgeable_index(), LogIndex(4));
     assert_eq!(replica.machine.with(|disk| replica.storage.start_sync(disk)), Ok(None));
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(1..=2)));
 }
 
@@ -421,5 +421,5 @@ fn with_write_back_a_power_failure_loses_a_vote() {
     replica.vote(4);
 
     assert_eq!(replica.storage.hard_state(), vote(4));
-    assert_eq!(replica.restart(UnsyncedFate::Lost).hard_state, vote(3));
+    assert_eq!(replica.restart(UnsyncedData::Lost).hard_state, vote(3));
 }

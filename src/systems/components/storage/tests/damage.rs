@@ -8,7 +8,7 @@ fn an_empty_disk_at_a_later_start_is_amnesia() {
     replica.vote(3);
     replica.machine = TestMachine::new();
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert!(matches!(opened.condition, StorageCondition::Amnesia(_)));
     assert_eq!(opened.hard_state.voting_rights, VotingRights::Rejoining);
     assert!(replica.machine.has_covered("storage.amnesia"));
@@ -32,7 +32,7 @@ fn a_damaged_copy_of_the_superblock_loses_no_vote() {
         replica.vote(3);
         replica.vote(4);
         replica.machine.disk.damage("data/superblock", |bytes| bytes[512 * sector + 20] ^= 1);
-        assert_eq!(replica.restart(UnsyncedFate::Lost).hard_state, vote(4), "sector {sector}");
+        assert_eq!(replica.restart(UnsyncedData::Lost).hard_state, vote(4), "sector {sector}");
     }
 }
 
@@ -40,14 +40,14 @@ fn a_damaged_copy_of_the_superblock_loses_no_vote() {
 fn a_superblock_without_a_valid_copy_is_amnesia() {
     let mut replica = Harness::new();
     replica.machine.disk.damage("data/superblock", |bytes| bytes.fill(0));
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert!(matches!(opened.condition, StorageCondition::Amnesia(_)));
 }
 
 #[test]
 fn an_unreadable_superblock_is_an_error_before_it_is_amnesia() {
     let mut replica = Harness::new();
-    replica.machine.disk.fail(UnsyncedFate::Lost);
+    replica.machine.disk.fail(UnsyncedData::Lost);
     replica.machine.disk.unreadable = Some("data/superblock".to_owned());
     assert_eq!(replica.open().map(|opened| opened.condition), Err(DiskError::Read));
 
@@ -60,7 +60,7 @@ fn a_transient_read_error_loses_nothing() {
     for path in ["data/superblock", SEGMENT_1] {
         let mut replica = Harness::new();
         replica.append_and_sync(1..=15);
-        replica.machine.disk.fail(UnsyncedFate::Lost);
+        replica.machine.disk.fail(UnsyncedData::Lost);
         replica.machine.disk.unreadable = Some(path.to_owned());
         assert_eq!(replica.open().map(|opened| opened.condition), Err(DiskError::Read), "{path}");
 
@@ -77,12 +77,12 @@ fn a_torn_append_is_truncated_and_does_not_come_back() {
     replica.append(3..=5).expect("the disk works");
     replica.damage_record(SEGMENT_1, 2);
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(1..=2)));
     assert!(replica.machine.has_covered("wal.torn-tail-cut"));
     assert!(replica.machine.has_covered("wal.unsynced-survived")); // records 4 and 5 were intact
 
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=2));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=2));
     assert!(!replica.machine.has_covered("wal.torn-tail-cut"));
 }
 
@@ -94,14 +94,14 @@ fn a_damaged_durable_record_is_not_truncated() {
     replica.append_and_sync(3..=3);
     replica.damage_record(SEGMENT_1, 1);
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!(opened.condition, StorageCondition::Damaged("a record is damaged that was durable"));
     assert_eq!(opened.hard_state, vote(3));
     assert!(replica.machine.has_covered("storage.damage-found"));
 
     // Flips the same bit back: this repairs the log only if nothing was truncated.
     replica.damage_record(SEGMENT_1, 1);
-    assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=3));
+    assert_eq!(replica.restart(UnsyncedData::Lost).records, records(1..=3));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn the_superblock_proves_that_the_last_record_was_durable() {
     replica.vote(3); // also saves the last durable index
     replica.damage_record(SEGMENT_1, 2);
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!(
         opened.condition,
         StorageCondition::Damaged("the log ends before its last durable record")
@@ -124,14 +124,14 @@ fn damage_that_a_snapshot_covers_is_harmless() {
     replica.append_and_sync(1..=15);
     replica.damage_record(SEGMENT_1, 9);
     let damaged = StorageCondition::Damaged("records are missing in the middle of the log");
-    assert_eq!(replica.restart(UnsyncedFate::Lost).condition, damaged);
+    assert_eq!(replica.restart(UnsyncedData::Lost).condition, damaged);
 
     let mut replica = Harness::new();
     replica.append_and_sync(1..=15);
     replica.save_snapshot(10);
     replica.damage_record(SEGMENT_1, 9);
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(11..=15)));
     assert!(!replica.machine.disk.files().contains(&SEGMENT_1.to_owned()));
 }
@@ -159,7 +159,7 @@ fn a_lost_foreign_or_unreadable_segment_is_damage() {
         let mut replica = Harness::new();
         replica.append_and_sync(1..=15);
         damage(&mut replica);
-        replica.machine.disk.fail(UnsyncedFate::Lost);
+        replica.machine.disk.fail(UnsyncedData::Lost);
 
         let opened = replica.open_with(ReadRetries::Exhausted).expect("the rest of the disk works");
         assert_eq!(opened.condition, StorageCondition::Damaged(reason));
@@ -185,7 +185,7 @@ fn a_missing_log_is_damage() {
     });
     removed.expect("the disk works");
 
-    let opened = replica.restart(UnsyncedFate::Lost);
+    let opened = replica.restart(UnsyncedData::Lost);
     assert_eq!(opened.condition, StorageCondition::Damaged("the log is gone"));
 }
 
@@ -204,6 +204,6 @@ fn a_damaged_snapshot_is_harmless_if_the_log_is_complete() {
 
         let name = "data/snapshot-00000000000000000012";
         replica.machine.disk.damage(name, |bytes| bytes[100] ^= 1);
-        assert_eq!(replica.restart(UnsyncedFate::Lost).condition, expected);
+        assert_eq!(replica.restart(UnsyncedData::Lost).condition, expected);
     }
 }
