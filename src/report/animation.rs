@@ -19,7 +19,6 @@ mod consequence;
 mod files;
 mod flights;
 mod keys;
-mod landmarks;
 mod latency;
 mod lesson;
 mod logs;

@@ -2,11 +2,10 @@
 //! timeline, and the next command. A verbose report also has the scenario, the phases, all counts,
 //! and the checkers' own evidence.
 
-mod course;
+mod events;
 pub(crate) mod notices;
 pub(crate) mod numbers;
 mod page;
-mod phases;
 mod programs;
 mod steps;
 
@@ -158,7 +157,7 @@ fn of_run(
             let used = rows(&head, style.width) + rows(&tail, style.width);
             steps::render(explanation, ROWS_MAX.saturating_sub(used), style.width)
         }
-        None => course::render(run, style.width),
+        None => events::brief(run, style.width),
     };
     head + &middle + &state_text(run, explanation, "") + &tail
 }
@@ -361,7 +360,7 @@ fn everything(run: &RunReport, explanation: Option<&Explanation>, style: Style) 
         text += "\n\n";
     }
     text += &chaos::drawn(run, style.width);
-    phases::render(run, style, &mut text);
+    events::by_phase(run, style, &mut text);
     text
 }
 

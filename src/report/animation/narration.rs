@@ -1,13 +1,30 @@
-//! Chooses the captions of an animation: those of a lesson, of an explanation, or of the run's
-//! landmarks.
+//! Chooses the captions of an animation: those of a lesson, of an explanation, or else the run's
+//! notable events.
 //!
-//! After an action in the playground, the past keeps its captions, and landmarks follow them.
+//! After an action in the playground, the past keeps its captions, and notable events follow them.
 
-use elara_run::report::RunVerdict;
+use std::ops::Range;
+
+use elara_base::primitives::sorted::SortedMap;
+use elara_run::report::{RunVerdict, StateView};
 
 use crate::animation::Script;
-use crate::animation::landmarks::{self, Topic};
 use crate::animation::pace::{Moment, TimedCaption, moment};
+use crate::narrative::{self, Topic};
+
+/// The topics of an animation without an explanation, and those after an action.
+const MAIN_TOPICS: &[Topic] = &[Topic::Faults, Topic::FaultResults, Topic::Leaders];
+const ACTION_TOPICS: &[Topic] = &[
+    Topic::Faults,
+    Topic::FaultResults,
+    Topic::Leaders,
+    Topic::Elections,
+    Topic::Members,
+    Topic::Clients,
+];
+
+/// Each topic has its own limit of captions, so that busy clients do not crowd out an election.
+const TOPIC_CAPTIONS_MAX: usize = 6;
 
 /// After an action, the animation goes on for this long after its last caption.
 const LEAD_OUT_NS: u64 = 500_000_000;
@@ -30,6 +47,7 @@ impl Narration {
             past.retain(|caption| caption.moment.1 < action.as_nanos());
             return Self::of_branch(script, past, action.as_nanos());
         }
+
         let Some(last) = lesson.last_mut() else {
             return Self { captions: automatic(script), end: None, has_conclusion: false };
         };
@@ -37,22 +55,25 @@ impl Narration {
         Self { end: Some(last.moment), captions: lesson, has_conclusion: true }
     }
 
+    /// Continues the `captions` of the past after the first action in the playground.
     fn of_branch(script: &Script<'_>, mut captions: Vec<TimedCaption>, action_ns: u64) -> Self {
         let mut end = action_ns;
         for branch in &script.run.overview.branches {
-            let (from, to) = (branch.start.as_nanos(), branch.end.as_nanos());
-            captions.extend(landmarks::captions(script, from..to, &Topic::ALL));
-            let last = captions.last().map_or(from, |last| last.moment.1.max(from));
-            end = (last + LEAD_OUT_NS).min(to.saturating_sub(1));
+            let span = branch.start.as_nanos()..branch.end.as_nanos();
+            captions.extend(notable(script, span.clone(), ACTION_TOPICS));
+            let last = captions.last().map_or(span.start, |last| last.moment.1.max(span.start));
+            end = (last + LEAD_OUT_NS).min(span.end.saturating_sub(1));
         }
+
         // Some harm shows only when the recovery phase has healed the faults.
-        let mistakes = explanation(script).into_iter().filter(|step| step.is_wrong);
-        let mistakes: Vec<_> = mistakes.filter(|step| step.moment.1 >= action_ns).collect();
+        let mut mistakes = explanation(script);
+        mistakes.retain(|step| step.is_wrong && step.moment.1 >= action_ns);
         let harms = script.harms.values().map(|(_, since)| *since);
         let last_harm = mistakes.iter().map(|step| step.moment.1).chain(harms).max();
-        if let Some(harm) = last_harm.filter(|_| script.run.verdict == RunVerdict::Violation) {
-            let later = end + 1..harm + 1;
-            captions.extend(landmarks::captions(script, later, &[Topic::Faults, Topic::Leaders]));
+        if let Some(harm) = last_harm
+            && script.run.verdict == RunVerdict::Violation
+        {
+            captions.extend(notable(script, end + 1..harm + 1, MAIN_TOPICS));
             captions.extend(mistakes);
             captions.sort_by_key(|caption| caption.moment);
             end = end.max(harm);
@@ -64,10 +85,41 @@ impl Narration {
 /// The steps of the explanation, or else the first faults and elections.
 fn automatic(script: &Script<'_>) -> Vec<TimedCaption> {
     if script.scene.explanation.is_empty() {
-        landmarks::captions(script, 0..u64::MAX, &[Topic::Faults, Topic::Leaders])
+        notable(script, 0..u64::MAX, MAIN_TOPICS)
     } else {
         explanation(script)
     }
+}
+
+/// The first notable events on each of these topics in a span of the run, in nanoseconds.
+fn notable(script: &Script<'_>, span: Range<u64>, topics: &[Topic]) -> Vec<TimedCaption> {
+    let views = script.lesson().map_or(&script.scene.views, |lesson| &lesson.views);
+    let shows_owners = views.contains(&StateView::Owners);
+
+    let mut captions: Vec<TimedCaption> = Vec::new();
+    let mut counts = SortedMap::new();
+    for event in narrative::events_with_trace(script.run, &script.words, shows_owners) {
+        let at_ns = event.at.as_nanos();
+        // A fault and its results share one limit.
+        let topic = if event.topic == Topic::FaultResults { Topic::Faults } else { event.topic };
+        let count = counts.entry(topic).or_insert(0);
+        if !span.contains(&at_ns) || !topics.contains(&event.topic) || *count == TOPIC_CAPTIONS_MAX
+        {
+            continue;
+        }
+
+        let moment = match event.cut_after {
+            Some(number) => (script.words.index().before(number).len() + 1, at_ns),
+            None => moment(script.trace(), at_ns),
+        };
+        if !captions.iter().any(|other| other.moment == moment && other.text == event.text) {
+            *count += 1;
+            captions.push(TimedCaption { moment, text: event.text, is_wrong: false });
+        }
+    }
+
+    captions.sort_by_key(|caption| caption.moment);
+    captions
 }
 
 fn explanation(script: &Script<'_>) -> Vec<TimedCaption> {

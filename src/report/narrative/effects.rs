@@ -1,16 +1,13 @@
-//! The explanation of a run without a violation: its faults and leaders, what they meant for the
-//! clients, and who recovered from disk.
+//! The effects of faults: what they meant for the clients, when they were detected, and who
+//! recovered from disk.
 
 use elara_base::primitives::ids::GroupId;
-use elara_base::primitives::time::Instant;
 use elara_run::report::{Overview, RunReport, ServiceMetrics, TimeSpan};
 
 use crate::metrics::{stands_out, time_text};
-use crate::text::phases::{event_lines, events};
-use crate::text::{count_of, rows, with_thousands_separators};
+use crate::narrative::{NotableEvent, Topic};
+use crate::text::with_thousands_separators;
 
-/// The maximal number of rows for faults and leaders.
-const ROWS_MAX: usize = 8;
 /// An outage is worth a sentence if it is this many times as long as the usual latency.
 const OUTAGE_LATENCIES_MIN: u64 = 20;
 /// An outage is listed at its fault if it begins earlier by at most its length, divided by this.
@@ -18,34 +15,9 @@ const JUST_BEFORE_DIVISOR: u32 = 50;
 /// The maximal number of nodes that a sentence names.
 const NAMED_MAX: usize = 5;
 
-/// The first events and all their effects, in order of time, and the number of the other events.
-pub(super) fn render(run: &RunReport, width: usize) -> String {
-    let events = events(run);
-    let mut used = 0;
-    let fits = |(at, event): &&(Instant, String)| {
-        used += rows(&event_lines(*at, event, width), width);
-        used <= ROWS_MAX
-    };
-    let mut shown: Vec<(Instant, String)> = events.iter().take_while(fits).cloned().collect();
-    let more = (events.len() - shown.len()) as u64;
-    shown.extend(effects(run));
-    shown.sort_by_key(|(at, _)| *at);
-    let mut text: String = shown.iter().map(|(at, event)| event_lines(*at, event, width)).collect();
-    if more > 0 {
-        text += &format!("    {:>9}  and {} (-v shows all)\n", "...", count_of(more, "more event"));
-    }
-    if text.is_empty() { text } else { text + "\n" }
-}
+pub(super) fn of(run: &RunReport) -> Vec<NotableEvent> {
+    let RunReport { metrics, overview, .. } = run;
 
-/// All events and their effects, in order of time.
-pub(super) fn with_effects(run: &RunReport) -> Vec<(Instant, String)> {
-    let mut all = [events(run), effects(run)].concat();
-    all.sort_by_key(|(at, _)| *at);
-    all
-}
-
-fn effects(run: &RunReport) -> Vec<(Instant, String)> {
-    let (metrics, overview) = (&run.metrics, &run.overview);
     let mut effects = Vec::new();
     if metrics.groups.is_empty() {
         effects.extend(outage("the clients", &metrics.service, overview));
@@ -58,6 +30,7 @@ fn effects(run: &RunReport) -> Vec<(Instant, String)> {
         };
         effects.extend(outage(&clients, service, overview));
     }
+
     if metrics.leaderless_ns.is_none() {
         effects.extend(detection(metrics.first_detection, "the first node suspects", overview));
         effects.extend(detection(metrics.full_detection, "the last node stops trusting", overview));
@@ -67,17 +40,18 @@ fn effects(run: &RunReport) -> Vec<(Instant, String)> {
 }
 
 /// The longest outage of some clients, if it is long and overlaps a fault.
-fn outage(
-    clients: &str,
-    service: &ServiceMetrics,
-    overview: &Overview,
-) -> Option<(Instant, String)> {
+fn outage(clients: &str, service: &ServiceMetrics, overview: &Overview) -> Option<NotableEvent> {
     let total = service.longest_outage?;
     let of_writes =
         service.longest_write_outage.filter(|writes| stands_out(writes.length_ns, total.length_ns));
     let shown = of_writes.unwrap_or(total);
+
     let medians = [service.latency_ns.p50, service.latency_before_faults_ns.p50];
     let usual = medians.into_iter().filter(|median| *median > 0).min().unwrap_or(0);
+    if shown.length_ns <= OUTAGE_LATENCIES_MIN * usual {
+        return None;
+    }
+
     let at_least = if shown.is_unfinished { "at least " } else { "" };
     let length = format!("{at_least}{}", time_text(shown.length_ns));
     let text = match (of_writes, service.refused_writes) {
@@ -95,20 +69,22 @@ fn outage(
     let cause = faults.find(|fault| fault.from < shown.end() && shown.start() <= fault.to)?;
     let is_just_before = cause.from.since(shown.start()) < shown.length() / JUST_BEFORE_DIVISOR;
     let at = if is_just_before { shown.start().max(cause.from) } else { shown.start() };
-    (shown.length_ns > OUTAGE_LATENCIES_MIN * usual).then_some((at, text))
+    Some(NotableEvent::new(at, Topic::Effects, text))
 }
 
 /// The end of a detection, if only one node stopped at its start.
-fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<(Instant, String)> {
+fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<NotableEvent> {
     let span = span.filter(|span| !span.is_unfinished)?;
     let mut stops =
         overview.health.downtimes().iter().filter(|downtime| downtime.from == span.start());
     let (Some(stop), None) = (stops.next(), stops.next()) else { return None };
-    Some((span.end(), format!("{who} {}", overview.name(stop.node))))
+
+    let text = format!("{who} {}", overview.name(stop.node));
+    Some(NotableEvent::new(span.end(), Topic::Effects, text))
 }
 
 /// The nodes that have replayed a log from their disk, at the time of the last one.
-fn replays(overview: &Overview) -> Option<(Instant, String)> {
+fn replays(overview: &Overview) -> Option<NotableEvent> {
     let last = overview.replayed.values().map(|(at, _)| *at).max()?;
     let names: Vec<String> = overview.replayed.keys().map(|node| overview.name(*node)).collect();
     let text = match &names[..] {
@@ -124,10 +100,11 @@ fn replays(overview: &Overview) -> Option<(Instant, String)> {
 
     // With several logs on each node, one index would say nothing.
     if overview.leaders.iter().any(|leader| leader.group != GroupId(0)) {
-        return Some((last, text));
+        return Some(NotableEvent::new(last, Topic::Effects, text));
     }
+
     let ends = overview.replayed.values().map(|(_, end)| end.0);
     let [least, most] = [ends.clone().min()?, ends.max()?].map(with_thousands_separators);
     let range = if least == most { most } else { format!("{least} to {most}") };
-    Some((last, format!("{text}, through index {range}")))
+    Some(NotableEvent::new(last, Topic::Effects, format!("{text}, through index {range}")))
 }
