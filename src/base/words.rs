@@ -9,7 +9,7 @@
 //! [`Words::resolve`] replaces.
 
 mod claims;
-mod debug;
+pub mod debug;
 mod facts;
 pub mod log_lines;
 pub mod losses;
@@ -26,7 +26,7 @@ use crate::primitives::sorted::SortedMap;
 use crate::primitives::text::{Reference, Text};
 use crate::trace::index::{EntryOrigin, TraceIndex};
 use crate::trace::{Endpoint, Event, Fact};
-pub use crate::words::facts::{loss_reason, rust_name};
+pub use crate::words::facts::loss_reason;
 
 type MessageNames = &'static [&'static [(&'static str, &'static str)]];
 

@@ -7,6 +7,7 @@ mod tree;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::time::Instant;
+use elara_base::words::debug::Composite;
 use elara_base::words::{Words, format_duration};
 use elara_checkers::invariant::StateDump;
 
@@ -104,8 +105,7 @@ pub fn changes(before: &str, after: &str, words: &Words<'_>) -> Vec<String> {
 
 /// The name of the struct in a `Debug` text, if it is one.
 fn type_of(state: &str) -> Option<&str> {
-    let (name, _) = state.split_once(" { ")?;
-    name.chars().all(char::is_alphanumeric).then_some(name)
+    Composite::parse(state).filter(Composite::is_struct).map(|composite| composite.name)
 }
 
 /// The heading and the rows about the states of some nodes. Short states are shown whole.

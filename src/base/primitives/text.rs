@@ -148,7 +148,7 @@ impl<Other: AsRef<str>> PartialEq<Other> for Text {
 }
 
 /// The length of the string literal with which a text begins, if it begins with a complete one.
-pub(crate) fn literal_length(text: &str) -> Option<usize> {
+fn literal_length(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let content = text.strip_prefix('"')?.find(|letter| {
         let is_end = letter == '"' && !is_escaped;

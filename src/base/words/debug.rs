@@ -5,10 +5,14 @@
 //! append (generation 2, commit 7, to n1)
 //! ```
 
+mod composite;
+
 use crate::primitives::ids::NodeId;
-use crate::primitives::text::literal_length;
 use crate::words::Words;
-use crate::words::facts::rust_name;
+pub use crate::words::debug::composite::{Brackets, Composite, PartLabel};
+
+/// A value that is nested deeper stays as it is.
+const DEPTH_MAX: usize = 16;
 
 /// The names that only wrap their content, and are left out.
 const WRAPPERS: [&str; 5] = ["Some", "Int", "Text", "List", "Box"];
@@ -17,116 +21,166 @@ const WRAPPERS: [&str; 5] = ["Some", "Int", "Text", "List", "Box"];
 /// name may be a variant, which says more.
 const NUMBERS: [&str; 3] = ["Generation", "LogIndex", "LocalTime"];
 
+/// The names around a value, which may make the name of its own type redundant.
+#[derive(Clone, Copy, Default)]
+struct Enclosing<'a> {
+    /// The field that has the value; empty if there is none.
+    field: &'a str,
+    /// The tuple variant around the value; empty if there is none.
+    variant: &'a str,
+    depth: usize,
+}
+
+impl Enclosing<'_> {
+    /// Whether the name of a type says nothing after the name of its field or of its variant.
+    fn makes_redundant(self, composite: &Composite<'_>) -> bool {
+        let name = composite.name;
+        let repeats_variant =
+            composite.is_struct() && !self.variant.is_empty() && name.starts_with(self.variant);
+        let repeats_field = !self.field.is_empty()
+            && (NUMBERS.contains(&name) || name.eq_ignore_ascii_case(self.field));
+        repeats_variant || repeats_field || WRAPPERS.contains(&name)
+    }
+}
+
 impl Words<'_> {
     /// A `Debug` text in plain words: `Vote { to: NodeId(0) }` becomes `vote (to n1)`. Any text
     /// that does not begin like one, such as a program's JSON, stays as it is.
     #[must_use]
     pub fn plain(&self, text: &str) -> String {
-        let (first, after) = split_name(text);
-        let is_camel_case =
-            first.starts_with(char::is_uppercase) && first.contains(char::is_lowercase);
-        let is_value = after.is_empty() || after.starts_with('(') || after.starts_with(" {");
-
-        if is_camel_case && is_value { self.plain_field("", text) } else { text.to_owned() }
+        let name = Composite::parse(text).map_or(text, |composite| composite.name);
+        if is_type_name(name) && name.contains(char::is_lowercase) {
+            self.plain_field("", text)
+        } else {
+            text.to_owned()
+        }
     }
 
     /// The `Debug` text of a field's value, in plain words: for the field `commit`,
     /// `Some(LogIndex(7))` becomes `7`. `field` is empty for a value that is in no field.
     #[must_use]
     pub fn plain_field(&self, field: &str, text: &str) -> String {
-        let mut plain = String::new();
-        let mut rest = text;
-        // For each open parenthesis, whether it is shown.
-        let mut open = Vec::new();
-        // The field whose value begins at `rest`, and the variant around it. Both may be empty.
-        let mut field = field;
-        let mut variant = "";
+        self.plain_value(text, Enclosing { field, ..Enclosing::default() })
+    }
 
-        while let Some(letter) = rest.chars().next() {
-            let (name, after) = split_name(rest);
-            if let Some((node, after)) = split_node_id(rest) {
-                plain += &self.node(node);
-                rest = after;
-            } else if letter.is_ascii_uppercase() {
-                // The name of a type says nothing after the name of its field or of its variant.
-                let is_struct = after.starts_with(" {");
-                let repeats_variant = is_struct && !variant.is_empty() && name.starts_with(variant);
-                let repeats_field = !field.is_empty()
-                    && (NUMBERS.contains(&name) || name.eq_ignore_ascii_case(field));
-                let is_shown = !(repeats_variant || repeats_field || WRAPPERS.contains(&name));
-                if is_shown {
-                    plain += &rust_name(name);
-                }
+    fn plain_value(&self, text: &str, around: Enclosing<'_>) -> String {
+        if around.depth == DEPTH_MAX {
+            return text.to_owned();
+        }
+        if let Some(node) = node_id(text) {
+            return self.node(node);
+        }
+        if is_type_name(text) {
+            return lowercase_words(text);
+        }
+        if let Some(composite) = Composite::parse(text) {
+            return self.plain_composite(&composite, around);
+        }
 
-                rest = if is_struct && !is_shown { after.trim_start() } else { after };
-                if let Some(inner) = after.strip_prefix('(') {
-                    if is_shown {
-                        plain.push(' ');
-                    }
-                    // A tuple variant's parentheses are left out.
-                    open.push(false);
-                    rest = inner;
-                    variant = name;
-                }
-                continue;
-            } else if !name.is_empty()
-                && let Some(value) = after.strip_prefix(": ")
-            {
-                // This is the name of a field: `last_index: 7` becomes `last index 7`.
-                plain += &name.replace('_', " ");
-                plain.push(' ');
-                rest = value;
-                field = name;
-                variant = "";
-                continue;
-            } else if !name.is_empty() {
-                plain += name;
-                rest = after;
-            } else {
-                let (words, length) = punctuation(rest, &mut open);
-                plain += words;
-                rest = &rest[length..];
+        match text.split_once("..=") {
+            Some((first, last)) if !text.contains('"') => {
+                let inner = Enclosing { depth: around.depth + 1, ..around };
+                format!("{} to {}", self.plain_value(first, inner), self.plain_value(last, inner))
             }
-            field = "";
-        }
-        plain
-    }
-}
-
-/// Splits a text after the identifier or the number at its start, which may be empty.
-fn split_name(text: &str) -> (&str, &str) {
-    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    text.split_at(end.unwrap_or(text.len()))
-}
-
-/// Parses a node such as `NodeId(1)` at the start of a text. Also returns the rest of the text.
-fn split_node_id(text: &str) -> Option<(NodeId, &str)> {
-    let (number, rest) = text.strip_prefix("NodeId(")?.split_once(')')?;
-    Some((NodeId(number.parse().ok()?), rest))
-}
-
-/// Translates the punctuation or the string literal at the start of `rest`. Returns the replacement
-/// and the number of bytes that it replaces. `open` tells which open parentheses are shown.
-fn punctuation<'a>(rest: &'a str, open: &mut Vec<bool>) -> (&'a str, usize) {
-    for (sign, words) in [("{ ", "("), (" }", ")"), ("..=", " to ")] {
-        if rest.starts_with(sign) {
-            return (words, sign.len());
+            _ => text.to_owned(),
         }
     }
 
-    let mut length = rest.chars().next().map_or(0, char::len_utf8);
-    match &rest[..length] {
-        "(" => open.push(true),
-        ")" if open.pop() == Some(false) => return ("", length),
-        "\"" => length = literal_length(rest).unwrap_or(rest.len()),
-        _ => {}
+    fn plain_composite(&self, composite: &Composite<'_>, around: Enclosing<'_>) -> String {
+        let is_tuple_variant = composite.brackets == Brackets::Round && !composite.name.is_empty();
+        let inner = Enclosing { depth: around.depth + 1, ..Enclosing::default() };
+        let variant = if is_tuple_variant { composite.name } else { "" };
+
+        let parts = composite.parts.iter().map(|&(label, value)| match label {
+            PartLabel::Field(field) | PartLabel::Key(field) => {
+                let name = self.plain_value(field, inner).replace('_', " ");
+                format!("{name} {}", self.plain_value(value, Enclosing { field, ..inner }))
+            }
+            PartLabel::Member(member) => self.plain_value(member, inner),
+            // The value of a wrapper is still that of the field around it.
+            PartLabel::Only => {
+                self.plain_value(value, Enclosing { field: around.field, variant, ..inner })
+            }
+            PartLabel::Position(_) | PartLabel::Index(_) => {
+                self.plain_value(value, Enclosing { variant, ..inner })
+            }
+        });
+        let parts = parts.collect::<Vec<_>>().join(", ");
+
+        let (open, close) = match composite.brackets {
+            Brackets::Round if is_tuple_variant => ("", ""),
+            Brackets::Curly if !composite.is_struct() => ("{", "}"),
+            Brackets::Round | Brackets::Curly => ("(", ")"),
+            Brackets::Square => ("[", "]"),
+        };
+        let close = if composite.is_truncated { "" } else { close };
+
+        if composite.name.is_empty() || around.makes_redundant(composite) {
+            format!("{open}{parts}{close}")
+        } else {
+            format!("{} {open}{parts}{close}", lowercase_words(composite.name))
+        }
     }
-    (&rest[..length], length)
+}
+
+/// The innermost name in the `Debug` text of a node's value, in plain words: `Engine(PingTimeout)`
+/// becomes `ping timeout`. Such a text is the only name that a node's timer has.
+pub(super) fn rust_name(text: &str) -> String {
+    let mut inner = text;
+    while let Some(composite) = Composite::parse(inner)
+        && composite.brackets == Brackets::Round
+        && let Some(&(_, first)) = composite.parts.first()
+        && first.starts_with(char::is_alphabetic)
+        && node_id(first).is_none()
+    {
+        inner = first;
+    }
+    lowercase_words(inner)
+}
+
+/// The identifier at the start of a text, as words: `PingTimeout` becomes `ping timeout`.
+fn lowercase_words(text: &str) -> String {
+    let mut words = String::new();
+    // A capital begins a new word, unless it is the first letter or follows another capital.
+    let mut after_lowercase = false;
+    for letter in text.chars().take_while(|letter| is_in_identifier(*letter)) {
+        if letter.is_uppercase() && after_lowercase {
+            words.push(' ');
+        }
+        after_lowercase = !letter.is_uppercase();
+        words.extend(letter.to_lowercase());
+    }
+    words
+}
+
+fn is_in_identifier(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_'
+}
+
+fn is_type_name(text: &str) -> bool {
+    text.starts_with(char::is_uppercase) && text.chars().all(is_in_identifier)
+}
+
+/// The node of a text such as `NodeId(1)`.
+fn node_id(text: &str) -> Option<NodeId> {
+    let number = text.strip_prefix("NodeId(")?.strip_suffix(')')?;
+    number.parse().ok().map(NodeId)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn timers_have_the_name_inside_their_wrappers() {
+        assert_eq!(rust_name("Engine(Election)"), "election");
+        assert_eq!(rust_name("PingTimeout"), "ping timeout");
+        assert_eq!(rust_name("Part(Retry { after: Some(Three) })"), "retry");
+        assert_eq!(rust_name("Flush(3)"), "flush");
+        assert_eq!(rust_name("Session(NodeId(2))"), "session");
+        assert_eq!(rust_name("BLE"), "ble");
+        assert_eq!(rust_name("()"), "");
+    }
 
     #[test]
     fn types_and_wrappers_are_left_out_and_other_texts_stay() {
@@ -144,7 +198,8 @@ mod tests {
             ),
             (r#"Unknown("Some(\"é\") is lost")"#, r#"unknown "Some(\"é\") is lost""#),
             ("Executed(new session (s1.0))", "executed new session (s1.0)"),
-            (r#"Cut("in the mid"#, r#"cut "in the mid"#),
+            (r#"Cut(Part { text: "in the mid..."#, r#"cut part (text "in the mid..."#),
+            ("Votes({NodeId(0): true}, [(1, Yes)])", "votes {n1 true}, [(1, yes)]"),
             (r#"{"type": "Some(1)"}"#, r#"{"type": "Some(1)"}"#),
             ("GET / HTTP/1.1", "GET / HTTP/1.1"),
         ] {

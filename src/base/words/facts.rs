@@ -10,6 +10,7 @@ use crate::trace::{
     CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, InterventionResult, LinkSet,
     LossReason, Milestone, Stop,
 };
+use crate::words::debug::rust_name;
 use crate::words::{
     Sentence, Words, count_of, format_duration, join_list, losses, operations,
     with_thousands_separators,
@@ -341,47 +342,9 @@ fn disk_clause(action: DiskAction, bytes: u64, error: Option<DiskError>) -> Stri
     }
 }
 
-/// The innermost name in the `Debug` text of a node's value, in plain words: `Engine(PingTimeout)`
-/// becomes `ping timeout`. Such a text is the only name that a node's timer has.
-#[must_use]
-pub fn rust_name(text: &str) -> String {
-    let is_name = |letter: &char| letter.is_alphanumeric() || *letter == '_';
-    let mut name = text;
-    while let Some((outer, inner)) = name.split_once('(')
-        && outer.chars().all(|letter| is_name(&letter))
-        && inner.starts_with(char::is_alphabetic)
-        && !inner.starts_with("NodeId(")
-    {
-        name = inner;
-    }
-
-    // A capital begins a new word, unless it is the first letter or follows another capital.
-    let mut words = String::new();
-    let mut after_lowercase = false;
-    for letter in name.chars().take_while(is_name) {
-        if letter.is_uppercase() && after_lowercase {
-            words.push(' ');
-        }
-        after_lowercase = !letter.is_uppercase();
-        words.extend(letter.to_lowercase());
-    }
-    words
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn timers_have_the_name_inside_their_wrappers() {
-        assert_eq!(rust_name("Engine(Election)"), "election");
-        assert_eq!(rust_name("PingTimeout"), "ping timeout");
-        assert_eq!(rust_name("Part(Retry { after: Some(Three) })"), "retry");
-        assert_eq!(rust_name("Flush(3)"), "flush");
-        assert_eq!(rust_name("Session(NodeId(2))"), "session");
-        assert_eq!(rust_name("BLE"), "ble");
-        assert_eq!(rust_name("()"), "");
-    }
 
     #[test]
     fn one_byte_is_singular() {

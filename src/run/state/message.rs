@@ -2,8 +2,7 @@
 
 use elara_base::system::MessageFields;
 use elara_base::words::Words;
-
-use crate::state::tree::Composite;
+use elara_base::words::debug::{Brackets, Composite, PartLabel};
 
 /// A number with this many digits is a random id, of which the last few digits are enough.
 const ID_DIGITS_MIN: usize = 16;
@@ -22,7 +21,7 @@ pub fn message_fields(
     let mut inner = content;
     while let Some(composite) = Composite::parse(inner) {
         // A variant may have the name of the struct inside it.
-        let listed = protocol.iter().filter(|(name, _)| *name == composite.name());
+        let listed = protocol.iter().filter(|(name, _)| *name == composite.name);
         let rows: Vec<_> = listed
             .flat_map(|(_, fields)| *fields)
             .filter_map(|(path, name)| Some(row(name, value_at(inner, path)?)))
@@ -33,11 +32,11 @@ pub fn message_fields(
 
         match composite.parts.last() {
             // The variant of a wrapper has its message last: `Group(id, message)`.
-            Some((_, last)) if composite.head.ends_with('(') => inner = last,
-            Some(_) if composite.head.ends_with(" {") => {
+            Some((_, last)) if composite.brackets == Brackets::Round => inner = last,
+            Some(_) if composite.is_struct() => {
                 let fields = composite.parts.iter();
-                let name = |label: &str| label.trim_start_matches('.').replace('_', " ");
-                return fields.map(|(label, value)| row(&name(label), value)).collect();
+                let name = |label| field_name(label).replace('_', " ");
+                return fields.map(|(label, value)| row(&name(*label), value)).collect();
             }
             _ => break,
         }
@@ -50,9 +49,17 @@ pub fn message_fields(
 fn value_at<'a>(value: &'a str, path: &str) -> Option<&'a str> {
     path.split('.').try_fold(value, |value, field| {
         let mut parts = Composite::parse(value)?.parts.into_iter();
-        let part = parts.find(|(label, _)| label.strip_prefix('.').unwrap_or("0") == field);
+        let part = parts.find(|(label, _)| field_name(*label) == field);
         part.map(|(_, part)| part)
     })
+}
+
+/// The name of a field, or the position of a value in a tuple.
+fn field_name(label: PartLabel<'_>) -> String {
+    match label {
+        PartLabel::Only => "0".to_owned(),
+        _ => label.to_string().trim_start_matches('.').to_owned(),
+    }
 }
 
 /// Replaces each long number, presumably a random id, by an ellipsis and its last four digits.
