@@ -24,7 +24,10 @@ use std::hash::Hasher;
 use elara_base::primitives::digest::Digest;
 
 const BITS_PER_KEY: usize = 10;
+/// The number of bits that each key sets.
 const PROBES: u64 = 7;
+/// The size of the smallest filter.
+const BYTES_MIN: usize = 8;
 
 /// The hash of a key. A read computes it once, for the filters of all files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +44,8 @@ impl KeyHash {
 
     /// Double hashing: probe `n` is at `first + n * step`.
     fn bit_positions(self, bit_count: u64) -> impl Iterator<Item = usize> {
-        let (first, step) = (self.0, self.0.rotate_left(32) | 1);
+        let first = self.0;
+        let step = self.0.rotate_left(32) | 1;
         (0..PROBES).map(move |n| (first.wrapping_add(n.wrapping_mul(step)) % bit_count) as usize)
     }
 }
@@ -57,10 +61,14 @@ impl BloomFilter {
     /// The filter of a file with these keys.
     #[must_use]
     pub fn from_keys(keys: &[KeyHash]) -> Self {
-        let mut bits = vec![0; (keys.len() * BITS_PER_KEY).div_ceil(8).max(8)];
+        let byte_count = (keys.len() * BITS_PER_KEY).div_ceil(8).max(BYTES_MIN);
+        let mut bits = vec![0; byte_count];
         let bit_count = 8 * bits.len() as u64;
-        for position in keys.iter().flat_map(|key| key.bit_positions(bit_count)) {
-            bits[position / 8] |= 1 << (position % 8);
+
+        for key in keys {
+            for position in key.bit_positions(bit_count) {
+                bits[position / 8] |= 1 << (position % 8);
+            }
         }
         Self { bits }
     }
@@ -68,7 +76,10 @@ impl BloomFilter {
     /// Restores a filter from [`as_bytes`](Self::as_bytes); `None` if `bits` is empty.
     #[must_use]
     pub fn from_bytes(bits: &[u8]) -> Option<Self> {
-        (!bits.is_empty()).then(|| Self { bits: bits.to_vec() })
+        if bits.is_empty() {
+            return None;
+        }
+        Some(Self { bits: bits.to_vec() })
     }
 
     /// The filter's bits, to store them.
@@ -82,8 +93,8 @@ impl BloomFilter {
     #[must_use]
     pub fn may_contain(&self, key: KeyHash) -> bool {
         let bit_count = 8 * self.bits.len() as u64;
-        key.bit_positions(bit_count)
-            .all(|position| self.bits[position / 8] & (1 << (position % 8)) != 0)
+        let is_set = |position: usize| self.bits[position / 8] & (1 << (position % 8)) != 0;
+        key.bit_positions(bit_count).all(is_set)
     }
 }
 
@@ -99,8 +110,9 @@ mod tests {
     fn one_percent_of_absent_keys_are_false_positives() {
         let filter = BloomFilter::from_keys(&hashes(0..1_000));
         assert!(hashes(0..1_000).into_iter().all(|key| filter.may_contain(key)));
-        let passed = hashes(1_000..11_000).into_iter().filter(|&key| filter.may_contain(key));
-        let passed = passed.count();
+
+        let absent = hashes(1_000..11_000);
+        let passed = absent.into_iter().filter(|&key| filter.may_contain(key)).count();
         assert!((50..150).contains(&passed), "{passed} of 10000 absent keys passed");
     }
 

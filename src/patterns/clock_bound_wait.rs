@@ -49,15 +49,18 @@ impl<T> ClockBoundWait<T> {
     /// Removes the next result whose time is before `earliest`, the lower end of a new reading.
     /// Call it until it returns `None`.
     pub fn pop_passed(&mut self, earliest: WallTime) -> Option<T> {
-        self.waiting.pop_first_if(|&(time, _)| time < earliest).map(|(_, result)| result)
+        let (_, result) = self.waiting.pop_first_if(|&(time, _)| time < earliest)?;
+        Some(result)
     }
 
     /// How long the next result has to wait; `None` if there is none.
     #[must_use]
     pub fn remaining(&self, earliest: WallTime) -> Option<Duration> {
         let (&(time, _), _) = self.waiting.first_key_value()?;
-        let nanos = time.as_nanos() - earliest.as_nanos();
-        Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0) + 1))
+        let nanos_ahead = u64::try_from(time.as_nanos() - earliest.as_nanos()).unwrap_or(0);
+
+        // `earliest` must pass the time, not only reach it.
+        Some(Duration::from_nanos(nanos_ahead + 1))
     }
 }
 
@@ -74,6 +77,7 @@ mod tests {
         let mut wait = ClockBoundWait::default();
         // The clock shows 100 and may be off by 20, so the timestamp is 120.
         wait.add(at(120), "done");
+
         assert_eq!(wait.pop_passed(at(120)), None);
         assert_eq!(wait.remaining(at(80)), Some(Duration::from_nanos(41)));
         assert_eq!(wait.pop_passed(at(121)), Some("done"));
@@ -82,14 +86,18 @@ mod tests {
 
     #[test]
     fn transactions_after_the_wait_get_a_greater_timestamp() {
-        // True time is 141 when the first clock, which is 20 behind, may release a result of 100.
-        let (mut wait, truth, off) = (ClockBoundWait::default(), 141, 20);
+        let true_time = 141;
+        let error_bound = 20;
+        let mut wait = ClockBoundWait::default();
         wait.add(at(100), ());
-        let earliest = truth - off - 20;
+
+        // Even the slowest clock, which shows 121, now knows that 100 has passed.
+        let slowest_clock = true_time - 20;
+        let earliest = slowest_clock - error_bound;
         assert_eq!(wait.pop_passed(at(earliest)), Some(()));
-        // The slowest clock shows 121 now; the latest end of its interval is never before true
-        // time.
-        let latest = truth - 20 + off;
+
+        // The upper end of its interval, which is the next timestamp, is never before true time.
+        let latest = slowest_clock + error_bound;
         assert!(latest > 100);
     }
 
@@ -99,6 +107,7 @@ mod tests {
         for (time, name) in [(5, "c"), (3, "a"), (3, "b"), (9, "d")] {
             wait.add(at(time), name);
         }
+
         let passed: Vec<_> = std::iter::from_fn(|| wait.pop_passed(at(6))).collect();
         assert_eq!(passed, ["a", "b", "c"]);
     }

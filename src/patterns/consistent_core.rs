@@ -75,15 +75,19 @@ impl<M: Copy + Ord> ConsistentCore<M> {
         released: Option<(u64, u64)>,
         now: LogTime,
     ) {
+        // Members that were silent for a whole lease lose their partitions.
         for partition in self.owners.expire(now) {
             self.changes.record(OwnerChange { partition, owner: None });
         }
         self.owners.renew(member, requested_at, now);
+
         if let Some((partition, token)) = released
             && self.owners.release(partition, token)
         {
             self.changes.record(OwnerChange { partition, owner: None });
         }
+
+        // The member gets free partitions while no other member has fewer.
         for partition in 0..self.partitions {
             if self.owned_count(member) == self.fewest_owned()
                 && let Some(grant) = self.owners.grant(partition, member)
@@ -103,6 +107,7 @@ impl<M: Copy + Ord> ConsistentCore<M> {
         self.owners.grants.values().filter(|grant| grant.holder == member).count()
     }
 
+    /// The smallest number of partitions that a live member owns.
     fn fewest_owned(&self) -> usize {
         self.owners.leases.keys().map(|member| self.owned_count(*member)).min().unwrap_or(0)
     }
@@ -114,9 +119,10 @@ mod tests {
 
     const REQUESTED_AT: LocalTime = LocalTime::from_nanos(0);
 
-    /// The owners of the partitions.
+    /// The owner of each partition, or `-` if it has none.
     fn owners(core: &ConsistentCore<char>) -> String {
-        let owner = |partition| core.owners.grants.get(&partition).map_or('-', |it| it.holder);
+        let owner =
+            |partition| core.owners.grants.get(&partition).map_or('-', |grant| grant.holder);
         (0..core.partitions).map(owner).collect()
     }
 
@@ -131,13 +137,17 @@ mod tests {
     fn members_share_the_partitions_by_giving_some_back() {
         let mut core = core();
         core.report('b', REQUESTED_AT, None, LogTime(1));
-        assert_eq!((owners(&core).as_str(), core.has_too_many('a')), ("aaaa", true));
+        assert_eq!(owners(&core), "aaaa");
+        assert!(core.has_too_many('a'));
+
         core.report('a', REQUESTED_AT, Some((3, 4)), LogTime(2));
         assert_eq!(owners(&core), "aaa-", "it does not take it again");
+
         core.report('b', REQUESTED_AT, None, LogTime(3));
         core.report('a', REQUESTED_AT, Some((2, 3)), LogTime(4));
         core.report('b', REQUESTED_AT, None, LogTime(5));
-        assert_eq!((owners(&core).as_str(), core.has_too_many('a')), ("aabb", false));
+        assert_eq!(owners(&core), "aabb");
+        assert!(!core.has_too_many('a'));
     }
 
     #[test]
@@ -145,6 +155,7 @@ mod tests {
         let mut core = core();
         core.report('b', REQUESTED_AT, None, LogTime(99));
         assert_eq!(owners(&core), "aaaa");
+
         let before = core.changes.revision;
         core.report('b', REQUESTED_AT, None, LogTime(100));
         assert_eq!(owners(&core), "bbbb");

@@ -71,9 +71,13 @@ impl View {
     /// a second cluster, which was formed from the same nodes at the same time.
     #[must_use]
     pub fn accepts(&self, other: &Self) -> bool {
-        other.number > self.number
-            && self.contains(other.publisher)
-            && (other.leader() == self.leader() || !other.contains(self.leader()))
+        if other.number <= self.number || !self.contains(other.publisher) {
+            return false;
+        }
+
+        let keeps_leader = other.leader() == self.leader();
+        let removes_leader = !other.contains(self.leader());
+        keeps_leader || removes_leader
     }
 
     // The pattern:
@@ -107,7 +111,9 @@ pub struct SplitRule {
     /// The configured nodes, which all nodes agree on.
     configured: Vec<NodeId>,
     stable_after: Duration,
+    /// The configured nodes that were missing at the last decision, in order.
     missing: Vec<NodeId>,
+    /// When the current wait began.
     stable_since: LocalTime,
 }
 
@@ -130,20 +136,23 @@ impl SplitRule {
                 self.stable_since = now;
             }
         }
+
         let stable_for = now.since(self.stable_since);
-        if !self.has_majority() {
-            return if stable_for >= self.stable_after {
-                SplitDecision::GoDown
-            } else {
-                SplitDecision::Wait
-            };
+        let has_majority = self.has_majority();
+        if !has_majority && stable_for >= self.stable_after {
+            SplitDecision::GoDown
+        } else if has_majority && stable_for >= 2 * self.stable_after {
+            SplitDecision::Stay
+        } else {
+            SplitDecision::Wait
         }
-        if stable_for >= 2 * self.stable_after { SplitDecision::Stay } else { SplitDecision::Wait }
     }
 
+    /// Whether this side has more than half of the configured nodes, or exactly half including the
+    /// first one.
     fn has_majority(&self) -> bool {
-        let (total, reachable) =
-            (self.configured.len(), self.configured.len() - self.missing.len());
+        let total = self.configured.len();
+        let reachable = total - self.missing.len();
         let wins_tie = self.missing.first() != self.configured.first();
         2 * reachable > total || (2 * reachable == total && wins_tie)
     }
@@ -178,7 +187,8 @@ mod tests {
         let first = view(1, &[member(3, 1), member(4, 1)]);
         let joined = view(2, &first.next_members(|_| false, &[member(0, 1)]));
         assert_eq!(joined.leader(), member(3, 1));
-        let left = joined.next_members(|it| it == member(3, 1), &[member(3, 2)]);
+
+        let left = joined.next_members(|leaving| leaving == member(3, 1), &[member(3, 2)]);
         assert_eq!(
             left,
             [member(4, 1), member(0, 1), member(3, 2)],
@@ -215,10 +225,12 @@ mod tests {
     fn the_minority_waits_from_the_loss_of_the_majority() {
         let mut rule =
             SplitRule::new((0..5).map(NodeId).collect(), Duration::from_millis(100), at(0));
+
         for (missing, now) in [(2, 0), (3, 50), (4, 140)] {
             let missing = (1..=missing).map(NodeId).collect();
             assert_eq!(rule.decide(missing, at(now)), SplitDecision::Wait);
         }
+
         assert_eq!(rule.decide((1..5).map(NodeId).collect(), at(150)), SplitDecision::GoDown);
     }
 
@@ -226,6 +238,7 @@ mod tests {
     fn an_unstable_set_of_missing_nodes_decides_nothing() {
         let configured = (0..3).map(NodeId).collect();
         let mut rule = SplitRule::new(configured, Duration::from_millis(100), at(0));
+
         for time in 0..20 {
             let missing = if time % 2 == 0 { vec![NodeId(1), NodeId(2)] } else { Vec::new() };
             assert_eq!(rule.decide(missing, at(time * 90)), SplitDecision::Wait);

@@ -33,8 +33,11 @@ impl Fence {
     // The pattern:
     /// Raises the fence to `token`. Returns `false` if the token is stale: then reject the request.
     pub fn admit(&mut self, token: u64) -> bool {
-        self.0 = self.0.max(token);
-        self.0 == token
+        if token < self.0 {
+            return false;
+        }
+        self.0 = token;
+        true
     }
 }
 
@@ -45,7 +48,10 @@ mod tests {
     #[test]
     fn an_earlier_holder_is_refused() {
         let mut fence = Fence::default();
-        assert!(fence.admit(7) && fence.admit(7) && fence.admit(8));
+        assert!(fence.admit(7));
+        assert!(fence.admit(7));
+
+        assert!(fence.admit(8));
         assert!(!fence.admit(7));
     }
 }

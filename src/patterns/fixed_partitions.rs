@@ -62,27 +62,31 @@ impl<N: Ord + Copy> FixedPartitions<N> {
     pub fn rebalance(&mut self, nodes: &[N]) {
         assert!(!nodes.is_empty(), "partitions need at least one node");
         let before = self.owners.clone();
+
+        // The number of partitions of each node.
         let mut load: SortedMap<N, usize> = nodes.iter().map(|&node| (node, 0)).collect();
         for owner in &self.owners {
             *load.entry(*owner).or_default() += 1;
         }
+
         loop {
             let loads = || nodes.iter().map(|node| (load[node], *node));
             let (min_load, emptiest) = loads().min().expect("there is a node");
             let (max_load, fullest) = loads().max().expect("there is a node");
+
             // The partitions of nodes that leave must move. Then move from the fullest node until
             // the load is even.
-            let orphaned = self.owners.iter().position(|owner| !nodes.contains(owner));
-            let surplus = || self.owners.iter().position(|owner| *owner == fullest);
-            let Some(partition) =
-                orphaned.or_else(|| surplus().filter(|_| max_load > min_load + 1))
-            else {
-                break;
-            };
+            let mut to_move = self.owners.iter().position(|owner| !nodes.contains(owner));
+            if to_move.is_none() && max_load > min_load + 1 {
+                to_move = self.owners.iter().position(|owner| *owner == fullest);
+            }
+            let Some(partition) = to_move else { break };
+
             let source = std::mem::replace(&mut self.owners[partition], emptiest);
             *load.entry(source).or_default() -= 1;
             *load.entry(emptiest).or_default() += 1;
         }
+
         if self.owners != before {
             self.epoch = self.epoch.next();
         }
@@ -102,6 +106,7 @@ mod tests {
         let before = FixedPartitions::new(12, &['a', 'b']);
         let mut after = before.clone();
         after.rebalance(&['a', 'b', 'c']);
+
         assert_eq!(moved(&before, &after), 4);
         assert_eq!(after.owners.iter().filter(|&&owner| owner == 'c').count(), 4);
         assert_eq!((before.epoch, after.epoch), (Generation(1), Generation(2)));
@@ -115,6 +120,7 @@ mod tests {
         before.rebalance(&['a', 'b']);
         let mut after = before.clone();
         after.rebalance(&['a', 'b', 'c']);
+
         assert_eq!(moved(&before, &after), 4, "{:?} -> {:?}", before.owners, after.owners);
     }
 
@@ -123,6 +129,7 @@ mod tests {
         let before = FixedPartitions::new(12, &['a', 'b', 'c']);
         let mut after = before.clone();
         after.rebalance(&['a', 'b']);
+
         assert_eq!(moved(&before, &after), 4);
         assert_eq!(after.owners.iter().filter(|&&owner| owner == 'a').count(), 6);
     }
@@ -132,6 +139,7 @@ mod tests {
         let before = FixedPartitions::new(8, &['a', 'b', 'c']);
         let mut after = before.clone();
         after.rebalance(&['c', 'b', 'a']);
+
         assert_eq!(before, after);
     }
 }

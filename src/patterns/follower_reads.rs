@@ -57,7 +57,8 @@ impl<T> ReadIndex<T> {
     /// higher. The read needs a round that starts after `started`, the last started round.
     pub fn add(&mut self, started: Round, index: LogIndex, item: T) {
         let required = started.next();
-        assert!(self.pending.back().is_none_or(|last| last.0 <= required), "rounds start in order");
+        let is_in_order = self.pending.back().is_none_or(|(last, ..)| *last <= required);
+        assert!(is_in_order, "rounds start in order");
         self.pending.push_back((required, index, item));
     }
 
@@ -65,7 +66,8 @@ impl<T> ReadIndex<T> {
     /// Removes the next read that the round `proven` confirms, and returns it with its index. Call
     /// it until it returns `None`.
     pub fn pop_confirmed(&mut self, proven: Round) -> Option<(LogIndex, T)> {
-        if self.pending.front()?.0 > proven {
+        let (required, ..) = self.pending.front()?;
+        if *required > proven {
             return None;
         }
         self.pending.pop_front().map(|(_, index, item)| (index, item))
@@ -74,7 +76,7 @@ impl<T> ReadIndex<T> {
     /// Whether a read waits for a round that has not started.
     #[must_use]
     pub fn wants_round_after(&self, started: Round) -> bool {
-        self.pending.back().is_some_and(|last| last.0 > started)
+        self.pending.back().is_some_and(|(required, ..)| *required > started)
     }
 
     /// Removes all reads when leadership is lost.
@@ -93,6 +95,7 @@ impl<T> ReadIndex<T> {
 #[derive(Clone, Debug)]
 pub struct WaitForIndex<T> {
     waiting: SortedMap<(LogIndex, u64), T>,
+    /// Breaks ties, so that reads with the same index leave in the order of arrival.
     arrivals: u64,
 }
 
@@ -112,13 +115,13 @@ impl<T> WaitForIndex<T> {
     // The pattern:
     /// Removes the next read whose index is at most `applied`. Call it until it returns `None`.
     pub fn pop_ready(&mut self, applied: LogIndex) -> Option<T> {
-        let first = self.waiting.pop_first_if(|&(index, _)| index <= applied);
-        first.map(|(_, item)| item)
+        let (_, item) = self.waiting.pop_first_if(|&(index, _)| index <= applied)?;
+        Some(item)
     }
 
     /// Removes the next read for which `predicate` holds. Call it until it returns `None`.
     pub fn remove_where(&mut self, predicate: impl Fn(&T) -> bool) -> Option<T> {
-        let key = *self.waiting.iter().find(|(_, item)| predicate(item))?.0;
+        let (&key, _) = self.waiting.iter().find(|(_, item)| predicate(item))?;
         self.waiting.remove(&key)
     }
 
@@ -160,6 +163,7 @@ mod tests {
     fn a_read_needs_a_round_that_starts_after_it() {
         let mut reads = ReadIndex::default();
         reads.add(Round(4), LogIndex(10), 'r'); // round 4 is in flight when the read arrives
+
         assert!(reads.wants_round_after(Round(4)));
         assert_eq!(reads.pop_confirmed(Round(4)), None);
         assert_eq!(reads.pop_confirmed(Round(5)), Some((LogIndex(10), 'r')));
@@ -172,6 +176,7 @@ mod tests {
         reads.add(Round(0), LogIndex(1), 'a');
         reads.add(Round(0), LogIndex(2), 'b');
         reads.add(Round(1), LogIndex(3), 'c');
+
         assert_eq!(reads.pop_confirmed(Round(1)), Some((LogIndex(1), 'a')));
         assert_eq!(reads.pop_confirmed(Round(1)), Some((LogIndex(2), 'b')));
         assert_eq!(reads.pop_confirmed(Round(1)), None);
@@ -190,6 +195,7 @@ mod tests {
         let mut waiting = WaitForIndex::default();
         waiting.add(LogIndex(5), 'b');
         waiting.add(LogIndex(3), 'a');
+
         assert_eq!(waiting.pop_ready(LogIndex(2)), None);
         assert_eq!(waiting.pop_ready(LogIndex(4)), Some('a'));
         assert_eq!(waiting.pop_ready(LogIndex(4)), None);
@@ -201,6 +207,7 @@ mod tests {
         let at = LocalTime::from_nanos;
         let mut freshness = Freshness::default();
         assert!(!freshness.is_within(Duration::from_nanos(100), at(5)));
+
         freshness.record(at(50));
         freshness.record(at(20)); // an older proof that arrives late changes nothing
         assert!(freshness.is_within(Duration::from_nanos(100), at(150)));

@@ -96,7 +96,7 @@ impl<S: Clone> Records<S> {
 
     // The pattern:
     /// Compares a digest with this node's records. Returns the records that are newer here, and the
-    /// nodes whose records are older.
+    /// nodes whose records are newer at the sender.
     #[must_use]
     pub fn compare(&self, digest: &[Version]) -> (Vec<Record<S>>, Vec<NodeId>) {
         let mut newer = Vec::new();
@@ -131,6 +131,7 @@ impl<S: Clone> Records<S> {
             if record.version <= self.version(record.node.index()) {
                 continue;
             }
+
             if record.node == self.own_node {
                 self.begin_generation(record.version.generation + 1);
             } else {
@@ -192,44 +193,58 @@ mod tests {
 
     #[test]
     fn an_exchange_makes_both_nodes_equal() {
-        let (mut one, mut other) = (node(0, 1), node(1, 1));
+        let mut one = node(0, 1);
+        let mut other = node(1, 1);
         one.update("ready");
         other.merge(node(2, 1).select(&[NodeId(2)]));
+
         exchange(&mut one, &mut other);
+
         for records in [&one, &other] {
             assert_eq!(records.get(NodeId(0)).expect("it is known").state, "ready");
             assert_eq!(records.get(NodeId(1)).expect("it is known").state, "started");
             assert!(records.get(NodeId(2)).is_some());
         }
+
         assert_eq!(one.compare(&other.digest()), (Vec::new(), Vec::new()));
     }
 
     #[test]
     fn an_old_record_does_not_replace_a_newer_one() {
-        let (mut one, mut other) = (node(0, 1), node(1, 1));
+        let mut one = node(0, 1);
+        let mut other = node(1, 1);
         let old = one.select(&[NodeId(0)]);
         one.update("ready");
         exchange(&mut one, &mut other);
+
         assert!(other.merge(old).is_empty());
         assert_eq!(other.get(NodeId(0)).expect("it is known").state, "ready");
     }
 
     #[test]
     fn a_restarted_node_replaces_its_earlier_record() {
-        let (mut before, mut other) = (node(0, 1), node(1, 1));
-        (0..9).for_each(|_| before.update("busy"));
+        let mut before = node(0, 1);
+        let mut other = node(1, 1);
+        for _ in 0..9 {
+            before.update("busy");
+        }
         exchange(&mut before, &mut other);
+
         exchange(&mut node(0, 2), &mut other);
+
         assert_eq!(other.get(NodeId(0)).expect("it is known").state, "started");
     }
 
     #[test]
     fn a_node_recovers_from_a_decreased_generation() {
-        let (mut before, mut other) = (node(0, 8), node(1, 1));
+        let mut before = node(0, 8);
+        let mut other = node(1, 1);
         exchange(&mut before, &mut other);
+
         let mut after = node(0, 3);
         exchange(&mut after, &mut other); // it learns of generation 8
         assert_eq!(after.own().version, Version { generation: 9, change: 0 });
+
         exchange(&mut after, &mut other);
         assert_eq!(other.get(NodeId(0)).expect("it is known").version.generation, 9);
     }
@@ -240,24 +255,30 @@ mod tests {
         // Only the record of n1 matters here: the others would spread in the same way.
         let mut all = vec![node(0, 1); nodes];
         all.last_mut().expect("n1").update("ready");
+
         for round in 1.. {
             for from in 0..nodes {
                 let to = (from + 1 + stream.below(nodes as u64 - 1) as usize) % nodes;
-                let is_lost = [(); 3].map(|()| stream.chance(loss));
-                let (newer, wanted) = all[to].compare(&all[from].digest());
-                if is_lost[0] || is_lost[1] {
+                let is_digest_lost = stream.chance(loss);
+                let is_reply_lost = stream.chance(loss);
+                let is_last_message_lost = stream.chance(loss);
+                if is_digest_lost || is_reply_lost {
                     continue;
                 }
+
+                let (newer, wanted) = all[to].compare(&all[from].digest());
                 for record in newer {
                     all[from].put(record);
                 }
+
                 let requested = all[from].select(&wanted);
-                if !is_lost[2] {
+                if !is_last_message_lost {
                     for record in requested {
                         all[to].put(record);
                     }
                 }
             }
+
             if all.iter().all(|records| records.own().state == "ready") {
                 return round;
             }

@@ -81,8 +81,10 @@ impl HybridTime {
 /// The time to the millisecond, and the counter if it is not 0.
 impl fmt::Display for HybridTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let millis = self.0 >> COUNTER_BITS;
-        let (seconds, millis) = (millis / 1_000, millis % 1_000);
+        let total_millis = self.0 >> COUNTER_BITS;
+        let seconds = total_millis / 1_000;
+        let millis = total_millis % 1_000;
+
         match self.counter() {
             0 => write!(f, "{seconds}.{millis:03} s"),
             counter => write!(f, "({seconds}.{millis:03} s, {counter})"),
@@ -124,7 +126,7 @@ impl HybridClock {
     #[must_use]
     pub fn reservation(&self, wall_time: WallTime) -> Option<HybridTime> {
         let next = HybridTime::at(wall_time).max(self.last.next());
-        (next > self.reserved).then(|| next.plus(RESERVED_AHEAD))
+        if next > self.reserved { Some(next.plus(RESERVED_AHEAD)) } else { None }
     }
 
     /// Records that the reservation is durable.
@@ -163,13 +165,15 @@ mod tests {
 
     #[test]
     fn an_effect_is_later_than_its_cause_although_the_wall_clock_is_slow() {
-        let (mut fast, mut slow) =
-            (HybridClock::without_reservations(), HybridClock::without_reservations());
+        let mut fast = HybridClock::without_reservations();
+        let mut slow = HybridClock::without_reservations();
+
         let cause = fast.now(millis(50));
         slow.observe(cause);
         let effect = slow.now(millis(20));
         assert!(effect > cause);
         assert_eq!((effect.time(), effect.counter()), (millis(50), 1));
+
         // The counter restarts as soon as the wall clock is ahead again.
         assert_eq!(slow.now(millis(51)), HybridTime::at(millis(51)));
     }
@@ -179,7 +183,9 @@ mod tests {
         let wall_time = WallTime::from_nanos(1_000_001);
         assert_eq!(HybridTime::at(wall_time).time(), millis(2));
         assert_eq!(HybridTime::at(millis(-5)), HybridTime(0));
-        let (early, late) = (HybridTime::at(millis(7)), HybridTime::at(millis(9)));
+
+        let early = HybridTime::at(millis(7));
+        let late = HybridTime::at(millis(9));
         assert_eq!(early.plus(Duration::from_millis(2)), late);
         assert_eq!(late.minus(Duration::from_millis(2)), early);
     }
@@ -191,9 +197,10 @@ mod tests {
         clock.reserve(until);
         let last = clock.now(millis(10));
         assert_eq!(clock.reservation(millis(60)), None);
+
         // The wall clock was set back while the server was down.
-        let mut again = HybridClock::restore(until);
-        again.reserve(again.reservation(millis(3)).expect("it is used up"));
-        assert!(again.now(millis(3)) > last);
+        let mut restarted = HybridClock::restore(until);
+        restarted.reserve(restarted.reservation(millis(3)).expect("it is used up"));
+        assert!(restarted.now(millis(3)) > last);
     }
 }

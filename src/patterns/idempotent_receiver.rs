@@ -83,6 +83,7 @@ impl<R: Clone> SessionTable<R> {
         let Some(session) = self.sessions.get(&request.session) else {
             return RequestStatus::UnknownSession;
         };
+
         match session.results.get(&request.sequence) {
             Some(result) => RequestStatus::Duplicate(result.clone()),
             None if request.sequence < session.floor => RequestStatus::Stale,
@@ -94,16 +95,22 @@ impl<R: Clone> SessionTable<R> {
     pub fn record(&mut self, request: RequestId, floor: u64, now: LogTime, result: R) {
         assert!(floor <= request.sequence, "the client has no result for this request yet");
         let Some(session) = self.sessions.get_mut(&request.session) else { return };
+
         session.last_request = now;
         session.floor = session.floor.max(floor);
         session.results.insert(request.sequence, result);
+
+        // The client will not ask again for the results below its floor.
         while session.results.pop_first_if(|&sequence| sequence < session.floor).is_some() {}
     }
 
     /// Deletes the sessions whose last request is at least `idle` older than `now`.
     pub fn expire(&mut self, now: LogTime, idle: Duration) {
-        let idle = nanos(idle);
-        self.sessions.retain(|_, session| now.0.saturating_sub(session.last_request.0) < idle);
+        let limit_nanos = nanos(idle);
+        self.sessions.retain(|_, session| {
+            let idle_nanos = now.0.saturating_sub(session.last_request.0);
+            idle_nanos < limit_nanos
+        });
     }
 
     /// All sessions, in order, for a snapshot.
@@ -145,6 +152,7 @@ mod tests {
         table.record(request(1), 1, LogTime(1), "one");
         // Number 2 was a read, which is not recorded.
         table.record(request(3), 3, LogTime(2), "three");
+
         assert_eq!(table.status(request(1)), RequestStatus::Stale);
         assert_eq!(table.status(request(2)), RequestStatus::Stale);
         assert_eq!(table.status(request(3)), RequestStatus::Duplicate("three"));
@@ -171,6 +179,7 @@ mod tests {
         let mut table = opened();
         table.open(8, LogTime(90));
         table.expire(LogTime(100), Duration::from_nanos(100));
+
         assert_eq!(table.status(request(1)), RequestStatus::UnknownSession);
         let live = RequestId { session: 8, sequence: 1 };
         assert_eq!(table.status(live), RequestStatus::New);

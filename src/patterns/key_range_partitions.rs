@@ -61,7 +61,7 @@ impl KeyRanges {
     #[must_use]
     pub fn find(&self, key: u64) -> Option<KeyInterval> {
         let (_, range) = self.ranges.range(..=&key).next_back()?;
-        range.contains(key).then_some(*range)
+        if range.contains(key) { Some(*range) } else { None }
     }
 
     /// Takes over a range.
@@ -80,7 +80,11 @@ impl KeyRanges {
     /// Splits a range: `at` is the first key of the upper half. Returns `false` if no range
     /// contains `at`, or one begins there.
     pub fn split(&mut self, at: u64) -> bool {
-        let Some(whole) = self.find(at).filter(|whole| whole.first < at) else { return false };
+        let Some(whole) = self.find(at) else { return false };
+        if whole.first >= at {
+            return false;
+        }
+
         let epoch = whole.epoch.next();
         self.ranges.insert(whole.first, KeyInterval { last: at - 1, epoch, ..whole });
         self.ranges.insert(at, KeyInterval { first: at, epoch, ..whole });
@@ -92,7 +96,8 @@ impl KeyRanges {
 mod tests {
     use super::*;
 
-    fn all() -> KeyRanges {
+    /// One range, with the keys 0 to 99.
+    fn one_range() -> KeyRanges {
         let mut ranges = KeyRanges::default();
         ranges.insert(KeyInterval { first: 0, last: 99, epoch: Generation(1) });
         ranges
@@ -100,8 +105,9 @@ mod tests {
 
     #[test]
     fn both_halves_of_a_split_have_a_new_epoch_and_no_key_is_lost() {
-        let mut ranges = all();
+        let mut ranges = one_range();
         assert!(ranges.split(50));
+
         let found = [0, 49, 50, 99].map(|key| ranges.find(key).expect("it is in a range"));
         assert_eq!(found.map(|range| range.first), [0, 0, 50, 50]);
         assert!(found.iter().all(|range| range.epoch == Generation(2)));
@@ -110,9 +116,10 @@ mod tests {
 
     #[test]
     fn a_range_is_not_split_at_its_first_key() {
-        let mut ranges = all();
+        let mut ranges = one_range();
         assert!(ranges.split(50));
         let before = ranges.clone();
+
         assert!(!ranges.split(50), "the command came twice");
         assert!(!ranges.split(100), "nobody has this key");
         assert_eq!(ranges, before);
@@ -128,10 +135,12 @@ mod tests {
 
     #[test]
     fn a_range_that_was_given_up_can_come_back() {
-        let mut ranges = all();
+        let mut ranges = one_range();
         ranges.split(50);
         let upper = ranges.remove(50).expect("it was here");
-        assert_eq!((ranges.find(50), ranges.find(49).map(|range| range.last)), (None, Some(49)));
+        assert_eq!(ranges.find(50), None);
+        assert_eq!(ranges.find(49).map(|range| range.last), Some(49));
+
         ranges.insert(KeyInterval { epoch: upper.epoch.next(), ..upper });
         assert_eq!(ranges.find(75).map(|range| range.epoch), Some(Generation(3)));
     }

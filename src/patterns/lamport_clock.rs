@@ -71,7 +71,9 @@ mod tests {
 
     #[test]
     fn an_effect_has_a_higher_timestamp_than_its_cause() {
-        let (mut fast, mut slow) = (LamportClock::new(NodeId(0)), LamportClock::new(NodeId(1)));
+        let mut fast = LamportClock::new(NodeId(0));
+        let mut slow = LamportClock::new(NodeId(1));
+
         let cause = (0..5).map(|_| fast.tick()).last().expect("there are five");
         slow.observe(cause);
         assert!(slow.tick() > cause);
@@ -79,7 +81,8 @@ mod tests {
 
     #[test]
     fn timestamps_are_unique() {
-        let (mut one, mut other) = (LamportClock::new(NodeId(0)), LamportClock::new(NodeId(1)));
+        let mut one = LamportClock::new(NodeId(0));
+        let mut other = LamportClock::new(NodeId(1));
         assert_ne!(one.tick(), other.tick());
         assert_ne!(one.tick(), one.tick());
     }

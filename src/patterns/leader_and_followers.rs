@@ -67,26 +67,36 @@ impl Leadership {
     #[must_use]
     pub fn transition(self, event: RoleEvent) -> Self {
         let follower = |leader| Self { role: Role::Follower, leader };
+        let learner = |leader| Self { role: Role::Learner, leader };
+
         match (self.role, event) {
-            (_, RoleEvent::PromisesLost) => Self { role: Role::Learner, leader: None },
+            // A node that may have forgotten its votes stays a learner until it is readmitted.
+            (_, RoleEvent::PromisesLost) | (Role::Learner, RoleEvent::TimedOut) => learner(None),
+            (Role::Learner, RoleEvent::HeardLeader(leader)) => learner(Some(leader)),
             (Role::Learner, RoleEvent::Readmitted) => follower(self.leader),
-            (Role::Learner, RoleEvent::HeardLeader(leader)) => {
-                Self { leader: Some(leader), ..self }
-            }
-            (Role::Learner, RoleEvent::TimedOut) => Self { leader: None, ..self },
-            (Role::Learner, _)
-            | (_, RoleEvent::Readmitted)
-            | (Role::Leader, RoleEvent::TimedOut) => self,
-            (_, RoleEvent::HeardLeader(leader)) => follower(Some(leader)),
-            (_, RoleEvent::TimedOut) => follower(None),
+
+            // An election: a follower without a leader becomes a candidate, and then the leader.
             (Role::Follower, RoleEvent::ElectionStarted) if self.leader.is_none() => {
                 Self { role: Role::Candidate, leader: None }
             }
             (Role::Candidate, RoleEvent::ElectionWon) => Self { role: Role::Leader, leader: None },
-            (_, RoleEvent::ElectionStarted | RoleEvent::ElectionWon) => self,
-            (_, RoleEvent::NewerGeneration | RoleEvent::QuorumLost | RoleEvent::Removed) => {
-                follower(None)
+
+            // These events do not apply to the role.
+            (Role::Learner, _)
+            | (Role::Leader, RoleEvent::TimedOut)
+            | (_, RoleEvent::Readmitted | RoleEvent::ElectionStarted | RoleEvent::ElectionWon) => {
+                self
             }
+
+            // All other events make the node a follower.
+            (_, RoleEvent::HeardLeader(leader)) => follower(Some(leader)),
+            (
+                _,
+                RoleEvent::TimedOut
+                | RoleEvent::NewerGeneration
+                | RoleEvent::QuorumLost
+                | RoleEvent::Removed,
+            ) => follower(None),
         }
     }
 }
@@ -126,8 +136,9 @@ mod tests {
 
     #[test]
     fn a_deposed_leader_has_no_leader_yet() {
+        let leader = after(&[RoleEvent::ElectionStarted, RoleEvent::ElectionWon]);
         for event in [RoleEvent::NewerGeneration, RoleEvent::QuorumLost, RoleEvent::Removed] {
-            assert_eq!(roles()[3].transition(event), Leadership::START);
+            assert_eq!(leader.transition(event), Leadership::START);
         }
     }
 
@@ -135,6 +146,7 @@ mod tests {
     fn a_follower_becomes_a_candidate_only_after_a_timeout() {
         let follower = after(&[RoleEvent::HeardLeader(LEADER)]);
         assert_eq!(follower.transition(RoleEvent::ElectionStarted), follower);
+
         let timed_out = follower.transition(RoleEvent::TimedOut);
         assert_eq!(timed_out.leader(), None);
         assert_eq!(timed_out.transition(RoleEvent::ElectionStarted).role(), Role::Candidate);
@@ -152,12 +164,17 @@ mod tests {
         for event in events {
             assert_eq!(after(&[RoleEvent::PromisesLost, event]).role(), Role::Learner);
         }
-        let learning = after(&[RoleEvent::PromisesLost, RoleEvent::HeardLeader(LEADER)]);
-        assert_eq!(learning.transition(RoleEvent::Readmitted), roles()[1]);
+
+        let learner = after(&[RoleEvent::PromisesLost, RoleEvent::HeardLeader(LEADER)]);
+        let follower = after(&[RoleEvent::HeardLeader(LEADER)]);
+        assert_eq!(learner.transition(RoleEvent::Readmitted), follower);
     }
 
     #[test]
     fn every_role_becomes_a_learner_after_losing_its_votes() {
-        assert!(roles().iter().all(|it| it.transition(RoleEvent::PromisesLost) == roles()[4]));
+        let learner = after(&[RoleEvent::PromisesLost]);
+        for state in roles() {
+            assert_eq!(state.transition(RoleEvent::PromisesLost), learner);
+        }
     }
 }

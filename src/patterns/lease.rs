@@ -73,7 +73,10 @@ impl<H: Copy + Ord> LeaseTable<H> {
     pub fn renew(&mut self, holder: H, requested_at: LocalTime, now: LogTime) {
         let expires_at = LogTime(now.0 + nanos(self.length));
         let lease = self.leases.entry(holder).or_insert(Lease { requested_at, expires_at });
-        *lease = Lease { requested_at: lease.requested_at.max(requested_at), expires_at };
+
+        // A request that was overtaken does not move the holder's start time back.
+        lease.requested_at = lease.requested_at.max(requested_at);
+        lease.expires_at = expires_at;
     }
 
     /// Gives a free resource to a holder with a lease, under a new token.
@@ -81,6 +84,7 @@ impl<H: Copy + Ord> LeaseTable<H> {
         if self.grants.contains_key(&resource) || !self.leases.contains_key(&holder) {
             return None;
         }
+
         self.last_token += 1;
         let grant = Grant { holder, token: self.last_token };
         self.grants.insert(resource, grant);
@@ -90,16 +94,24 @@ impl<H: Copy + Ord> LeaseTable<H> {
     /// Releases a resource. Returns `false` if it is not held under this token.
     pub fn release(&mut self, resource: u64, token: u64) -> bool {
         let is_held = self.grants.get(&resource).is_some_and(|grant| grant.token == token);
-        is_held && self.grants.remove(&resource).is_some()
+        if is_held {
+            self.grants.remove(&resource);
+        }
+        is_held
     }
 
     // The pattern:
     /// Removes the expired leases, and returns the resources that are free again.
     pub fn expire(&mut self, now: LogTime) -> Vec<u64> {
         self.leases.retain(|_, lease| now < lease.expires_at);
-        let is_expired = |grant: &Grant<H>| !self.leases.contains_key(&grant.holder);
-        let expired = self.grants.iter().filter(|(_, grant)| is_expired(grant));
-        let freed: Vec<u64> = expired.map(|(resource, _)| *resource).collect();
+
+        // All rights of a holder end with its lease.
+        let mut freed = Vec::new();
+        for (&resource, grant) in &self.grants {
+            if !self.leases.contains_key(&grant.holder) {
+                freed.push(resource);
+            }
+        }
         self.grants.retain(|resource, _| !freed.contains(resource));
         freed
     }
@@ -134,8 +146,11 @@ impl HeldLease {
     /// How much longer the holder may use its rights, unless it renews the lease.
     #[must_use]
     pub fn remaining(&self, now: LocalTime) -> Duration {
-        let used = self.requested_at.map_or(Duration::MAX, |requested_at| now.since(requested_at));
-        (self.length * 3 / 4).saturating_sub(used)
+        let Some(requested_at) = self.requested_at else { return Duration::ZERO };
+
+        // The last quarter is a margin for a clock that runs slow.
+        let usable = self.length * 3 / 4;
+        usable.saturating_sub(now.since(requested_at))
     }
 }
 
@@ -155,8 +170,11 @@ mod tests {
     fn a_right_has_one_holder_until_its_lease_ends() {
         let mut table = table();
         assert_eq!(table.grant(PARTITION, 'a'), Some(Grant { holder: 'a', token: 1 }));
+
         table.renew('b', LocalTime::from_nanos(0), LogTime(50));
-        assert_eq!((table.grant(PARTITION, 'b'), table.expire(LogTime(99))), (None, vec![]));
+        assert_eq!(table.grant(PARTITION, 'b'), None);
+        assert!(table.expire(LogTime(99)).is_empty());
+
         assert_eq!(table.expire(LogTime(100)), [PARTITION]);
         assert_eq!(table.grant(PARTITION, 'a'), None, "its lease is over");
         assert_eq!(table.grant(PARTITION, 'b'), Some(Grant { holder: 'b', token: 2 }));
@@ -167,6 +185,7 @@ mod tests {
         let mut table = table();
         table.grant(PARTITION, 'a');
         assert!(table.release(PARTITION, 1));
+
         table.grant(PARTITION, 'a');
         assert!(!table.release(PARTITION, 1));
     }

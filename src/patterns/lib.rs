@@ -352,23 +352,31 @@ mod tests {
         for pattern in PATTERNS.iter().filter(|pattern| !pattern.source.is_empty()) {
             let header: String =
                 pattern.source.lines().map_while(|line| line.strip_prefix("//!")).collect();
-            let book = header.split("Joshi").nth(1).and_then(|rest| {
-                let rest = rest.split_once("ch. ").or_else(|| rest.split_once("chapter "))?.1;
-                rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+            let in_header = header.split("Joshi").nth(1).and_then(|citation| {
+                let (_, rest) =
+                    citation.split_once("ch. ").or_else(|| citation.split_once("chapter "))?;
+                let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+                digits.parse().ok()
             });
+
             let chapter = if let Chapter(number) = pattern.origin { Some(number) } else { None };
-            assert_eq!(book, chapter, "{}", pattern.name);
+            assert_eq!(in_header, chapter, "{}", pattern.name);
         }
     }
 
     #[test]
     fn each_name_and_synonym_belongs_to_one_pattern() {
-        let words = PATTERNS.iter().flat_map(|it| it.synonyms.iter().chain([&it.name]));
-        let mut words: Vec<&str> = words.copied().collect();
-        let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        assert!(words.iter().all(|word| word.chars().all(plain)), "{words:?}");
+        let mut words: Vec<&str> = Vec::new();
+        for pattern in PATTERNS {
+            words.push(pattern.name);
+            words.extend(pattern.synonyms);
+        }
+
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        assert!(words.iter().all(|word| word.chars().all(is_allowed)), "{words:?}");
+
         words.sort_unstable();
-        let twice = words.windows(2).find(|pair| pair[0] == pair[1]);
-        assert_eq!(twice, None);
+        let duplicate = words.windows(2).find(|pair| pair[0] == pair[1]);
+        assert_eq!(duplicate, None);
     }
 }

@@ -82,9 +82,12 @@ impl Voters {
     #[must_use]
     pub fn majorities_intersect(&self, others: &Self) -> bool {
         let shared = self.members.iter().filter(|&&node| others.contains(node)).count();
+
         // The number of shared nodes in a majority that has as few of them as possible.
         let shared_min =
             |set: &Self| majority(set.members.len()).saturating_sub(set.members.len() - shared);
+
+        // The majorities must overlap if they need more shared nodes than there are.
         shared_min(self) + shared_min(others) > shared
     }
 
@@ -94,6 +97,7 @@ impl Voters {
     pub fn tally(&self, reply: impl Fn(NodeId) -> VoteReply) -> VoteResult {
         let count = |wanted| self.members.iter().filter(|&&node| reply(node) == wanted).count();
         let needed = majority(self.members.len());
+
         if count(VoteReply::Granted) >= needed {
             VoteResult::Won
         } else if self.members.len() - count(VoteReply::Refused) < needed {
@@ -110,18 +114,24 @@ impl Voters {
     /// members.
     #[must_use]
     pub fn quorum_position<P: Ord + Copy>(&self, position: impl Fn(NodeId) -> P) -> Option<P> {
+        const INLINE_MAX: usize = 8;
         let count = self.members.len();
         let first = position(*self.members.first()?);
-        let (mut inline, mut heap) = ([first; 8], Vec::new());
-        let positions = if count <= inline.len() {
+
+        // The first member's position fills the buffer; the loop below overwrites the other slots.
+        let mut inline = [first; INLINE_MAX];
+        let mut heap = Vec::new();
+        let positions = if count <= INLINE_MAX {
             &mut inline[..count]
         } else {
             heap.resize(count, first);
             &mut heap[..]
         };
+
         for (slot, &node) in positions.iter_mut().zip(&self.members).skip(1) {
             *slot = position(node);
         }
+
         positions.sort_unstable();
         Some(positions[count - majority(count)])
     }
@@ -172,12 +182,12 @@ impl JointQuorum {
     #[must_use]
     pub fn tally(&self, reply: impl Fn(NodeId) -> VoteReply + Copy) -> VoteResult {
         let incoming = self.incoming.tally(reply);
-        match self.outgoing.as_ref().map(|old| old.tally(reply)) {
-            None => incoming,
-            Some(outgoing) if outgoing == incoming => incoming,
-            Some(VoteResult::Lost) => VoteResult::Lost,
-            Some(_) if incoming == VoteResult::Lost => VoteResult::Lost,
-            Some(_) => VoteResult::Pending,
+        let Some(old) = &self.outgoing else { return incoming };
+
+        match (incoming, old.tally(reply)) {
+            (VoteResult::Won, VoteResult::Won) => VoteResult::Won,
+            (VoteResult::Lost, _) | (_, VoteResult::Lost) => VoteResult::Lost,
+            _ => VoteResult::Pending,
         }
     }
 
@@ -188,10 +198,10 @@ impl JointQuorum {
         position: impl Fn(NodeId) -> P + Copy,
     ) -> Option<P> {
         let incoming = self.incoming.quorum_position(position)?;
-        match &self.outgoing {
-            None => Some(incoming),
-            Some(old) => old.quorum_position(position).map(|outgoing| outgoing.min(incoming)),
-        }
+        let Some(old) = &self.outgoing else { return Some(incoming) };
+
+        let outgoing = old.quorum_position(position)?;
+        Some(outgoing.min(incoming))
     }
 
     /// A copy with only the members for which `is_counted` holds. Only ablations use it, to count
@@ -219,14 +229,14 @@ mod tests {
 
     #[test]
     fn majorities_intersect_if_the_members_differ_in_one_node() {
-        let of = |last: u32| Voters::of((0..last).map(NodeId));
-        assert!(
-            of(3).majorities_intersect(&of(3))
-                && of(3).majorities_intersect(&of(4))
-                && of(5).majorities_intersect(&of(4))
-        );
-        assert!(!of(3).majorities_intersect(&of(5)) && !of(5).majorities_intersect(&of(3)));
-        assert!(!of(3).majorities_intersect(&Voters::of([NodeId(7), NodeId(8)])));
+        let first = |count: u32| Voters::of((0..count).map(NodeId));
+        assert!(first(3).majorities_intersect(&first(3)));
+        assert!(first(3).majorities_intersect(&first(4)));
+        assert!(first(5).majorities_intersect(&first(4)));
+
+        assert!(!first(3).majorities_intersect(&first(5)));
+        assert!(!first(5).majorities_intersect(&first(3)));
+        assert!(!first(3).majorities_intersect(&Voters::of([NodeId(7), NodeId(8)])));
     }
 
     #[test]
@@ -252,6 +262,7 @@ mod tests {
         // Three of four have 5.
         assert_eq!(nodes(&[0, 1, 2, 3]).quorum_position(at(&[9, 8, 5, 1])), Some(5));
         assert_eq!(nodes(&[0, 1, 2, 3, 4]).quorum_position(at(&[9, 9, 1, 1, 1])), Some(1));
+
         let many: Vec<u32> = (0..20).collect();
         // 9 to 19 are eleven of twenty.
         assert_eq!(nodes(&many).quorum_position(|node| node.0), Some(9));
@@ -282,11 +293,9 @@ mod tests {
     #[test]
     fn any_two_majorities_intersect() {
         for size in 1..=7u32 {
-            let all: Vec<u32> = (0..1 << size).collect();
-            let sets: Vec<u32> = all
-                .into_iter()
-                .filter(|set| set.count_ones() as usize >= majority(size as usize))
-                .collect();
+            // Each set of nodes is a bit mask.
+            let is_majority = |set: &u32| set.count_ones() as usize >= majority(size as usize);
+            let sets: Vec<u32> = (0..1 << size).filter(is_majority).collect();
             assert!(sets.iter().all(|a| sets.iter().all(|b| a & b != 0)), "size {size}");
         }
     }

@@ -58,12 +58,14 @@ impl LiveFiles {
     /// If a live file has the number of an added one.
     pub fn apply(&mut self, edit: &VersionEdit) {
         for &number in &edit.added {
-            assert!(self.numbers.insert(number), "{number:?} belongs to a live file");
+            let is_new = self.numbers.insert(number);
+            assert!(is_new, "{number:?} belongs to a live file");
             self.last_number = self.last_number.max(number);
         }
         for number in &edit.removed {
             self.numbers.remove(number);
         }
+
         self.flushed = self.flushed.max(edit.flushed);
     }
 }
@@ -85,6 +87,7 @@ mod tests {
         }
         assert_eq!(files.numbers, SortedSet::from([FileNumber(3), FileNumber(4)]));
         assert_eq!(files.flushed, LogIndex(25), "a merge flushes nothing");
+
         files.apply(&edit(&[], &[4], 0));
         assert_eq!(files.last_number, FileNumber(4), "the last number outlives its file");
     }

@@ -88,6 +88,7 @@ impl<V> Acceptor<V> {
     /// # Errors
     /// If it has promised a higher ballot.
     pub fn accept(&mut self, proposal: Proposal<V>) -> Result<(), HigherPromise> {
+        // Accepting a ballot also promises it.
         self.prepare(proposal.ballot)?;
         self.accepted = Some(proposal);
         Ok(())
@@ -117,7 +118,7 @@ pub struct Proposer<V> {
 }
 
 impl<V: Clone> Proposer<V> {
-    /// An attempt with this many acceptors.
+    /// A new attempt. `acceptors` is the number of all acceptors.
     #[must_use]
     pub const fn new(acceptors: usize) -> Self {
         Self {
@@ -130,20 +131,27 @@ impl<V: Clone> Proposer<V> {
 
     /// An acceptor promised this ballot, and returned its last accepted proposal.
     pub fn on_promise(&mut self, acceptor: NodeId, accepted: Option<&Proposal<V>>) {
-        let highest = self.highest.as_ref().map(|proposal| proposal.ballot);
-        if let Some(accepted) = accepted.filter(|proposal| Some(proposal.ballot) > highest) {
+        self.promised_by.insert(acceptor);
+
+        if let Some(accepted) = accepted
+            && self.highest.as_ref().is_none_or(|highest| accepted.ballot > highest.ballot)
+        {
             self.highest = Some(accepted.clone());
         }
-        self.promised_by.insert(acceptor);
     }
 
     // The pattern:
     /// The value to propose: one that may have been chosen, or else `own_value`. `None` without a
     /// majority of promises.
     pub fn value(&self, own_value: impl FnOnce() -> V) -> Option<V> {
-        let is_ready = self.promised_by.len() >= self.majority;
-        is_ready
-            .then(|| self.highest.as_ref().map_or_else(own_value, |highest| highest.value.clone()))
+        if self.promised_by.len() < self.majority {
+            return None;
+        }
+
+        match &self.highest {
+            Some(highest) => Some(highest.value.clone()),
+            None => Some(own_value()),
+        }
     }
 
     /// An acceptor accepted the value in this ballot.
@@ -177,7 +185,8 @@ mod tests {
     /// "Different proposers choose their numbers from disjoint sets" (section 2.2).
     #[test]
     fn ballot_numbers_are_unique() {
-        let (first, second) = (ballot(4, C).next_for(A), ballot(4, C).next_for(B));
+        let first = ballot(4, C).next_for(A);
+        let second = ballot(4, C).next_for(B);
         assert!(ballot(4, C) < first && first < second);
     }
 
@@ -188,7 +197,9 @@ mod tests {
         let mut acceptor = Acceptor::default();
         assert_eq!(acceptor.prepare(ballot(2, A)), Ok(None));
         assert_eq!(acceptor.accept(proposal(ballot(1, B), 'b')), Err(HigherPromise(ballot(2, A))));
+
         assert_eq!(acceptor.accept(proposal(ballot(2, A), 'a')), Ok(()));
+
         assert_eq!(acceptor.prepare(ballot(1, C)), Err(HigherPromise(ballot(2, A))));
         assert_eq!(acceptor.prepare(ballot(3, C)), Ok(Some(&proposal(ballot(2, A), 'a'))));
     }
@@ -203,8 +214,11 @@ mod tests {
         proposer.on_promise(A, Some(&proposal(ballot(3, B), 'b')));
         proposer.on_promise(B, None);
         assert_eq!(proposer.value(|| 'o'), None, "a promise that arrives twice counts once");
+
         proposer.on_promise(C, Some(&proposal(ballot(2, C), 'c')));
         assert_eq!(proposer.value(|| 'o'), Some('b'));
+
+        // If no acceptor has accepted anything, the proposer is free to choose.
         let mut free = Proposer::new(3);
         free.on_promise(A, None);
         free.on_promise(B, None);
@@ -217,12 +231,14 @@ mod tests {
     fn a_chosen_value_survives_a_crash_of_its_proposer() {
         let mut acceptors = [Acceptor::default(), Acceptor::default(), Acceptor::default()];
         let mut first = Proposer::<char>::new(3);
+
         for node in [A, B] {
             let accepted = acceptors[node.index()].accept(proposal(ballot(1, A), 'a'));
             assert_eq!(accepted, Ok(()));
             first.on_accepted(node);
         }
         assert!(first.is_chosen(), "now A crashes");
+
         let mut second = Proposer::new(3);
         for node in [B, C] {
             let accepted = acceptors[node.index()].prepare(ballot(1, C)).expect("C outbids A");

@@ -26,6 +26,7 @@ use elara_base::primitives::time::LocalTime;
 
 /// The number of intervals in the mean.
 const WINDOW: usize = 100;
+/// ln 10 = 2.303, in thousandths, so that all arithmetic is in integers.
 const LN_10_THOUSANDTHS: u128 = 2_303;
 
 /// The failure detector for one node.
@@ -34,6 +35,7 @@ pub struct PhiAccrual {
     threshold: u64,
     /// The last intervals, oldest first.
     intervals: VecDeque<Duration>,
+    /// The sum of `intervals`.
     sum: Duration,
     last_heartbeat: LocalTime,
 }
@@ -58,12 +60,13 @@ impl PhiAccrual {
     /// but a node that has become permanently slower is trusted again after a while.
     pub fn on_heartbeat(&mut self, now: LocalTime) {
         let interval = now.since(self.last_heartbeat).min(self.timeout());
+        self.last_heartbeat = now;
+
         self.intervals.push_back(interval);
         self.sum += interval;
         if self.intervals.len() > WINDOW {
             self.sum -= self.intervals.pop_front().expect("the window is full");
         }
-        self.last_heartbeat = now;
     }
 
     /// The silence at which phi reaches the threshold.
@@ -72,7 +75,7 @@ impl PhiAccrual {
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// The mean is never 0, even if all heartbeats arrive at once.
+    /// The mean interval, plus 1 ns: it is never 0, even if all heartbeats arrive at once.
     fn mean_nanos(&self) -> u128 {
         self.sum.as_nanos() / self.intervals.len() as u128 + 1
     }
@@ -82,6 +85,8 @@ impl PhiAccrual {
     #[must_use]
     pub fn phi(&self, now: LocalTime) -> u64 {
         let silence = now.since(self.last_heartbeat).as_nanos();
+
+        // phi = silence / (mean * ln 10). Both phi and ln 10 are scaled by 1,000.
         (silence * 1_000_000 / (self.mean_nanos() * LN_10_THOUSANDTHS)) as u64
     }
 
@@ -125,6 +130,7 @@ mod tests {
     fn the_timeout_adapts_to_the_intervals() {
         let (frequent, now) = after(&[100], 50);
         assert!(frequent.suspects(at(now + 2_000)), "8 * 2.3 * 100 ms are 1.84 s");
+
         let (infrequent, now) = after(&[20, 50, 900], 60);
         assert!(!infrequent.suspects(at(now + 2_000)));
         assert!(infrequent.suspects(at(now + 10_000)), "a crash is still detected");
@@ -141,6 +147,7 @@ mod tests {
     fn a_node_that_stays_slow_is_trusted_again() {
         let (mut detector, mut now) = after(&[100], 100);
         assert!(detector.suspects(at(now + 2_000)));
+
         for _ in 0..20 {
             now += 2_000;
             detector.on_heartbeat(at(now));

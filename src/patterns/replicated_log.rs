@@ -142,9 +142,11 @@ impl<C> ReplicatedLog<C> {
         count: usize,
     ) -> impl Iterator<Item = (LogIndex, &LogEntry<C>)> {
         let first = index.max(self.base.index.next());
-        let skipped = (first.0 - self.base.index.next().0) as usize;
+        let offset = (first.0 - self.base.index.next().0) as usize;
+        let entries = self.entries.range(offset.min(self.entries.len())..);
+
         let indices = (first.0..).map(LogIndex);
-        indices.zip(self.entries.range(skipped.min(self.entries.len())..)).take(count)
+        indices.zip(entries).take(count)
     }
 
     /// Appends an entry and returns its index. For leaders, and to load a log from disk.
@@ -165,12 +167,15 @@ impl<C> ReplicatedLog<C> {
         if previous.index < self.base.index {
             return Ok(());
         }
+
         let Some(generation) = self.generation_at(previous.index) else {
             return Err(Mismatch { hint: self.last_index() });
         };
         if generation == previous.generation {
             return Ok(());
         }
+
+        // A conflict. Skip back over its whole generation, to save a round trip for each entry.
         let mut hint = previous.index.previous();
         while hint > self.base.index && self.generation_at(hint) == Some(generation) {
             hint = hint.previous();
@@ -181,13 +186,15 @@ impl<C> ReplicatedLog<C> {
     /// Truncates the log: removes the entries from `from` on.
     pub fn truncate_from(&mut self, from: LogIndex) {
         assert!(from > self.base.index, "discarded entries are committed and cannot be truncated");
-        self.entries.truncate((from.0 - self.base.index.0 - 1) as usize);
+        let kept = from.0 - self.base.index.next().0;
+        self.entries.truncate(kept as usize);
     }
 
     /// Deletes the entries through `through`, which a durable snapshot covers.
     pub fn discard_through(&mut self, through: LogIndex) {
         let Some(base) = self.position(through) else { return };
-        self.entries.drain(..(through.0 - self.base.index.0) as usize);
+        let discarded = through.0 - self.base.index.0;
+        self.entries.drain(..discarded as usize);
         self.base = base;
     }
 }
@@ -196,25 +203,33 @@ impl<C: Clone> ReplicatedLog<C> {
     /// Accepts the entries after `previous`, which [`check`](Self::check) has verified.
     pub fn accept(&mut self, previous: Position, entries: &[LogEntry<C>]) -> AcceptedEntries {
         let verified = LogIndex(previous.index.0 + entries.len() as u64);
-        let first = previous.index.next();
-        let is_present = |offset: usize| {
-            let index = LogIndex(first.0 + offset as u64);
-            index <= self.base.index
-                || self.generation_at(index) == Some(entries[offset].generation)
-        };
-        let first_new =
-            (0..entries.len()).find(|&offset| !is_present(offset)).unwrap_or(entries.len());
-        if first_new == entries.len() {
-            let new_from = self.last_index().next();
-            return AcceptedEntries { truncated_from: None, new_from, verified };
+
+        // Skip the entries that this log already has. Deleted entries are committed, so they match.
+        let mut new_from = previous.index.next();
+        let mut new_entries = entries;
+        while let [entry, rest @ ..] = new_entries
+            && (new_from <= self.base.index
+                || self.generation_at(new_from) == Some(entry.generation))
+        {
+            new_from = new_from.next();
+            new_entries = rest;
         }
-        let new_from = LogIndex(first.0 + first_new as u64);
-        assert!(new_from <= self.last_index().next(), "accepted entries leave no gap");
-        let truncated_from = (new_from <= self.last_index()).then_some(new_from);
-        if let Some(from) = truncated_from {
-            self.truncate_from(from);
+
+        // Without a new entry there is no conflict, so nothing is truncated.
+        let next_free = self.last_index().next();
+        if new_entries.is_empty() {
+            return AcceptedEntries { truncated_from: None, new_from: next_free, verified };
         }
-        self.entries.extend(entries[first_new..].iter().cloned());
+        assert!(new_from <= next_free, "accepted entries leave no gap");
+
+        // An existing entry at the first new index conflicts with the leader's.
+        let mut truncated_from = None;
+        if new_from < next_free {
+            self.truncate_from(new_from);
+            truncated_from = Some(new_from);
+        }
+
+        self.entries.extend(new_entries.iter().cloned());
         AcceptedEntries { truncated_from, new_from, verified }
     }
 }
@@ -258,6 +273,7 @@ mod tests {
     fn a_conflict_truncates_from_the_conflicting_entry() {
         let mut log = log(&[1, 1, 2, 2]);
         let accepted = log.accept(at(1, 1), &entries(&[1, 3]));
+
         assert_eq!(accepted.truncated_from, Some(LogIndex(3)));
         assert_eq!(accepted.new_from, LogIndex(3));
         assert_eq!(log.last(), at(3, 3));
@@ -284,9 +300,11 @@ mod tests {
     fn a_discarded_entry_does_not_conflict() {
         let mut log = log(&[1, 1, 2, 2]);
         log.discard_through(LogIndex(3));
+
         assert_eq!(log.base(), at(3, 2));
         assert_eq!(log.check(at(3, 2)), Ok(()));
         assert_eq!(log.check(at(1, 1)), Ok(()));
+
         let accepted = log.accept(at(1, 1), &entries(&[1, 2, 2, 2]));
         assert_eq!((accepted.truncated_from, accepted.new_from), (None, LogIndex(5)));
         assert_eq!(log.last_index(), LogIndex(5));

@@ -62,7 +62,7 @@ impl<T> RequestBatch<T> {
     }
 
     // The pattern:
-    /// Adds a request.
+    /// Adds a request, and returns when to send the batch.
     pub fn add(&mut self, item: T, pipe: Pipe) -> SendTime {
         self.items.push(item);
         if pipe == Pipe::Idle || self.items.len() >= self.limits.items_max {
@@ -112,8 +112,10 @@ mod tests {
         assert_eq!(batch.add(1, Pipe::Busy), SendTime::After(LINGER));
         assert_eq!(batch.add(2, Pipe::Busy), SendTime::OnTimer);
         assert_eq!(batch.add(3, Pipe::Busy), SendTime::Now);
+
         assert_eq!(batch.take(), [1, 2, 3]);
         assert!(batch.is_empty());
+
         assert_eq!(batch.add(4, Pipe::Busy), SendTime::After(LINGER));
     }
 }

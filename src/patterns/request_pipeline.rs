@@ -74,7 +74,8 @@ impl RequestPipeline {
         match &mut self.mode {
             Mode::Probing { in_flight } => *in_flight += 1,
             Mode::Streaming(in_flight) => {
-                assert!(in_flight.back().is_none_or(|&previous| previous < last), "sent in order");
+                let is_in_order = in_flight.back().is_none_or(|&previous| previous < last);
+                assert!(is_in_order, "sent in order");
                 in_flight.push_back(last);
             }
         }
@@ -114,6 +115,7 @@ mod tests {
         assert!(pipeline.has_room());
         pipeline.on_sent(LogIndex(1));
         assert!(!pipeline.has_room());
+
         pipeline.on_acknowledged(LogIndex(1));
         assert!(pipeline.is_streaming());
     }
@@ -126,10 +128,12 @@ mod tests {
             pipeline.on_sent(LogIndex(last));
         }
         assert!(!pipeline.has_room());
+
         // Acknowledges the first two, though the first response was lost.
         pipeline.on_acknowledged(LogIndex(5));
         pipeline.on_sent(LogIndex(10));
         assert!(pipeline.has_room());
+
         pipeline.on_sent(LogIndex(11));
         assert!(!pipeline.has_room());
     }
@@ -139,6 +143,7 @@ mod tests {
         let mut pipeline = streaming();
         pipeline.on_sent(LogIndex(1));
         pipeline.on_sent(LogIndex(2));
+
         pipeline.become_probe();
         assert!(!pipeline.is_streaming());
         pipeline.on_sent(LogIndex(1));

@@ -23,7 +23,9 @@ use elara_base::primitives::time::LocalTime;
 /// The pending requests, by key.
 #[derive(Clone, Debug)]
 pub struct RequestWaitingList<K, T> {
+    /// Each request, with its deadline.
     pending: SortedMap<K, (LocalTime, T)>,
+    /// The keys of the same requests, earliest deadline first.
     deadlines: SortedSet<(LocalTime, K)>,
 }
 
@@ -113,10 +115,11 @@ mod tests {
         list.add(1, at(30), 'c');
         list.add(2, at(10), 'a');
         list.add(3, at(20), 'b');
-        assert_eq!(
-            (list.expire(at(20)), list.expire(at(20)), list.expire(at(20))),
-            (Some('a'), Some('b'), None)
-        );
+
+        assert_eq!(list.expire(at(20)), Some('a'));
+        assert_eq!(list.expire(at(20)), Some('b'));
+        assert_eq!(list.expire(at(20)), None);
+
         assert_eq!(list.len(), 1);
         assert_eq!(list.complete(2), None); // it has expired
     }
@@ -126,6 +129,7 @@ mod tests {
         let mut list = RequestWaitingList::default();
         list.add(2, at(10), 'b');
         list.add(1, at(20), 'a');
+
         assert_eq!(list.fail_all(), ['a', 'b']);
         assert!(list.is_empty());
         assert_eq!(list.expire(at(99)), None);

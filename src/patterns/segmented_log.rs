@@ -107,6 +107,7 @@ impl SegmentedLog {
     pub fn new(segments: Vec<Segment>, segment_bytes_max: u64) -> Self {
         let is_contiguous = |pair: &[Segment]| pair[1].first() == pair[0].last().next();
         assert!(segments.windows(2).all(is_contiguous), "segments follow each other without gaps");
+
         let last = segments.last().expect("a log has at least one segment");
         let tail = last.tail_at(last.last());
         Self { segments, segment_bytes_max, tail }
@@ -159,6 +160,7 @@ impl SegmentedLog {
         let active = self.segments.last_mut().expect("a log has at least one segment");
         active.slots.append(slots);
         active.bytes += bytes;
+
         self.tail = tail;
         assert_eq!(self.active().last(), tail.index, "records are appended without gaps");
     }
@@ -174,8 +176,12 @@ impl SegmentedLog {
             self.segments[0].first() <= from && from <= self.tail.index,
             "{from} is in the log"
         );
+
         let retained = self.segments.partition_point(|segment| segment.first() <= from);
-        let removed = self.segments.split_off(retained).into_iter().rev().collect();
+        let mut removed = self.segments.split_off(retained);
+        removed.reverse();
+
+        // The segment that contains `from` becomes the active one, and ends before `from`.
         let active = self.segments.last_mut().expect("the first segment begins before `from`");
         active.bytes = active.offset_of(from);
         active.slots.truncate((from.0 - active.first().0) as usize);
@@ -201,9 +207,12 @@ impl SegmentedLog {
         if index < before.index || index > self.tail.index {
             return None;
         }
-        let segment =
-            self.segments.iter().rev().find(|segment| segment.header.previous.index < index);
-        Some(segment.map_or(before.generation, |segment| segment.tail_at(index).generation))
+
+        let mut newest_first = self.segments.iter().rev();
+        match newest_first.find(|segment| segment.first() <= index) {
+            Some(segment) => Some(segment.tail_at(index).generation),
+            None => Some(before.generation),
+        }
     }
 }
 
@@ -216,12 +225,14 @@ mod tests {
     fn log(counts: &[usize]) -> SegmentedLog {
         let header = SegmentHeader { log: LogId(7), number: 1, previous: LogTail::default() };
         let mut log = SegmentedLog::new(vec![Segment::new(header)], 1_000);
+
         for (number, &count) in counts.iter().enumerate() {
             if number > 0 {
                 log.roll();
             }
             for _ in 0..count {
-                let (offset, generation) = (log.active().bytes, Generation(1));
+                let offset = log.active().bytes;
+                let generation = Generation(1);
                 let index = log.tail().index.next();
                 let tail = LogTail { index, generation, checksum: index.0 as u32 };
                 let slot = RecordSlot { offset, generation, checksum: tail.checksum };
@@ -231,14 +242,16 @@ mod tests {
         log
     }
 
-    fn firsts(segments: &[Segment]) -> Vec<u64> {
+    fn first_indices(segments: &[Segment]) -> Vec<u64> {
         segments.iter().map(|segment| segment.first().0).collect()
     }
 
     #[test]
     fn a_full_segment_rolls() {
         let log = log(&[4]);
-        assert!(!log.must_roll(0, 88) && log.must_roll(0, 89) && log.must_roll(8, 88));
+        assert!(!log.must_roll(0, 88));
+        assert!(log.must_roll(0, 89));
+        assert!(log.must_roll(8, 88));
     }
 
     #[test]
@@ -251,24 +264,23 @@ mod tests {
     fn a_new_segment_continues_the_log() {
         let log = log(&[2]);
         let header = log.next_header();
-        assert_eq!((header.number, header.follows(LogId(7), log.tail())), (2, Ok(())));
+        assert_eq!(header.number, 2);
+        assert_eq!(header.follows(LogId(7), log.tail()), Ok(()));
     }
 
     #[test]
     fn a_truncation_deletes_later_segments_newest_first() {
         let mut log = log(&[2, 2, 2]);
-        assert_eq!(firsts(&log.truncate_from(LogIndex(2))), [5, 3]);
-        assert_eq!(
-            (log.tail().index, log.active().bytes),
-            (LogIndex(1), HEADER_BYTES as u64 + 100)
-        );
+        assert_eq!(first_indices(&log.truncate_from(LogIndex(2))), [5, 3]);
+        assert_eq!(log.tail().index, LogIndex(1));
+        assert_eq!(log.active().bytes, HEADER_BYTES as u64 + 100);
         assert_eq!(log.generation_at(LogIndex(2)), None);
     }
 
     #[test]
     fn the_last_discarded_record_keeps_its_generation() {
         let mut log = log(&[2, 2, 2]);
-        assert_eq!(firsts(&log.discard(2)), [1, 3]);
+        assert_eq!(first_indices(&log.discard(2)), [1, 3]);
         assert_eq!(log.generation_at(LogIndex(4)), Some(Generation(1)), "the record before");
         assert_eq!(log.generation_at(LogIndex(3)), None);
     }

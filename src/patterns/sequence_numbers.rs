@@ -69,12 +69,16 @@ impl Memtable {
     pub fn insert(&mut self, version: KeyVersion<'_>) {
         let KeyVersion { key, sequence, value } = version;
         assert!(sequence >= self.newest, "changes are inserted in order");
+
         self.newest = sequence;
         self.bytes += key.len() + value.map_or(0, <[u8]>::len) + VERSION_OVERHEAD_BYTES;
+
         let entry = (sequence, value.map(Box::from));
         match self.keys.get_mut(key) {
             Some(versions) => versions.push(entry),
-            None => drop(self.keys.insert(Box::from(key), vec![entry])),
+            None => {
+                self.keys.insert(Box::from(key), vec![entry]);
+            }
         }
     }
 
@@ -84,12 +88,8 @@ impl Memtable {
     #[must_use]
     pub fn get(&self, key: &[u8], snapshot: LogIndex) -> Option<KeyVersion<'_>> {
         let (key, versions) = self.keys.get_key_value(key)?;
-        let visible = versions.iter().rfind(|(sequence, _)| *sequence <= snapshot);
-        visible.map(|(sequence, value)| KeyVersion {
-            key,
-            sequence: *sequence,
-            value: value.as_deref(),
-        })
+        let (sequence, value) = versions.iter().rfind(|(sequence, _)| *sequence <= snapshot)?;
+        Some(KeyVersion { key, sequence: *sequence, value: value.as_deref() })
     }
 
     /// All versions from `key` on, in order.
@@ -148,7 +148,8 @@ mod tests {
     #[test]
     fn versions_are_sorted_by_key_then_newest_first() {
         let table = table();
-        let order: Vec<_> = table.versions_from(b"").map(|it| (it.key, it.sequence.0)).collect();
+        let order: Vec<_> =
+            table.versions_from(b"").map(|version| (version.key, version.sequence.0)).collect();
         assert_eq!(order, [(&b"a"[..], 2), (b"b", 7), (b"b", 4), (b"b", 1)]);
         assert!(table.versions_from(b"").is_sorted_by_key(|version| version.position()));
         assert_eq!(table.versions_from(b"aa").count(), 3);

@@ -69,10 +69,15 @@ impl ChannelSender {
     /// Records an acknowledgement of all frames through `sequence`. Returns whether it belongs to
     /// this connection.
     pub fn on_ack(&mut self, epoch: u64, sequence: u64, now: LocalTime) -> bool {
-        if epoch == self.epoch && sequence > self.acknowledged {
-            (self.acknowledged, self.waiting_since) = (sequence, now);
+        if epoch != self.epoch {
+            return false;
         }
-        epoch == self.epoch
+
+        if sequence > self.acknowledged {
+            self.acknowledged = sequence;
+            self.waiting_since = now;
+        }
+        true
     }
 
     /// The number of unacknowledged frames.
@@ -94,6 +99,7 @@ pub struct ChannelReceiver<T> {
     epoch: u64,
     /// The next frame to deliver; `None` if the connection is from before a restart.
     next: Option<u64>,
+    /// The frames that wait for an earlier one, by their numbers.
     out_of_order: SortedMap<u64, T>,
 }
 
@@ -118,14 +124,18 @@ impl<T> ChannelReceiver<T> {
     // The pattern:
     /// Buffers a frame, and returns those that can now be delivered, in order.
     pub fn receive(&mut self, frame: Frame<T>) -> Vec<Frame<T>> {
+        // A newer connection replaces the old one, with all frames that it has buffered.
         if frame.epoch > self.epoch {
             *self = Self { epoch: frame.epoch, next: Some(1), out_of_order: SortedMap::new() };
         }
-        let mut deliverable = Vec::new();
-        let Some(next) = &mut self.next else { return deliverable };
+        let Some(next) = &mut self.next else { return Vec::new() };
+
+        // Drop frames of older connections, and duplicates of delivered ones.
         if frame.epoch == self.epoch && frame.sequence >= *next {
             self.out_of_order.insert(frame.sequence, frame.content);
         }
+
+        let mut deliverable = Vec::new();
         while let Some(content) = self.out_of_order.remove(next) {
             deliverable.push(Frame { epoch: self.epoch, sequence: *next, content });
             *next += 1;
@@ -138,47 +148,54 @@ impl<T> ChannelReceiver<T> {
 mod tests {
     use super::*;
 
-    fn taken(receiver: &mut ChannelReceiver<u64>, epoch: u64, sequence: u64) -> Vec<u64> {
+    /// Receives a frame with the content `10 * sequence`, and returns the delivered contents.
+    fn receive(receiver: &mut ChannelReceiver<u64>, epoch: u64, sequence: u64) -> Vec<u64> {
         let frame = Frame { epoch, sequence, content: 10 * sequence };
         receiver.receive(frame).into_iter().map(|frame| frame.content).collect()
     }
 
     #[test]
-    fn frames_are_taken_once_and_in_order_however_they_arrive() {
+    fn frames_are_delivered_once_and_in_order_however_they_arrive() {
         let mut receiver = ChannelReceiver::after(0);
-        assert!(taken(&mut receiver, 1, 2).is_empty());
-        assert!(taken(&mut receiver, 1, 3).is_empty());
-        assert_eq!(taken(&mut receiver, 1, 1), [10, 20, 30]);
-        assert!(taken(&mut receiver, 1, 2).is_empty());
-        assert_eq!(taken(&mut receiver, 1, 4), [40]);
+        assert!(receive(&mut receiver, 1, 2).is_empty());
+        assert!(receive(&mut receiver, 1, 3).is_empty());
+        assert_eq!(receive(&mut receiver, 1, 1), [10, 20, 30]);
+
+        assert!(receive(&mut receiver, 1, 2).is_empty());
+        assert_eq!(receive(&mut receiver, 1, 4), [40]);
     }
 
     #[test]
     fn a_new_connection_ends_the_old_one() {
         let mut receiver = ChannelReceiver::after(0);
-        assert_eq!(taken(&mut receiver, 1, 1), [10]);
-        assert!(taken(&mut receiver, 2, 2).is_empty());
-        assert!(taken(&mut receiver, 1, 2).is_empty());
-        assert_eq!(taken(&mut receiver, 2, 1), [10, 20]);
+        assert_eq!(receive(&mut receiver, 1, 1), [10]);
+        assert!(receive(&mut receiver, 2, 2).is_empty());
+        assert!(receive(&mut receiver, 1, 2).is_empty());
+        assert_eq!(receive(&mut receiver, 2, 1), [10, 20]);
     }
 
     #[test]
     fn a_restarted_receiver_ignores_old_frames() {
         let mut restarted = ChannelReceiver::after(7);
-        assert!(taken(&mut restarted, 7, 1).is_empty());
-        assert_eq!(taken(&mut restarted, 8, 1), [10]);
+        assert!(receive(&mut restarted, 7, 1).is_empty());
+        assert_eq!(receive(&mut restarted, 8, 1), [10]);
     }
 
     #[test]
     fn a_lost_frame_breaks_the_connection_but_idleness_does_not() {
-        let (at, timeout) = (LocalTime::from_nanos, Duration::from_nanos(10));
+        let at = LocalTime::from_nanos;
+        let timeout = Duration::from_nanos(10);
         let mut sender = ChannelSender::open(3);
         assert!(!sender.is_broken(at(99), timeout));
+
         assert_eq!(sender.send('a', at(100)).sequence, 1);
         assert_eq!(sender.send('b', at(105)).sequence, 2);
+
         assert!(!sender.on_ack(2, 2, at(106)), "an answer on an older connection");
         assert!(sender.on_ack(3, 1, at(108)));
-        assert!(!sender.is_broken(at(118), timeout) && sender.is_broken(at(119), timeout));
+        assert!(!sender.is_broken(at(118), timeout));
+        assert!(sender.is_broken(at(119), timeout));
+
         assert!(sender.on_ack(3, 2, at(119)));
         assert!(!sender.is_broken(at(999), timeout));
     }

@@ -87,12 +87,15 @@ mod tests {
     /// Both updates add to a number that takes some time to write.
     #[test]
     fn the_second_update_sees_the_result_of_the_first() {
-        let (mut state, mut queue) = (5, UpdateQueue::default());
+        let mut state = 5;
+        let mut queue = UpdateQueue::default();
         queue.push(1);
         queue.push(2);
+
         let amount = queue.take_next().expect("the first request");
         queue.begin(state + amount);
         assert_eq!(queue.take_next(), None, "the first update is being written");
+
         state = queue.finish().expect("it is running");
         let amount = queue.take_next().expect("the second request");
         queue.begin(state + amount);

@@ -77,20 +77,19 @@ impl<C: Clone> ChangeHistory<C> {
         let Some(missing) = self.revision.checked_sub(revision) else {
             return ChangesSince::Behind;
         };
-        match self.changes.len().checked_sub(missing as usize) {
-            Some(skipped) => {
-                ChangesSince::Changes(self.changes.range(skipped..).cloned().collect())
-            }
-            None => ChangesSince::Compacted,
-        }
+        let Some(already_known) = self.changes.len().checked_sub(missing as usize) else {
+            return ChangesSince::Compacted;
+        };
+
+        ChangesSince::Changes(self.changes.range(already_known..).cloned().collect())
     }
 }
 
 /// The position of a client in the sequence of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WatchPosition {
-    /// The revision of the last change that it has acted on, or of the whole state that it began
-    /// with.
+    /// The revision of the last change that the client has acted on. At first, the revision of the
+    /// whole state that it has read.
     pub through: u64,
 }
 
@@ -98,8 +97,10 @@ impl WatchPosition {
     /// Takes the changes that follow the revision `after`. Returns the new ones, each with its
     /// revision; `None` if changes before them are missing. Then ignore the whole message.
     pub fn advance<C>(&mut self, after: u64, changes: Vec<C>) -> Option<Vec<(u64, C)>> {
-        let skipped = self.through.checked_sub(after)?;
-        let new: Vec<(u64, C)> = (after + 1..).zip(changes).skip(skipped as usize).collect();
+        let already_known = self.through.checked_sub(after)?;
+        let with_revisions = (after + 1..).zip(changes);
+        let new: Vec<(u64, C)> = with_revisions.skip(already_known as usize).collect();
+
         self.through += new.len() as u64;
         Some(new)
     }
@@ -111,7 +112,9 @@ mod tests {
 
     fn history() -> ChangeHistory<char> {
         let mut history = ChangeHistory::new(4);
-        "abcdefg".chars().for_each(|change| history.record(change));
+        for change in "abcdefg".chars() {
+            history.record(change);
+        }
         history
     }
 

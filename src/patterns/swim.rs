@@ -35,6 +35,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
 
+/// This node's belief about another node.
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerState {
     incarnation: u64,
@@ -48,6 +49,7 @@ pub struct Swim {
     timeout: Duration,
     /// The other nodes, in ping order.
     order: Vec<NodeId>,
+    /// The index in `order` of the next node to ping.
     next: usize,
     /// The nodes pinged in this period that have not answered.
     unanswered: Vec<NodeId>,
@@ -59,17 +61,22 @@ impl Swim {
     #[must_use]
     pub fn new(me: NodeId, nodes: usize, timeout: Duration) -> Self {
         let order: Vec<NodeId> = (0..nodes as u32).map(NodeId).filter(|&node| node != me).collect();
-        let (next, peers) = (order.len(), vec![PeerState::default(); nodes]);
+        let peers = vec![PeerState::default(); nodes];
+
+        // Start at the end of a pass, so that the first period shuffles the order.
+        let next = order.len();
         Self { timeout, order, next, unanswered: Vec::new(), peers }
     }
 
     /// Starts a period, and returns the next `count` nodes to ping (1 in the paper). At the end of
     /// a pass there may be fewer, because every node is pinged once before any is pinged again.
     pub fn ping_next(&mut self, count: usize, random: &mut Stream) -> &[NodeId] {
+        // Each pass over the nodes has a new random order.
         if self.next == self.order.len() {
             random.shuffle(&mut self.order);
             self.next = 0;
         }
+
         let end = (self.next + count).min(self.order.len());
         self.unanswered = self.order[self.next..end].to_vec();
         self.next = end;
@@ -112,8 +119,9 @@ impl Swim {
 
     /// `node` announced this incarnation. It refutes only suspicions of earlier incarnations.
     pub fn alive(&mut self, node: NodeId, incarnation: u64) {
-        if incarnation > self.peers[node.index()].incarnation {
-            self.peers[node.index()] = PeerState { incarnation, suspected_since: None };
+        let peer = &mut self.peers[node.index()];
+        if incarnation > peer.incarnation {
+            *peer = PeerState { incarnation, suspected_since: None };
         }
     }
 
@@ -136,7 +144,7 @@ impl Swim {
 /// it is already refuted.
 #[must_use]
 pub fn refute(incarnation: u64, suspected: u64) -> Option<u64> {
-    (suspected >= incarnation).then_some(suspected + 1)
+    if suspected >= incarnation { Some(suspected + 1) } else { None }
 }
 
 #[cfg(test)]
@@ -157,7 +165,9 @@ mod tests {
 
     #[test]
     fn each_node_is_pinged_once_before_any_is_pinged_again() {
-        let (mut swim, mut random) = (swim(), Stream::new(1, Purpose::Node, 0, 0));
+        let mut swim = swim();
+        let mut random = Stream::new(1, Purpose::Node, 0, 0);
+
         for _ in 0..20 {
             let mut pass = Vec::new();
             for _ in 0..4 {
@@ -165,6 +175,7 @@ mod tests {
                 swim.on_ack(pinged);
                 pass.push(pinged);
             }
+
             pass.sort_unstable();
             assert_eq!(pass, [1, 2, 3, 4].map(NodeId));
         }
@@ -172,10 +183,14 @@ mod tests {
 
     #[test]
     fn only_the_ack_of_the_pinged_node_counts() {
-        let (mut swim, mut random) = (swim(), Stream::new(1, Purpose::Node, 0, 0));
+        let mut swim = swim();
+        let mut random = Stream::new(1, Purpose::Node, 0, 0);
         let pinged = swim.ping_next(1, &mut random)[0];
-        swim.on_ack(NodeId(pinged.0 % 4 + 1));
+
+        let other = NodeId(pinged.0 % 4 + 1);
+        swim.on_ack(other);
         assert_eq!(swim.unanswered(), [pinged]);
+
         swim.on_ack(pinged);
         assert_eq!(swim.unanswered(), []);
     }
@@ -185,6 +200,7 @@ mod tests {
         let mut swim = swim();
         swim.suspect(N2, 3, at(100));
         swim.suspect(N2, 3, at(400)); // a second suspicion does not restart the timeout
+
         assert!(swim.suspects(N2) && !swim.has_failed(N2, at(599)));
         assert!(swim.has_failed(N2, at(600)));
     }
@@ -196,6 +212,7 @@ mod tests {
         swim.suspect(N2, 3, at(0));
         swim.suspect(N2, 4, at(400));
         swim.alive(N2, 4);
+
         assert!(!swim.has_failed(N2, at(899)));
         assert!(swim.has_failed(N2, at(900)));
     }
@@ -207,8 +224,10 @@ mod tests {
         swim.suspect(N2, 3, at(0));
         swim.alive(N2, 3); // announced before the suspicion, perhaps
         assert!(swim.has_failed(N2, at(500)));
+
         swim.alive(N2, 4);
         assert!(!swim.suspects(N2));
+
         swim.suspect(N2, 3, at(600)); // already refuted
         assert!(!swim.suspects(N2));
     }

@@ -40,13 +40,17 @@ impl MergedVersion<'_> {
     /// Whether the merge must keep this version.
     #[must_use]
     pub fn is_needed(&self) -> bool {
+        // Readers see the newest version. A snapshot sees the last one that was written up to it.
         let sees_version = |snapshot: &LogIndex| {
             self.sequence <= *snapshot && self.newer.is_none_or(|newer| *snapshot < newer)
         };
         let is_visible = self.newer.is_none() || self.snapshots.iter().any(sees_version);
+
+        // A tombstone must stay while an older snapshot or an older file may have the key.
         let is_in_all_snapshots =
             self.snapshots.first().is_none_or(|oldest| self.sequence <= *oldest);
         let hides_nothing = self.is_tombstone && is_in_all_snapshots && !self.may_hide_older;
+
         is_visible && !hides_nothing
     }
 }
@@ -77,6 +81,7 @@ mod tests {
             let snapshots: Vec<_> = snapshots.iter().copied().map(LogIndex).collect();
             MergedVersion { snapshots: &snapshots, ..overwritten }.is_needed()
         };
+
         assert!(needed(&[5]) && needed(&[8]) && needed(&[2, 7, 12]));
         assert!(!needed(&[4]), "taken before it was written");
         assert!(!needed(&[9]), "sees the newer one");

@@ -68,8 +68,12 @@ pub struct Participant<X, W, D> {
 
 impl<X: Default, W, D> Default for Participant<X, W, D> {
     fn default() -> Self {
-        let (prepared, decided) = (SortedMap::new(), SortedMap::new());
-        Self { prepared, decided, ended: SortedSet::new(), oldest: X::default() }
+        Self {
+            prepared: SortedMap::new(),
+            decided: SortedMap::new(),
+            ended: SortedSet::new(),
+            oldest: X::default(),
+        }
     }
 }
 
@@ -102,12 +106,17 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         if let Some(decision) = self.decided.get(&transaction) {
             return Some(decision.clone());
         }
-        let commit = proposal.filter(|_| self.prepared.contains_key(&transaction));
-        match &commit {
-            Some(decision) => drop(self.decided.insert(transaction, decision.clone())),
-            None => drop(self.finish(transaction)),
+
+        if let Some(commit) = proposal
+            && self.prepared.contains_key(&transaction)
+        {
+            self.decided.insert(transaction, commit.clone());
+            return Some(commit);
         }
-        commit
+
+        // An abort needs no record: the transaction is no longer prepared, so it cannot commit.
+        self.finish(transaction);
+        None
     }
 
     /// Ends a transaction that is decided. Returns the work that was promised, to be applied if the
@@ -153,8 +162,10 @@ mod tests {
         let mut participant = prepared();
         assert_eq!(participant.decide(7, Some(100)), Some(100));
         assert_eq!(participant.decide(7, None), Some(100), "a participant in doubt asks");
+
         assert_eq!(participant.finish(7), Some("take 5"));
         assert_eq!(participant.decide(7, None), Some(100), "others may still ask");
+
         participant.forget(7);
         assert!(participant.decided.is_empty());
     }
@@ -172,8 +183,10 @@ mod tests {
         let mut participant = prepared();
         participant.finish(7);
         assert!(participant.has_ended(&7), "a copy of the message came late");
+
         participant.forget_before(8);
         assert!(participant.ended.is_empty() && participant.has_ended(&7));
+
         participant.refuse(9);
         assert!(participant.has_ended(&9), "a no stays a no, though a lock may be free by now");
         assert!(!participant.has_ended(&10));

@@ -53,7 +53,9 @@ impl VersionVector {
 
     /// Adds all writes that `other` covers.
     pub fn merge(&mut self, other: &Self) {
-        other.counters().for_each(|dot| self.add(dot));
+        for dot in other.counters() {
+            self.add(dot);
+        }
     }
 
     /// Adds the writes of a node up to this one.
@@ -72,8 +74,8 @@ impl VersionVector {
 impl PartialOrd for VersionVector {
     // The pattern:
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        let descends = |newer: &Self, older: &Self| older.counters().all(|dot| newer.covers(dot));
-        match (descends(self, other), descends(other, self)) {
+        let covers_all = |newer: &Self, older: &Self| older.counters().all(|dot| newer.covers(dot));
+        match (covers_all(self, other), covers_all(other, self)) {
             (true, true) => Some(Ordering::Equal),
             (true, false) => Some(Ordering::Greater),
             (false, true) => Some(Ordering::Less),
@@ -116,8 +118,10 @@ impl<V: Clone> Siblings<V> {
 
     /// Writes a value at `node`, for a client that has read `vector`.
     pub fn write(&mut self, node: NodeId, vector: &VersionVector, value: V) -> Dot {
+        // The new value replaces those that the client has read. The others stay as siblings.
         self.values.retain(|dot, _| !vector.covers(*dot));
         self.seen.merge(vector);
+
         let dot = Dot { node, number: self.seen.latest(node) + 1 };
         self.seen.add(dot);
         self.values.insert(dot, value);
@@ -127,7 +131,10 @@ impl<V: Clone> Siblings<V> {
     /// Merges the state of another replica. If a replica has seen a write but lacks its value, the
     /// value was replaced.
     pub fn merge(&mut self, other: &Self) {
+        // Drop the values that the other replica has replaced.
         self.values.retain(|dot, _| other.values.contains_key(dot) || !other.seen.covers(*dot));
+
+        // Add the values that this replica has never seen.
         for (&dot, value) in &other.values {
             if !self.seen.covers(dot) {
                 self.values.insert(dot, value.clone());
@@ -159,9 +166,11 @@ mod tests {
     fn concurrent_writes_are_siblings() {
         let (mut one, mut other) = replicas();
         let read = one.vector().clone();
+
         one.write(ONE, &read, "milk");
         other.write(OTHER, &read, "bread");
         assert_eq!(one.vector().partial_cmp(other.vector()), None, "they are concurrent");
+
         one.merge(&other);
         assert_eq!(values(&one), ["milk", "bread"]);
     }
@@ -173,8 +182,10 @@ mod tests {
         one.write(ONE, &read, "milk");
         other.write(OTHER, &read, "bread");
         one.merge(&other);
+
         let read = one.vector().clone();
         one.write(ONE, &read, "milk and bread");
+
         other.merge(&one);
         assert_eq!(values(&other), ["milk and bread"]);
         assert!(*other.vector() > read);

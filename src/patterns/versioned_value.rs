@@ -45,20 +45,28 @@ impl<K: Ord + Clone, T: Ord + Copy + Default, V> VersionedStore<K, T, V> {
     /// The value of a key as of a version.
     #[must_use]
     pub fn get(&self, key: &K, at: T) -> Option<&V> {
-        let mut visible = self.versions.range(&(key.clone(), T::default())..=&(key.clone(), at));
-        visible.next_back().and_then(|(_, value)| value.as_ref())
+        let first = (key.clone(), T::default());
+        let last = (key.clone(), at);
+        let (_, newest) = self.versions.range(&first..=&last).next_back()?;
+        newest.as_ref()
     }
 
     /// Deletes the versions of a key that no read at or above the horizon can see: all versions up
     /// to it, except the newest.
     pub fn compact(&mut self, key: &K, horizon: T) {
-        let (first, last) = ((key.clone(), T::default()), (key.clone(), horizon));
-        let mut old: Vec<(K, T)> =
+        let first = (key.clone(), T::default());
+        let last = (key.clone(), horizon);
+        let mut obsolete: Vec<(K, T)> =
             self.versions.range(&first..=&last).map(|(version, _)| version.clone()).collect();
-        let newest = old.pop();
-        // A deletion hides older versions. When they are gone, it is not needed either.
-        old.extend(newest.filter(|newest| self.versions.get(newest).is_some_and(Option::is_none)));
-        for version in old {
+
+        // Keep the newest of them, unless it is a deletion: that only hides the older ones.
+        let Some(newest) = obsolete.last() else { return };
+        let is_deletion = self.versions.get(newest).is_some_and(Option::is_none);
+        if !is_deletion {
+            obsolete.pop();
+        }
+
+        for version in obsolete {
             self.versions.remove(&version);
         }
     }
@@ -71,9 +79,8 @@ mod tests {
     /// Alice has 10 and Bob 0; at version 5, Alice gives Bob 10.
     fn transferred() -> VersionedStore<&'static str, u64, i64> {
         let mut store = VersionedStore::default();
-        for (name, version, value) in [("alice", 1, 10), ("bob", 1, 0)] {
-            store.put(name, version, Some(value));
-        }
+        store.put("alice", 1, Some(10));
+        store.put("bob", 1, Some(0));
         store.put("alice", 5, Some(0));
         store.put("bob", 5, Some(10));
         store
@@ -83,6 +90,7 @@ mod tests {
     fn later_writes_do_not_change_a_snapshot() {
         let mut store = transferred();
         assert_eq!((store.get(&"alice", 4), store.get(&"bob", 4)), (Some(&10), Some(&0)));
+
         store.put("bob", 6, Some(99));
         assert_eq!((store.get(&"alice", 5), store.get(&"bob", 5)), (Some(&0), Some(&10)));
         assert_eq!(store.get(&"alice", 0), None);
@@ -93,6 +101,7 @@ mod tests {
         let mut store = transferred();
         store.compact(&"alice", 4);
         assert_eq!((store.get(&"alice", 4), store.get(&"alice", 5)), (Some(&10), Some(&0)));
+
         store.compact(&"alice", 9);
         assert_eq!(store.versions.len(), 3);
         assert_eq!(store.get(&"alice", 9), Some(&0));
@@ -102,8 +111,10 @@ mod tests {
     fn a_deletion_is_forgotten_with_all_that_it_hides() {
         let mut store = transferred();
         store.put("bob", 7, None);
+
         store.compact(&"bob", 6);
         assert_eq!((store.get(&"bob", 6), store.get(&"bob", 7)), (Some(&10), None));
+
         store.compact(&"bob", 7);
         assert!(store.versions.keys().all(|(name, _)| *name == "alice"));
     }

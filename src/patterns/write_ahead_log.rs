@@ -60,6 +60,7 @@ pub fn append(out: &mut Vec<u8>, tail: LogTail, record: &RecordView<'_>) -> LogT
         record.payload.len() <= PAYLOAD_BYTES_MAX,
         "a payload is at most {PAYLOAD_BYTES_MAX} bytes"
     );
+
     let checksum = record.encode(tail.checksum, out);
     LogTail { index: record.index, generation: record.generation, checksum }
 }
@@ -106,12 +107,15 @@ impl<'a> Iterator for Replay<'a> {
     fn next(&mut self) -> Option<RecordView<'a>> {
         let IntactRecord { record, previous, checksum } =
             IntactRecord::read(&self.bytes[self.position..])?;
+
+        // An intact record may be left over from an older log: it must continue this one.
         let follows = record.index == self.tail.index.next()
             && record.generation >= self.tail.generation
             && previous == self.tail.checksum;
         if !follows {
             return None;
         }
+
         self.position += framed_bytes(record.payload.len());
         self.tail = LogTail { index: record.index, generation: record.generation, checksum };
         Some(record)
@@ -125,7 +129,10 @@ pub(crate) mod tests {
     /// A log with `groups` of records, synced after each group, and the offset of each record.
     /// Record i has the payload "payload i".
     pub fn log(groups: &[usize]) -> (Vec<u8>, Vec<usize>) {
-        let (mut bytes, mut tail, mut offsets) = (Vec::new(), LogTail::default(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut tail = LogTail::default();
+        let mut offsets = Vec::new();
+
         for &group in groups {
             for position in 0..group {
                 offsets.push(bytes.len());
@@ -144,6 +151,7 @@ pub(crate) mod tests {
         (bytes, offsets)
     }
 
+    /// The number of valid records in `bytes`, and how the log ends.
     pub fn replayed(bytes: &[u8]) -> (u64, LogEnd) {
         let mut replay = Replay::new(bytes, LogTail::default());
         let count = replay.by_ref().count() as u64;
@@ -179,7 +187,8 @@ pub(crate) mod tests {
         for bit in 0..8 * (HEADER_BYTES + 9) {
             let mut damaged = bytes.clone();
             damaged[offsets[1] + bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(replayed(&damaged).0, 1, "bit {bit}");
+            let (count, _) = replayed(&damaged);
+            assert_eq!(count, 1, "bit {bit}");
         }
     }
 
@@ -188,6 +197,7 @@ pub(crate) mod tests {
         // Both logs have an intact record 2 of the same generation; only the chain distinguishes
         // them.
         let (old, offsets) = log(&[1, 1]);
+
         let mut recycled = Vec::new();
         let record = RecordView {
             kind: 1,
@@ -198,6 +208,7 @@ pub(crate) mod tests {
         };
         append(&mut recycled, LogTail::default(), &record);
         recycled.extend_from_slice(&old[offsets[1]..]);
+
         assert_eq!(replayed(&recycled), (1, LogEnd::TornTail { stranded: 0 }));
     }
 

@@ -9,8 +9,17 @@ pub const HEADER_BYTES: usize = 512;
 
 const MAGIC: [u8; 8] = *b"elaraseg";
 const VERSION: u32 = 1;
-/// The size of the header without its padding. The last 4 bytes are the checksum.
+/// The size of the header without its padding. It ends with the checksum.
 const USED_BYTES: usize = 68;
+
+// The offsets of the fields, which are little-endian.
+const VERSION_OFFSET: usize = 8;
+const LOG_ID_OFFSET: usize = 12;
+const NUMBER_OFFSET: usize = 28;
+const FIRST_INDEX_OFFSET: usize = 36;
+const PREVIOUS_GENERATION_OFFSET: usize = 44;
+const PREVIOUS_CHECKSUM_OFFSET: usize = 52;
+const CHECKSUM_OFFSET: usize = USED_BYTES - 4;
 
 /// The id of a log, random for each new log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +67,10 @@ impl SegmentHeader {
         bytes.extend_from_slice(&self.first_index().0.to_le_bytes());
         bytes.extend_from_slice(&self.previous.generation.0.to_le_bytes());
         bytes.extend_from_slice(&self.previous.checksum.to_le_bytes());
-        bytes.resize(USED_BYTES - 4, 0);
+
+        bytes.resize(CHECKSUM_OFFSET, 0);
         bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
+
         bytes.resize(HEADER_BYTES, 0);
         bytes.try_into().expect("resized to one sector")
     }
@@ -69,22 +80,30 @@ impl SegmentHeader {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let sector = bytes.get(..HEADER_BYTES)?;
-        let (covered, checksum) = sector[..USED_BYTES].split_at(USED_BYTES - 4);
+        let (covered, checksum) = sector[..USED_BYTES].split_at(CHECKSUM_OFFSET);
         let is_intact = crc32c::crc32c(covered).to_le_bytes() == checksum;
-        if !is_intact || covered[..8] != MAGIC || covered[8..12] != VERSION.to_le_bytes() {
+        let is_known_format = covered.starts_with(&MAGIC)
+            && covered[VERSION_OFFSET..LOG_ID_OFFSET] == VERSION.to_le_bytes();
+        if !is_intact || !is_known_format {
             return None;
         }
+
         let u64_at = |offset: usize| {
             u64::from_le_bytes(covered[offset..offset + 8].try_into().expect("8 bytes"))
         };
-        let first = LogIndex(u64_at(36));
+        let first = LogIndex(u64_at(FIRST_INDEX_OFFSET));
+        if first < LogIndex(1) {
+            return None;
+        }
+
         let previous = LogTail {
             index: first.previous(),
-            generation: Generation(u64_at(44)),
-            checksum: u64_at(52) as u32,
+            generation: Generation(u64_at(PREVIOUS_GENERATION_OFFSET)),
+            checksum: u64_at(PREVIOUS_CHECKSUM_OFFSET) as u32,
         };
-        let log = u128::from(u64_at(12)) | u128::from(u64_at(20)) << 64;
-        (first >= LogIndex(1)).then_some(Self { log: LogId(log), number: u64_at(28), previous })
+        let log_low = u128::from(u64_at(LOG_ID_OFFSET));
+        let log_high = u128::from(u64_at(LOG_ID_OFFSET + 8));
+        Some(Self { log: LogId(log_high << 64 | log_low), number: u64_at(NUMBER_OFFSET), previous })
     }
 
     /// Checks that this segment follows `tail`, the end of `log`.
@@ -147,6 +166,7 @@ mod tests {
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(SegmentHeader::decode(&bytes), None, "bit {bit}");
         }
+
         assert_eq!(SegmentHeader::decode(&HEADER.encode()[..511]), None);
     }
 
@@ -155,6 +175,7 @@ mod tests {
         assert_eq!(HEADER.follows(HEADER.log, tail(10)), Ok(()));
         assert_eq!(HEADER.follows(HEADER.log, tail(9)), Err(ChainBreak::Gap));
         assert_eq!(HEADER.follows(HEADER.log, tail(11)), Err(ChainBreak::Overlap));
+
         let other = LogTail { checksum: 1, ..tail(10) };
         assert_eq!(HEADER.follows(HEADER.log, other), Err(ChainBreak::Fork));
     }

@@ -14,6 +14,18 @@ use elara_base::primitives::ids::{Generation, LogIndex};
 /// The size of a record's header, in bytes.
 pub const HEADER_BYTES: usize = 30;
 
+/// Each record begins at a multiple of this number of bytes.
+pub(super) const ALIGNMENT: usize = 8;
+
+// The offsets of the header's fields.
+const LENGTH_OFFSET: usize = 0;
+const CHECKSUM_OFFSET: usize = 4;
+const KIND_OFFSET: usize = 8;
+const LAG_OFFSET: usize = 9;
+const GENERATION_OFFSET: usize = 10;
+const INDEX_OFFSET: usize = 18;
+const PREVIOUS_CHECKSUM_OFFSET: usize = 26;
+
 /// The maximum size of a payload, in bytes. A greater length is invalid, so a damaged length
 /// allocates no memory.
 pub const PAYLOAD_BYTES_MAX: usize = 64 << 20;
@@ -50,14 +62,17 @@ impl RecordView<'_> {
     pub(super) fn encode(&self, previous: u32, out: &mut Vec<u8>) -> u32 {
         let start = out.len();
         out.extend_from_slice(&(self.payload.len() as u32).to_le_bytes());
-        out.extend_from_slice(&[0; 4]);
+        out.extend_from_slice(&[0; 4]); // room for the checksum
         out.extend_from_slice(&[self.kind, self.lag]);
         out.extend_from_slice(&self.generation.0.to_le_bytes());
         out.extend_from_slice(&self.index.0.to_le_bytes());
         out.extend_from_slice(&previous.to_le_bytes());
         out.extend_from_slice(self.payload);
-        let checksum = checksum_of(&out[start..]);
-        out[start + 4..start + 8].copy_from_slice(&checksum.to_le_bytes());
+
+        let encoded = &mut out[start..];
+        let checksum = checksum_of(encoded);
+        encoded[CHECKSUM_OFFSET..KIND_OFFSET].copy_from_slice(&checksum.to_le_bytes());
+
         out.resize(start + framed_bytes(self.payload.len()), 0);
         checksum
     }
@@ -66,18 +81,20 @@ impl RecordView<'_> {
 /// The encoded size of a record with its header and padding.
 #[must_use]
 pub const fn framed_bytes(payload_bytes: usize) -> usize {
-    (HEADER_BYTES + payload_bytes).next_multiple_of(8)
+    (HEADER_BYTES + payload_bytes).next_multiple_of(ALIGNMENT)
 }
 
 /// Whether `bytes` contain an intact record, at any multiple of 8.
 #[must_use]
 pub fn contains_record(bytes: &[u8]) -> bool {
-    (0..bytes.len()).step_by(8).any(|position| IntactRecord::read(&bytes[position..]).is_some())
+    let mut positions = (0..bytes.len()).step_by(ALIGNMENT);
+    positions.any(|position| IntactRecord::read(&bytes[position..]).is_some())
 }
 
 /// An intact record, which may belong to another log.
 pub(super) struct IntactRecord<'a> {
     pub record: RecordView<'a>,
+    /// The checksum of the record before it.
     pub previous: u32,
     pub checksum: u32,
 }
@@ -86,29 +103,32 @@ impl<'a> IntactRecord<'a> {
     /// Reads the record at the start of `bytes`; `None` if it is not intact.
     pub fn read(bytes: &'a [u8]) -> Option<Self> {
         let header = bytes.get(..HEADER_BYTES)?;
-        let payload_bytes = u32_at(header, 0) as usize;
+        let payload_bytes = u32_at(header, LENGTH_OFFSET) as usize;
         if payload_bytes > PAYLOAD_BYTES_MAX || framed_bytes(payload_bytes) > bytes.len() {
             return None;
         }
-        let checksum = u32_at(header, 4);
+
+        let checksum = u32_at(header, CHECKSUM_OFFSET);
         let covered = &bytes[..HEADER_BYTES + payload_bytes];
         if checksum_of(covered) != checksum {
             return None;
         }
+
         let record = RecordView {
-            kind: header[8],
-            lag: header[9],
-            generation: Generation(u64_at(header, 10)),
-            index: LogIndex(u64_at(header, 18)),
+            kind: header[KIND_OFFSET],
+            lag: header[LAG_OFFSET],
+            generation: Generation(u64_at(header, GENERATION_OFFSET)),
+            index: LogIndex(u64_at(header, INDEX_OFFSET)),
             payload: &covered[HEADER_BYTES..],
         };
-        Some(Self { record, previous: u32_at(header, 26), checksum })
+        Some(Self { record, previous: u32_at(header, PREVIOUS_CHECKSUM_OFFSET), checksum })
     }
 }
 
-/// The checksum of a record without its padding.
+/// The checksum of a record without its padding. It skips the field that holds the checksum.
 fn checksum_of(record: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&record[..4]), &record[8..])
+    let of_length = crc32c::crc32c(&record[..CHECKSUM_OFFSET]);
+    crc32c::crc32c_append(of_length, &record[KIND_OFFSET..])
 }
 
 fn u32_at(bytes: &[u8], offset: usize) -> u32 {
@@ -136,6 +156,7 @@ mod tests {
         };
         let tail = LogTail { index: LogIndex(4), generation: Generation(1), checksum: 0x0102_0304 };
         let tail = append(&mut bytes, tail, &record);
+
         assert_eq!(bytes.len(), 40); // 30 + 3, up to a multiple of 8
         assert_eq!(bytes[..4], [3, 0, 0, 0]);
         assert_eq!(bytes[4..8], tail.checksum.to_le_bytes());

@@ -16,7 +16,7 @@
 //! Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*, FAST 2018.
 
 use crate::write_ahead_log::LogTail;
-use crate::write_ahead_log::record::{IntactRecord, framed_bytes};
+use crate::write_ahead_log::record::{ALIGNMENT, IntactRecord, framed_bytes};
 
 /// How a log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,18 +38,22 @@ pub(super) fn classify(rest: &[u8], tail: LogTail) -> LogEnd {
     if rest.is_empty() {
         return LogEnd::Clean;
     }
+
     // Records after the invalid one cannot be linked to `tail`, so they only have to be intact and
     // later. A payload that looks like a record may cause a false report of damage, but never a
     // wrong truncation.
     let is_later = |later: &IntactRecord<'_>| {
         later.record.index > tail.index.next() && later.record.generation >= tail.generation
     };
-    let (mut stranded, mut position) = (0, 0);
+
+    let mut stranded = 0;
+    let mut position = 0;
     while position < rest.len() {
         let Some(later) = IntactRecord::read(&rest[position..]).filter(is_later) else {
-            position += 8;
+            position += ALIGNMENT;
             continue;
         };
+
         if later.record.durable_through() > tail.index {
             return LogEnd::Damaged;
         }
@@ -71,10 +75,11 @@ mod tests {
     fn a_missing_durable_record_is_damage() {
         // The usual bug is to truncate at the first invalid record: this deletes acknowledged
         // records.
-        let (mut bytes, begins) = log(&[1, 1, 2]);
-        bytes[begins[1] + 31] ^= 1;
+        let (mut bytes, offsets) = log(&[1, 1, 2]);
+        bytes[offsets[1] + 31] ^= 1;
         assert_eq!(replayed(&bytes), (1, LogEnd::Damaged));
-        bytes[begins[2]..begins[3]].fill(0); // the last record also proves it
+
+        bytes[offsets[2]..offsets[3]].fill(0); // the last record also proves it
         assert_eq!(replayed(&bytes), (1, LogEnd::Damaged));
     }
 
@@ -96,8 +101,8 @@ mod tests {
     fn a_hole_in_an_unsynced_group_is_a_torn_tail() {
         // The opposite bug is to report damage here: the node would refuse to start after any power
         // failure under load.
-        let (mut bytes, begins) = log(&[1, 3]);
-        bytes[begins[2]..begins[3]].fill(0);
+        let (mut bytes, offsets) = log(&[1, 3]);
+        bytes[offsets[2]..offsets[3]].fill(0);
         assert_eq!(replayed(&bytes), (2, LogEnd::TornTail { stranded: 1 }));
     }
 
