@@ -24,7 +24,7 @@ use crate::messages::{field, map_key, mismatch, value_of};
 pub static BANK: Workload = Workload {
     functions: &[(&TRANSFER, 1), (&BALANCES, 1)],
     keys: 8,
-    generators: |plan| plan.each(&Teller),
+    generators: |plan| plan.each(&BankClient),
     levels: || [&Level::searches(&Bank)[..], &[constant_total(), no_overdraft()]].concat(),
     level_of_runs: Some(TOTAL),
     has_many_objects: false,
@@ -52,10 +52,10 @@ static TRANSFER: Function = Function {
     example: [r#"{"type": "transfer", "from": 0, "to": 2, "amount": 5}"#, "{}"],
     fails: Fails::OnConflict,
     import: |value, _| import_transfer(value),
-    words: |it| Phrases {
-        short: Phrases::new(it, "transfer $2 from $0 to $1", "").noun,
+    words: |call| Phrases {
+        short: Phrases::new(call, "transfer $2 from $0 to $1", "").noun,
         ..Phrases::new(
-            it,
+            call,
             "transfer of $2 from account $0 to account $1",
             "moves $2 from account $0 to account $1",
         )
@@ -78,18 +78,18 @@ static BALANCES: Function = Function {
     fails: Fails::OnConflict,
     decode: Some(decode_balances),
     import: |value, _| import_balances(value),
-    words: |it| Phrases {
+    words: |call| Phrases {
         short: functions::BALANCES.into(),
-        ..Phrases::new(it, "read of all accounts", "reads all accounts")
+        ..Phrases::new(call, "read of all accounts", "reads all accounts")
     },
-    result_words: |it| {
-        Some((balances_in_words(&it.value), format!("sum {}", Bank::total(&it.value)?)))
+    result_words: |call| {
+        Some((balances_in_words(&call.value), format!("sum {}", Bank::total(&call.value)?)))
     },
     ..Function::read(functions::BALANCES, "Returns the balances of all accounts at one moment.")
 };
 
 #[derive(Clone)]
-struct Teller;
+struct BankClient;
 
 fn read_all(plan: &RunPlan) -> Operation {
     let accounts = (0..plan.keys.max(2)).map(|account| Value::Int(account as i64));
@@ -99,21 +99,24 @@ fn read_all(plan: &RunPlan) -> Operation {
 /// A transfer of 1 between this account and a random other one. Its direction is random too,
 /// because either account may be empty.
 fn smallest_transfer(account: u64, accounts: u64, stream: &mut Stream) -> Operation {
-    let mut ends = [account, (account + 1 + stream.below(accounts - 1)) % accounts];
+    let other = (account + 1 + stream.below(accounts - 1)) % accounts;
+    let mut ends = [account, other];
     stream.shuffle(&mut ends);
     let [from, to] = ends.map(|account| Value::Int(account as i64));
     Operation::new(&TRANSFER, Value::Nil, Value::list([from, to, Value::Int(1)]))
 }
 
-impl OperationGenerator for Teller {
+impl OperationGenerator for BankClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         if function.is(&BALANCES) {
             return read_all(choices.plan);
         }
+
         let accounts = choices.plan.keys.max(2);
         if choices.is_probe() {
             return smallest_transfer(choices.key_number(), accounts, choices.stream);
         }
+
         let from = choices.stream.below(accounts);
         let to = (from + 1 + choices.stream.below(accounts - 1)) % accounts;
         let amount = 1 + choices.stream.below(AMOUNT_MAX);
@@ -121,7 +124,7 @@ impl OperationGenerator for Teller {
         Operation::new(function, Value::Nil, value)
     }
 
-    /// It stays between the same accounts, because a script may read only those.
+    /// The new transfer is between the same accounts, because a script may read only those.
     fn renew(&mut self, example: &Operation, choices: &mut Choices<'_>) -> Operation {
         let mut arguments: Vec<Value> = example.value.elements().iter().take(2).cloned().collect();
         choices.stream.shuffle(&mut arguments);
@@ -129,7 +132,7 @@ impl OperationGenerator for Teller {
         Operation::new(&TRANSFER, Value::Nil, Value::list(arguments))
     }
 
-    /// Both accounts may be empty.
+    /// Both accounts of the failed transfer may be empty, so it tries a random other account.
     fn unblock(&mut self, failed: &Operation, choices: &mut Choices<'_>) -> Option<Operation> {
         let account = failed.value.elements().first()?.as_int()?;
         let accounts = choices.plan.keys.max(2);
@@ -145,35 +148,42 @@ impl OperationGenerator for Teller {
 #[must_use]
 pub fn constant_total() -> Level {
     let about = "The balances in each read add up to the same total.";
-    Level { model: Some(&Bank), ..Level::new(TOTAL, about, |it| Total::boxed(TOTAL, it)) }
+    Level {
+        model: Some(&Bank),
+        ..Level::new(TOTAL, about, |conditions| TotalChecker::boxed(TOTAL, conditions))
+    }
 }
 
 fn no_overdraft() -> Level {
     let about = "The total is constant, and no balance is negative.";
     Level {
         model: Some(&Bank),
-        ..Level::new(NO_OVERDRAFT, about, |it| Total::boxed(NO_OVERDRAFT, it))
+        ..Level::new(NO_OVERDRAFT, about, |conditions| {
+            TotalChecker::boxed(NO_OVERDRAFT, conditions)
+        })
     }
 }
 
 /// Checks that all reads add up to the initial total, or else to that of the first read.
-struct Total {
+struct TotalChecker {
     name: &'static str,
     expected: Option<i128>,
+    /// The first read, if the expected total comes from it.
     first: Option<(Event, RequestId)>,
     has_compared: bool,
 }
 
-impl Total {
+impl TotalChecker {
     fn boxed(name: &'static str, conditions: &Conditions) -> Box<dyn Checker> {
+        // The initial value is the total itself, or the balances.
         let initial = conditions.initial.as_ref();
-        let expected =
-            initial.and_then(|it| it.as_int().or_else(|| Bank::total(it))).map(i128::from);
+        let total = initial.and_then(|initial| initial.as_int().or_else(|| Bank::total(initial)));
+        let expected = total.map(i128::from);
         Box::new(Self { name, expected, first: None, has_compared: false })
     }
 }
 
-impl Checker for Total {
+impl Checker for TotalChecker {
     fn property(&self) -> Property {
         Property::of_answers(self.name, When::Always)
     }
@@ -187,26 +197,35 @@ impl Checker for Total {
         if read.phase != Phase::Ok || !read.operation.function.is(&BALANCES) {
             return Ok(());
         }
-        let (reader, value) = (read.actor(), &read.operation.value);
+
+        let reader = read.actor();
+        let value = &read.operation.value;
         let violation = |message| Violation::new(event.at, message).about(read.request);
         if !BALANCES.result.fits(value) {
             return Err(violation(format!("{reader} reads {value}, not balances")).because(event));
         }
-        if let Some((account, balance)) = balances(value).find(|(_, balance)| *balance < 0)
-            && self.name == NO_OVERDRAFT
+
+        if self.name == NO_OVERDRAFT
+            && let Some((account, balance)) = balances(value).find(|(_, balance)| *balance < 0)
         {
             let message = format!("{reader} reads a balance of {balance} in account {account}");
             return Err(violation(message).because(event).with_signature("overdrawn"));
         }
+
         let total: i128 = balances(value).map(|(_, balance)| i128::from(balance)).sum();
         let Some(expected) = self.expected else {
-            (self.expected, self.first) = (Some(total), Some((event.clone(), read.request)));
+            self.expected = Some(total);
+            self.first = Some((event.clone(), read.request));
             return Ok(());
         };
+
         self.has_compared = true;
+        if total == expected {
+            return Ok(());
+        }
+
         let sum = format!("the balances that {reader} reads add up to {total}, but to {expected}");
         match &self.first {
-            _ if total == expected => Ok(()),
             None => Err(violation(format!("{sum} at the beginning")).because(event)),
             Some((first, request)) => Err(violation(format!("{sum} in the first read"))
                 .because_both(first, event)
@@ -228,23 +247,33 @@ fn balances(result: &Value) -> impl Iterator<Item = (&Value, i64)> {
 }
 
 fn balances_in_words(result: &Value) -> String {
-    let mut parts: Vec<String> =
-        balances(result).map(|(account, it)| format!("{it} for account {account}")).collect();
+    let mut parts: Vec<String> = balances(result)
+        .map(|(account, balance)| format!("{balance} for account {account}"))
+        .collect();
     if parts.is_empty() {
         return "that all are empty".to_owned();
     }
-    parts.extend((parts.len() < result.elements().len()).then(|| "nothing else".to_owned()));
+
+    if parts.len() < result.elements().len() {
+        parts.push("nothing else".to_owned());
+    }
     join_list(parts)
 }
 
+/// Pairs each balance in a reply with the account that was requested at its position.
 fn decode_balances(read: &Operation, json: &Json) -> Result<Value, String> {
     let accounts = read.value.elements();
-    let fits = |all: &&Vec<Json>| all.len() == accounts.len() && all.iter().all(Json::is_i64);
-    let all = json.as_array().filter(fits).ok_or_else(|| {
-        mismatch("balances", json, &format!("a list of {} integers", accounts.len()))
-    })?;
+    let balances = match json.as_array() {
+        Some(list) if list.len() == accounts.len() && list.iter().all(Json::is_i64) => list,
+        _ => {
+            let expected = format!("a list of {} integers", accounts.len());
+            return Err(mismatch("balances", json, &expected));
+        }
+    };
+
+    let pairs = accounts.iter().zip(balances);
     Ok(Value::list(
-        accounts.iter().zip(all).map(|(key, it)| Value::list([key.clone(), value_of(it)])),
+        pairs.map(|(account, balance)| Value::list([account.clone(), value_of(balance)])),
     ))
 }
 
@@ -259,7 +288,7 @@ fn import_transfer(value: &Value) -> Value {
     }
 }
 
-/// Balances, with the accounts as transfers name them.
+/// Normalizes the accounts in recorded balances, so that they equal those in transfers.
 fn import_balances(value: &Value) -> Value {
     let Value::List(pairs) = value else { return value.clone() };
     Value::list(pairs.iter().map(|pair| match pair.elements() {

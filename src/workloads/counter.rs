@@ -42,14 +42,19 @@ static ADD: Function = Function {
     example: [r#"{"type": "add", "delta": 2}"#, "{}"],
     ignores_error_codes: true,
     final_reads: |_| vec![Operation::new(&READ, Value::Nil, Value::Nil)],
-    words: |it| Phrases::new(it, "addition of $value[ to key $key]", "adds $value[ to key $key]"),
+    words: |call| {
+        Phrases::new(call, "addition of $value[ to key $key]", "adds $value[ to key $key]")
+    },
     ..Function::new("add", "Adds to the number.")
 };
 
 static INCREMENT: Function = Function {
     example: [r#"{"type": "increment", "delta": 1}"#, r#"{"value": 4}"#],
     argument: ValueShape::NumberOrNil,
-    import: |it, is_result| if !is_result && *it == Value::Nil { 1.into() } else { it.clone() },
+    // In a recorded history, an increment without an argument adds 1.
+    import: |value, is_result| {
+        if !is_result && *value == Value::Nil { 1.into() } else { value.clone() }
+    },
     final_reads: ADD.final_reads,
     ..key_value::INCREMENT
 };
@@ -58,13 +63,14 @@ static READ: Function = Function {
     result: ValueShape::Number,
     example: [r#"{"type": "read"}"#, r#"{"value": 12}"#],
     ignores_error_codes: true,
-    words: |it| Phrases::new(it, "read[ of key $key]", "reads the counter[ $key]"),
+    words: |call| Phrases::new(call, "read[ of key $key]", "reads the counter[ $key]"),
     ..Function::read(functions::READ, "Returns the number.")
 };
 
 fn eventual() -> Level {
     let about = "The final reads return the sum of all acknowledged additions and of some whose \
         outcome is unknown.";
-    let level = Level::new("eventual", about, |it| Box::new(Sum::new(it.patience.clone())));
+    let level =
+        Level::new("eventual", about, |conditions| Box::new(Sum::new(conditions.patience.clone())));
     Level { functions: &["add", "read"], ..level }
 }

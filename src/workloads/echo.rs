@@ -13,7 +13,7 @@ use crate::level::Level;
 use crate::messages::field;
 
 pub(crate) static ECHO: Workload = Workload {
-    functions: &[(&SAY, 1)],
+    functions: &[(&ECHO_FUNCTION, 1)],
     arguments: &[("echo", (0, 127))],
     levels: || {
         let about = "Each answer has the value of its request.";
@@ -25,10 +25,10 @@ pub(crate) static ECHO: Workload = Workload {
 /// The start of each text that a program gets. A number follows.
 const PREFIX: &str = "Please echo ";
 
-static SAY: Function = Function {
+static ECHO_FUNCTION: Function = Function {
     reply: Some("echo"),
     example: [r#"{"type": "echo", "echo": "Please echo 35"}"#, r#"{"echo": "Please echo 35"}"#],
-    encode: Some(|it| json!({ "echo": format!("{PREFIX}{}", it.value) })),
+    encode: Some(|call| json!({ "echo": format!("{PREFIX}{}", call.value) })),
     // Any other reply becomes text, so that it equals no request's number.
     decode: Some(|_, echo| {
         let number = echo.as_str().and_then(|text| text.strip_prefix(PREFIX)?.parse().ok());
@@ -38,7 +38,8 @@ static SAY: Function = Function {
     ..Function::new("echo", "Returns its argument.")
 };
 
-/// Maelstrom records the whole body of the answer.
+/// The value in the field `echo`, however deeply nested: Maelstrom records the whole body of the
+/// answer.
 fn unwrapped(value: &Value) -> &Value {
     field(value, "echo").map_or(value, unwrapped)
 }
@@ -47,9 +48,11 @@ fn unwrapped(value: &Value) -> &Value {
 /// one, until the first fault.
 #[derive(Debug, Default)]
 struct Echo {
+    /// The argument of each process's pending request.
     requests: SortedMap<u64, Value>,
     answers: u64,
-    /// A recorded history has no start of a node, and does not show whether requests have arrived.
+    /// Whether a node has started, which happens only in a run. A recorded history does not show
+    /// whether a request has arrived, so it need not have an answer.
     has_started: bool,
     has_fault: bool,
 }
@@ -67,17 +70,19 @@ impl Checker for Echo {
         self.has_started |= matches!(event.fact, Fact::Started { .. });
         self.has_fault |=
             matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Lost { .. });
+
         let Fact::History(history) = &event.fact else { return Ok(()) };
-        if !history.operation.function.is(&SAY) {
+        if !history.operation.function.is(&ECHO_FUNCTION) {
             return Ok(());
         }
+
         let expected = match history.phase {
             Phase::Invoke => self.requests.insert(history.process, history.operation.value.clone()),
             _ => self.requests.remove(&history.process),
         };
-        let (Some(expected), returned) = (expected, &history.operation.value) else {
-            return Ok(());
-        };
+        let Some(expected) = expected else { return Ok(()) };
+        let returned = &history.operation.value;
+
         self.answers += u64::from(history.phase == Phase::Ok);
         let got = match history.phase {
             Phase::Ok if expected != *returned => returned.to_string(),
@@ -86,6 +91,7 @@ impl Checker for Echo {
             }
             _ => return Ok(()),
         };
+
         let message =
             Text::from(format!("{} asked for {expected} and got ", history.actor())).quote(got);
         Err(Violation::new(event.at, message).because(event).about(history.request))

@@ -30,8 +30,8 @@ pub trait OperationGenerator {
         None
     }
 
-    /// An operation after which a probe may succeed that the state has made fail: a deposit after
-    /// a withdrawal, say. The recovery phase repeats each probe until it succeeds.
+    /// An operation that removes the cause of a probe's failure, such as a deposit after a refused
+    /// withdrawal. The recovery phase repeats each probe until it succeeds.
     fn unblock(&mut self, _failed: &Operation, _choices: &mut Choices<'_>) -> Option<Operation> {
         None
     }
@@ -75,8 +75,8 @@ pub trait OperationGenerator {
         None
     }
 
-    /// A bound on the number of these, which falls while they make progress, and the pause before
-    /// the next one.
+    /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
+    /// the pause before the next one. The bound falls while they make progress.
     #[doc(hidden)]
     fn final_left(&self) -> (usize, Duration) {
         (0, Duration::ZERO)
@@ -89,6 +89,7 @@ impl<F: Fn(FunctionName, &mut Choices<'_>) -> Operation> OperationGenerator for 
     }
 }
 
+/// The default generator: see [`Choices::call`].
 pub(crate) fn call(function: FunctionName, choices: &mut Choices<'_>) -> Operation {
     choices.call(function)
 }
@@ -99,6 +100,7 @@ pub struct RunPlan {
     clients: usize,
     /// The functions of all clients, with their weights.
     pub(crate) functions: Vec<(FunctionName, u32)>,
+    /// The inclusive range of the argument, by function. The first entry for a function counts.
     arguments: Vec<(String, (i64, i64))>,
     /// 0 if there is only one object.
     pub(crate) keys: u64,
@@ -116,10 +118,12 @@ impl RunPlan {
         (0..self.clients).map(|_| Box::new(generator.clone()) as _).collect()
     }
 
+    /// The key with this number; nil if there is only one object.
     pub(crate) const fn key(&self, number: u64) -> Value {
         if self.keys == 0 { Value::Nil } else { Value::Int(number as i64) }
     }
 
+    /// The lowest and the highest argument of a function, if it has a range.
     pub(crate) fn range(&self, function: &str) -> Option<(i64, i64)> {
         self.arguments.iter().find(|(name, _)| name == function).map(|(_, range)| *range)
     }
@@ -146,6 +150,7 @@ impl Choices<'_> {
         self.plan.key(number)
     }
 
+    /// The number of the probed key the first time, and otherwise a random one.
     pub(crate) fn key_number(&mut self) -> u64 {
         self.probed_key.take().unwrap_or_else(|| self.stream.below(self.plan.keys.max(1)))
     }
@@ -166,11 +171,14 @@ impl Choices<'_> {
     /// A number in the range of this function's `arguments`, if it has one.
     pub fn argument(&mut self, function: FunctionName) -> Option<i64> {
         let (low, high) = self.plan.range(&function)?;
-        Some(low.wrapping_add_unsigned(self.stream.below(high.abs_diff(low).saturating_add(1))))
+        let count = high.abs_diff(low).saturating_add(1);
+        Some(low.wrapping_add_unsigned(self.stream.below(count)))
     }
 
     /// A call with a [`key`](Self::key) and an [`argument`](Self::argument).
     pub fn call(&mut self, function: FunctionName) -> Operation {
-        Operation::new(function, self.key(), self.argument(function).map_or(Value::Nil, Value::Int))
+        let key = self.key();
+        let argument = self.argument(function).map_or(Value::Nil, Value::Int);
+        Operation::new(function, key, argument)
     }
 }

@@ -44,10 +44,11 @@ impl Checker for Unique {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        let has_id = |it: &ClientCall| {
-            it.ended.phase == Phase::Ok && it.ended.operation.function.is(&GENERATE)
-        };
-        let Some(call) = self.calls.observe(event).filter(has_id) else { return Ok(()) };
+        let Some(call) = self.calls.observe(event) else { return Ok(()) };
+        if call.ended.phase != Phase::Ok || !call.ended.operation.function.is(&GENERATE) {
+            return Ok(());
+        }
+
         let id = call.result();
         let Some(earlier) = self.seen.insert(id.clone(), call.clone()) else { return Ok(()) };
         Err(call.contradicts(&earlier, format!("the id {id} was generated twice")))

@@ -64,8 +64,8 @@ pub(crate) static STRINGS: Workload = Workload {
 static READ: Function = Function {
     synonyms: &["get"],
     example: [r#"{"type": "read", "key": 0}"#, r#"{"value": 3}"#],
-    final_reads: |it| vec![Operation::new(&READ, it.key.clone(), Value::Nil)],
-    words: |it| Phrases::new(it, "read[ of key $key]", "reads[ key $key]"),
+    final_reads: |call| vec![Operation::new(&READ, call.key.clone(), Value::Nil)],
+    words: |call| Phrases::new(call, "read[ of key $key]", "reads[ key $key]"),
     ..Function::read(functions::READ, "Returns the value of a key, or nil.")
 };
 
@@ -74,7 +74,9 @@ static READ_BOUNDED: Function = Function {
     about: "Returns a value of a key that is at most a stated time old, or refuses.",
     synonyms: &["read-stale"],
     example: [r#"{"type": "read_bounded", "key": 0}"#, r#"{"value": 3}"#],
-    words: |it| Phrases::new(it, "read[ of key $key]", "reads[ key $key], accepting older data"),
+    words: |call| {
+        Phrases::new(call, "read[ of key $key]", "reads[ key $key], accepting older data")
+    },
     ..READ
 };
 
@@ -84,7 +86,7 @@ static READ_SESSION: Function = Function {
     synonyms: &["read-your-writes"],
     argument: ValueShape::NumberOrNil,
     example: [r#"{"type": "read_session", "key": 0}"#, r#"{"value": 3}"#],
-    words: |it| Phrases::new(it, "read[ of key $key]", "reads[ key $key] in its session"),
+    words: |call| Phrases::new(call, "read[ of key $key]", "reads[ key $key] in its session"),
     scripted: |_| Some(Value::Nil),
     ..READ
 };
@@ -96,7 +98,9 @@ static WRITE: Function = Function {
     example: [r#"{"type": "write", "key": 0, "value": 3}"#, "{}"],
     fails: Fails::Never,
     final_reads: READ.final_reads,
-    words: |it| Phrases::new(it, "write of $value[ to key $key]", "writes $value[ to key $key]"),
+    words: |call| {
+        Phrases::new(call, "write of $value[ to key $key]", "writes $value[ to key $key]")
+    },
     ..Function::new(functions::WRITE, "Sets a key to a value.")
 };
 
@@ -109,8 +113,8 @@ static CAS: Function = Function {
     example: [r#"{"type": "cas", "key": 0, "from": 3, "to": 4}"#, "{}"],
     fails: Fails::OnConflict,
     observes: |_| true,
-    words: |it| {
-        Phrases::new(it, "CAS[ on key $key] ($0 to $1)", "sends a CAS[ on key $key] ($0 to $1)")
+    words: |call| {
+        Phrases::new(call, "CAS[ on key $key] ($0 to $1)", "sends a CAS[ on key $key] ($0 to $1)")
     },
     ..WRITE
 };
@@ -122,7 +126,7 @@ static DELETE: Function = Function {
     argument: ValueShape::Nil,
     request: &[],
     example: [r#"{"type": "delete", "key": 0}"#, "{}"],
-    words: |it| Phrases::new(it, "deletion[ of key $key]", "deletes[ key $key]"),
+    words: |call| Phrases::new(call, "deletion[ of key $key]", "deletes[ key $key]"),
     ..WRITE
 };
 
@@ -133,9 +137,11 @@ pub(crate) static INCREMENT: Function = Function {
     request: &["delta"],
     reply: Some("value"),
     example: [r#"{"type": "increment", "key": 1000, "delta": 1}"#, r#"{"value": 4}"#],
-    observes: |it| it.value != Value::Nil,
+    observes: |call| call.value != Value::Nil,
     final_reads: READ.final_reads,
-    words: |it| Phrases::new(it, "increment[ of key $key] by $value", "adds $value[ to key $key]"),
+    words: |call| {
+        Phrases::new(call, "increment[ of key $key] by $value", "adds $value[ to key $key]")
+    },
     ..Function::new(functions::INCREMENT, "Adds to a number, and returns the sum or nil.")
 };
 
@@ -144,9 +150,11 @@ static APPEND: Function = Function {
     request: &["element"],
     reply: Some("value"),
     example: [r#"{"type": "append", "key": 2000, "element": 7}"#, r#"{"value": [2, 7]}"#],
-    observes: |it| matches!(it.value, Value::List(_)),
+    observes: |call| matches!(call.value, Value::List(_)),
     final_reads: READ.final_reads,
-    words: |it| Phrases::new(it, "append of $value[ to key $key]", "appends $value[ to key $key]"),
+    words: |call| {
+        Phrases::new(call, "append of $value[ to key $key]", "appends $value[ to key $key]")
+    },
     ..Function::new(functions::APPEND, "Appends to the list at a key, and returns the list or nil.")
 };
 
@@ -162,7 +170,7 @@ static PUT: Function = Function {
     synonyms: &[],
     argument: ValueShape::Text,
     example: [r#"{"type": "put", "key": 0, "value": "3;"}"#, "{}"],
-    final_reads: |it| vec![Operation::new(&GET, it.key.clone(), Value::Nil)],
+    final_reads: |call| vec![Operation::new(&GET, call.key.clone(), Value::Nil)],
     words: Phrases::of_call,
     ..WRITE
 };
@@ -188,6 +196,7 @@ fn levels() -> Vec<Level> {
         model: Some(&KeyValue::REGISTER),
         ..Level::of(name, checker, about, method)
     };
+
     let mut levels = vec![
         linearizable,
         sequential,
@@ -211,17 +220,23 @@ fn levels() -> Vec<Level> {
             Method::Session(None),
         ),
     ];
-    levels.extend(
-        GUARANTEES.map(|(it, name, about)| weak(name, name, about, Method::Session(Some(it)))),
-    );
+    for (guarantee, name, about) in GUARANTEES {
+        levels.push(weak(name, name, about, Method::Session(Some(guarantee))));
+    }
     levels
 }
 
+/// The generator of [`STRINGS`]. Each update has a unique text, such as `7;`.
 fn draw_on_string(function: FunctionName, choices: &mut Choices<'_>) -> Operation {
-    let text = (!function.is(&GET)).then(|| Value::from(&*format!("{};", choices.unique())));
-    Operation::new(function, choices.key(), text.unwrap_or_default())
+    let text = if function.is(&GET) {
+        Value::Nil
+    } else {
+        Value::from(format!("{};", choices.unique()).as_str())
+    };
+    Operation::new(function, choices.key(), text)
 }
 
+/// The generator of the workloads with registers.
 #[derive(Clone)]
 struct KeyClient {
     /// The first key of each range that some client writes. Reads pick among them.
@@ -232,31 +247,44 @@ struct KeyClient {
     version: u64,
 }
 
-/// Registers, counters and lists have separate keys: a write to a counter would hide lost
-/// increments.
+/// The first key of the range that a function uses. Registers, counters and lists have separate
+/// ranges: a write to a counter would hide lost increments.
 fn first_key(function: FunctionName, plan: &RunPlan) -> u64 {
     let range_size = if plan.keys <= 1_000 { 1_000 } else { 1_000_000 };
-    range_size * (u64::from(function.is(&INCREMENT)) + 2 * u64::from(function.is(&APPEND)))
+    if function.is(&INCREMENT) {
+        range_size
+    } else if function.is(&APPEND) {
+        2 * range_size
+    } else {
+        0
+    }
 }
 
 impl KeyClient {
     fn new(plan: &RunPlan) -> Self {
-        let updates = plan.functions.iter().filter(|(function, weight)| {
-            *weight > 0 && functions::is_about_a_key(function) && !functions::is_read(function)
-        });
-        let ranges: SortedSet<u64> = updates.map(|(it, _)| first_key(*it, plan)).collect();
+        let mut ranges = SortedSet::new();
+        for (function, weight) in &plan.functions {
+            if *weight > 0 && functions::is_about_a_key(function) && !functions::is_read(function) {
+                ranges.insert(first_key(*function, plan));
+            }
+        }
+
         let ranges = if ranges.is_empty() { vec![0] } else { ranges.into_iter().collect() };
         Self { ranges, last_seen: SortedMap::new(), version: 0 }
     }
 
+    /// A call on this key, with a fresh argument.
     fn call(&self, function: FunctionName, key: Value, choices: &mut Choices<'_>) -> Operation {
         let value = match &*function {
             functions::WRITE | functions::APPEND => choices.unique().into(),
             functions::INCREMENT => Value::Int(1),
             functions::CAS => {
-                let seen = self.last_seen.get(&key).filter(|value| **value != Value::Nil).cloned();
-                let stated = || choices.plan.range(&function).map(|(low, _)| low.into());
-                Value::list([seen.or_else(stated).unwrap_or_default(), choices.unique().into()])
+                // If the client has seen no value, it expects the lowest stated argument, or nil.
+                let expected = match self.last_seen.get(&key) {
+                    Some(seen) if *seen != Value::Nil => seen.clone(),
+                    _ => choices.plan.range(&function).map_or(Value::Nil, |(low, _)| low.into()),
+                };
+                Value::list([expected, choices.unique().into()])
             }
             _ => Value::Nil,
         };
@@ -267,11 +295,14 @@ impl KeyClient {
 impl OperationGenerator for KeyClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         let offset = choices.key_number();
-        let first = match &self.ranges[..] {
-            _ if !functions::is_read(&function) => first_key(function, choices.plan),
-            [only] => *only,
-            several => *choices.stream.pick(several).expect("there is always a range"),
+        let first = if !functions::is_read(&function) {
+            first_key(function, choices.plan)
+        } else if let [only] = self.ranges[..] {
+            only
+        } else {
+            *choices.stream.pick(&self.ranges).expect("there is always a range")
         };
+
         let key = choices.plan.key(first + offset);
         self.call(function, key, choices)
     }
@@ -280,12 +311,13 @@ impl OperationGenerator for KeyClient {
         self.call(example.function, example.key.clone(), choices)
     }
 
-    /// A CAS must know the value. Only a write helps if reads may be stale, or if no CAS may expect
-    /// nil.
+    /// A CAS succeeds only if the client knows the key's value, so it writes or reads the key. It
+    /// prefers a write: a read may be stale, or return nil, which some workloads never expect.
     fn unblock(&mut self, failed: &Operation, choices: &mut Choices<'_>) -> Option<Operation> {
         if !failed.function.is(&CAS) {
             return None;
         }
+
         let has_writes = choices.plan.functions.iter().any(|(function, _)| function.is(&WRITE));
         let needs_write = choices.plan.range(functions::CAS).is_some();
         let function = if has_writes || needs_write { &WRITE } else { &READ };
@@ -295,12 +327,14 @@ impl OperationGenerator for KeyClient {
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, key, value } = &ended.operation;
         self.version = self.version.max(ended.version);
+
         let seen = match (ended.phase, &**function) {
             (Phase::Ok, functions::READ | functions::WRITE) => value,
             (Phase::Ok, functions::CAS) => value.elements().get(1)?,
             (Phase::Ok, functions::DELETE) => &Value::Nil,
             _ => return None,
         };
+
         self.last_seen.insert(key.clone(), seen.clone());
         None
     }
@@ -312,7 +346,8 @@ impl OperationGenerator for KeyClient {
     }
 
     fn final_reads(&self, function: FunctionName, plan: &RunPlan) -> Vec<Operation> {
-        let keys = (0..plan.keys.max(1)).map(|offset| plan.key(first_key(function, plan) + offset));
+        let first = first_key(function, plan);
+        let keys = (0..plan.keys.max(1)).map(|offset| plan.key(first + offset));
         keys.map(|key| Operation::new(&READ, key, Value::Nil)).collect()
     }
 }

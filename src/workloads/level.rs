@@ -34,7 +34,7 @@ pub struct Level {
     /// The property of its checker. An eventual one gives the system time after the faults: see
     /// [`Conditions::patience`].
     pub property: Property,
-    /// The only functions that it can judge; empty: all of its workload.
+    /// The only functions that it can check. If empty, it checks all functions of its workload.
     pub functions: &'static [&'static str],
     /// `Some` if its name takes a time, as in `bounded-staleness=500ms`.
     #[doc(hidden)]
@@ -53,13 +53,13 @@ pub enum Method {
     Observer(fn(&Conditions) -> Box<dyn Checker>),
     /// By the search for an order that respects real time.
     Linearizable,
-    /// The same, but reads may be stale.
+    /// Like `Linearizable`, but reads may be stale.
     Bounded,
     /// By the search for an order that respects each process.
     Sequential,
-    /// By the write behind each read.
+    /// By looking up the write whose value each read returned.
     Causal(CausalStrength),
-    /// The same, for one session guarantee or all.
+    /// Like `Causal`, for one session guarantee, or for all if it is `None`.
     Session(Option<Guarantee>),
     /// By the cycles among transactions.
     Isolation(DataType, &'static Consistency),
@@ -92,8 +92,8 @@ impl PartialEq for Level {
 impl Eq for Level {}
 
 impl Level {
-    /// A level whose checker `build` creates, for each run and each recorded history. Of the latter
-    /// it sees only the operations.
+    /// A level whose checker `build` creates, for each run and each recorded history. In a recorded
+    /// history, the checker sees only the operations.
     #[must_use]
     pub fn new(
         name: &'static str,
@@ -174,19 +174,25 @@ impl Level {
     #[doc(hidden)]
     pub fn for_run(self) -> Check {
         let conditions = Conditions { bound: self.bound, ..Conditions::default() };
+
         let mut check: Check = match (self.method, self.model) {
             (Method::Observer(build), _) => build(&conditions).into(),
             (Method::Linearizable, Some(model)) => {
-                (Box::new(Linearizability::new(model)) as Box<dyn Checker>).into()
+                let checker: Box<dyn Checker> = Box::new(Linearizability::new(model));
+                checker.into()
             }
             (Method::Isolation(..) | Method::Offsets, _) => {
                 registry::entry(self.property.name).expect("it is registered").into()
             }
-            _ => Check::of_history(
-                self.property,
-                HistoryChecker::new(move |history| self.check(history, &conditions).remove(0).1),
-            ),
+            _ => {
+                let checker = HistoryChecker::new(move |history| {
+                    let (_, verdict) = self.check(history, &conditions).remove(0);
+                    verdict
+                });
+                Check::of_history(self.property, checker)
+            }
         };
+
         check.property = self.property;
         check
     }
@@ -205,11 +211,18 @@ impl Level {
     ) -> Vec<(&'static str, HistoryVerdict)> {
         let object = || {
             let specification = self.model.expect("a search has a model");
-            let stated = conditions.initial.as_ref().map(|it| specification.initial_from(it));
-            let initial = stated.unwrap_or_else(|| Some(specification.initial()));
-            WithInitialState { specification, initial: initial.expect("the caller has checked it") }
+            let initial = match &conditions.initial {
+                Some(stated) => {
+                    specification.initial_from(stated).expect("the caller has checked it")
+                }
+                None => specification.initial(),
+            };
+            WithInitialState { specification, initial }
         };
-        let (search, bound) = (conditions.search, self.bound.unwrap_or_default());
+
+        let search = conditions.search;
+        let bound = self.bound.unwrap_or_default();
+
         let verdict = match self.method {
             Method::Observer(build) => replay(&mut *build(conditions), history),
             Method::Linearizable => linearizability::check(history, &object(), search),
@@ -240,9 +253,11 @@ impl Level {
             (Method::Isolation(_, level), _) => {
                 is_violation(&simplest_anomaly(history, level, &|_| 0))
             }
-            _ => is_violation(
-                &self.check(history, &Conditions { search, ..Conditions::default() })[0].1,
-            ),
+            _ => {
+                let conditions = Conditions { search, ..Conditions::default() };
+                let (_, verdict) = self.check(history, &conditions).remove(0);
+                is_violation(&verdict)
+            }
         }
     }
 
@@ -261,6 +276,7 @@ impl Level {
     }
 }
 
+/// `None` if the verdict is unknown.
 const fn is_violation<V>(verdict: &Verdict<V>) -> Option<bool> {
     match verdict {
         Verdict::Violation(_) => Some(true),
@@ -301,30 +317,46 @@ fn check_session(
     if let Some(found) = unwritten_read(history) {
         return vec![("garbage-read", HistoryVerdict::Violation(found))];
     }
+
     let (each, combined) = session_guarantees::check(history);
-    let shown = each.into_iter().filter_map(|(guarantee, verdict)| {
-        let is_violated = matches!(verdict, HistoryVerdict::Violation(_));
-        let (_, name, _) = GUARANTEES.into_iter().find(|(it, ..)| *it == guarantee)?;
-        only.map_or(is_violated, |only| only == guarantee).then_some((name, verdict))
-    });
-    let shown: Vec<_> = shown.collect();
+    let mut shown = Vec::new();
+    for (guarantee, verdict) in each {
+        let is_shown = match only {
+            Some(only) => only == guarantee,
+            None => matches!(verdict, HistoryVerdict::Violation(_)),
+        };
+        if is_shown
+            && let Some((_, name, _)) =
+                GUARANTEES.into_iter().find(|(listed, ..)| *listed == guarantee)
+        {
+            shown.push((name, verdict));
+        }
+    }
+
     if shown.is_empty() { vec![("session-guarantees", combined)] } else { shown }
 }
 
 /// A read of a value that nobody wrote. The session guarantees only order the values, so they would
 /// accept it as a new one.
 fn unwritten_read(history: &[HistoryEvent]) -> Option<Counterexample> {
+    // For each key and value, the number of writes that have not failed.
     let mut writes: SortedMap<(&Value, &Value), i64> = SortedMap::new();
     for event in history.iter().filter(|event| event.operation.function == functions::WRITE) {
-        *writes.entry((&event.operation.key, &event.operation.value)).or_default() +=
-            i64::from(event.phase == Phase::Invoke) - i64::from(event.phase == Phase::Fail);
+        let count = writes.entry((&event.operation.key, &event.operation.value)).or_default();
+        match event.phase {
+            Phase::Invoke => *count += 1,
+            Phase::Fail => *count -= 1,
+            Phase::Ok | Phase::Info => {}
+        }
     }
+
     let position = history.iter().position(|HistoryEvent { phase, operation, .. }| {
         *phase == Phase::Ok
             && operation.function == functions::READ
             && operation.value != Value::Nil
             && writes.get(&(&operation.key, &operation.value)).is_none_or(|count| *count == 0)
     })?;
+
     let read = &history[position];
     let invoked = history[..position].iter().rposition(|event| event.process == read.process)?;
     let what = with_result(&history[invoked].operation, &read.operation.value);

@@ -94,7 +94,7 @@ pub struct Workload {
     pub reads_every_node: bool,
     /// Its consistency levels. The first is the default.
     pub levels: fn() -> Vec<Level>,
-    /// The default level of runs, if the first would accuse most real systems, or is too slow.
+    /// The default level of runs, if most real systems would fail the first, or it is too slow.
     #[doc(hidden)]
     pub level_of_runs: Option<&'static str>,
     /// Its name in Maelstrom, if that is another one.
@@ -106,7 +106,7 @@ pub struct Workload {
     /// Whether a recorded history may have many objects, with values `[key, value]`.
     #[doc(hidden)]
     pub has_many_objects: bool,
-    /// Whether an answer can only be wrong beside another one.
+    /// Whether an answer can be found wrong only by comparing it with another one.
     #[doc(hidden)]
     pub compares_answers: bool,
 }
@@ -157,7 +157,11 @@ impl Workload {
     #[must_use]
     #[doc(hidden)]
     pub fn default_level(&self) -> Option<Level> {
-        (self.levels)().into_iter().find(|it| self.level_of_runs.is_none_or(|name| name == it.name))
+        let mut levels = (self.levels)().into_iter();
+        match self.level_of_runs {
+            Some(name) => levels.find(|level| level.name == name),
+            None => levels.next(),
+        }
     }
 }
 
@@ -182,13 +186,17 @@ impl Eq for Workload {}
 /// reports show the name that their reader has chosen.
 #[must_use]
 pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
-    let own = systems.iter().flat_map(|system| system.workloads);
-    let own = own.filter_map(|workload| (*workload as &dyn Any).downcast_ref());
+    let declared = systems.iter().flat_map(|system| system.workloads);
+    let custom = declared.filter_map(|workload| (*workload as &dyn Any).downcast_ref());
+
     let mut known = Vec::new();
-    for &workload in own.chain(WORKLOADS.iter().copied()) {
-        if !known.contains(&workload) {
-            known.push(workload);
-            known.extend(workload.alias.map(|name| Workload { name, ..workload }));
+    for &workload in custom.chain(WORKLOADS.iter().copied()) {
+        if known.contains(&workload) {
+            continue;
+        }
+        known.push(workload);
+        if let Some(name) = workload.alias {
+            known.push(Workload { name, ..workload });
         }
     }
     known
@@ -198,8 +206,10 @@ pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
 /// it. Without a kind it is a [standard](STANDARD) function, or else one of the system under test.
 #[must_use]
 pub fn resolve(kind: Option<&Workload>, name: &str) -> (Workload, FunctionName) {
-    let found = kind.into_iter().chain(STANDARD).find_map(|workload| {
-        Some((*workload, workload.drawn_functions().find(|it| it.is_called(name))?.into()))
-    });
-    found.unwrap_or_else(|| (Workload::new("", ""), interned(name).into()))
+    for workload in kind.into_iter().chain(STANDARD) {
+        if let Some(function) = workload.drawn_functions().find(|drawn| drawn.is_called(name)) {
+            return (*workload, function.into());
+        }
+    }
+    (Workload::new("", ""), interned(name).into())
 }

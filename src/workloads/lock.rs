@@ -36,7 +36,7 @@ pub(crate) static LOCK: Workload = Workload {
     functions: &[(&ACQUIRE, 1)],
     further_functions: &[&READ, &WRITE, &RELEASE],
     arguments: &[("acquire", (0, 200))],
-    generators: |plan| plan.each(&Holder::default()),
+    generators: |plan| plan.each(&LockClient::default()),
     levels,
     has_many_objects: false,
     compares_answers: true,
@@ -51,14 +51,16 @@ static ACQUIRE: Function = Function {
     argument: ValueShape::Pair,
     result: ValueShape::NumberOrNil,
     request: &["owner", "pause"],
-    encode: Some(|it| json!({ "owner": it.value.elements().first() })),
+    encode: Some(|call| json!({ "owner": call.value.elements().first() })),
     reply: Some("token"),
     example: [r#"{"type": "acquire", "owner": 7}"#, r#"{"token": 33}"#],
     fails: Fails::OnConflict,
-    words: |it| {
-        Phrases::new(it, "acquisition of the lock for owner $0", "acquires the lock for owner $0")
+    words: |call| {
+        Phrases::new(call, "acquisition of the lock for owner $0", "acquires the lock for owner $0")
     },
-    result_words: |it| it.value.as_int().map(|token| (format!("token {token}"), token.to_string())),
+    result_words: |call| {
+        call.value.as_int().map(|token| (format!("token {token}"), token.to_string()))
+    },
     ..Function::new(
         "acquire",
         "Takes the lock for an owner, and returns its fencing token or nil. Fails if the lock is \
@@ -72,8 +74,8 @@ static READ: Function = Function {
     request: &["owner", "token"],
     reply: Some("value"),
     example: [r#"{"type": "read", "owner": 7, "token": 33}"#, r#"{"value": 5}"#],
-    words: |it| {
-        Phrases::new(it, "read of the resource as owner $0", "reads the resource as owner $0")
+    words: |call| {
+        Phrases::new(call, "read of the resource as owner $0", "reads the resource as owner $0")
     },
     ..Function::follow_up(
         "read",
@@ -85,7 +87,7 @@ static WRITE: Function = Function {
     argument: ValueShape::Pair,
     request: &["owner", "token"],
     example: [r#"{"type": "write", "owner": 7, "token": 33}"#, "{}"],
-    words: |it| Phrases::new(it, "write of $0 to the resource", "writes $0 to the resource"),
+    words: |call| Phrases::new(call, "write of $0 to the resource", "writes $0 to the resource"),
     ..Function::follow_up("write", "Sets the resource to the owner. Fails if the token is stale.")
 };
 
@@ -93,8 +95,8 @@ static RELEASE: Function = Function {
     argument: ValueShape::Pair,
     request: &["owner", "token"],
     example: [r#"{"type": "release", "owner": 7, "token": 33}"#, "{}"],
-    words: |it| {
-        Phrases::new(it, "release of the lock of owner $0", "releases the lock of owner $0")
+    words: |call| {
+        Phrases::new(call, "release of the lock of owner $0", "releases the lock of owner $0")
     },
     ..Function::follow_up(
         "release",
@@ -104,8 +106,10 @@ static RELEASE: Function = Function {
 
 const PAUSE_MS_MAX: i64 = 3_600_000;
 
+/// Follows each successful acquisition with a read, a write and a release.
 #[derive(Clone, Default)]
-struct Holder {
+struct LockClient {
+    /// The pause before the read, and before the write.
     pause: Duration,
     /// Whether its acquisition in a round of final operations is still to come.
     must_try: bool,
@@ -113,7 +117,7 @@ struct Holder {
     final_owner: Rc<Cell<i64>>,
 }
 
-impl OperationGenerator for Holder {
+impl OperationGenerator for LockClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         // The holder of a probe must not outlast its lease.
         let pause = if choices.is_probe() { None } else { choices.argument(function) };
@@ -123,10 +127,13 @@ impl OperationGenerator for Holder {
 
     fn learn(&mut self, argument: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, value, .. } = &ended.operation;
+        // The second element is the pause of an acquisition, and the token of any other call.
         let [owner, second] = argument.elements() else { return None };
+
         let (next, token) = match (&**function, ended.phase) {
             ("acquire", Phase::Ok) => {
-                self.pause = Duration::from_millis(second.as_int()?.clamp(0, PAUSE_MS_MAX) as u64);
+                let pause_ms = second.as_int()?.clamp(0, PAUSE_MS_MAX);
+                self.pause = Duration::from_millis(pause_ms as u64);
                 (&READ, value)
             }
             ("acquire", Phase::Info) => (&RELEASE, &Value::Nil),
@@ -134,8 +141,10 @@ impl OperationGenerator for Holder {
             ("read" | "write", _) => (&RELEASE, second),
             _ => return None,
         };
+
         let next = Operation::new(next, Value::Nil, Value::list([owner.clone(), token.clone()]));
-        Some((if next.function.is(&RELEASE) { Duration::ZERO } else { self.pause }, next))
+        let pause = if next.function.is(&RELEASE) { Duration::ZERO } else { self.pause };
+        Some((pause, next))
     }
 
     fn begin_final(&mut self) -> Vec<Operation> {
@@ -144,10 +153,15 @@ impl OperationGenerator for Holder {
     }
 
     fn next_final(&mut self) -> Option<Operation> {
-        std::mem::take(&mut self.must_try).then(|| {
-            self.final_owner.update(|owner| owner - 1);
-            Operation::new(&ACQUIRE, Value::Nil, vec![self.final_owner.get().into(), 0.into()])
-        })
+        if !self.must_try {
+            return None;
+        }
+        self.must_try = false;
+
+        self.final_owner.update(|owner| owner - 1);
+        let owner = self.final_owner.get();
+        let pause_ms = 0;
+        Some(Operation::new(&ACQUIRE, Value::Nil, vec![owner.into(), pause_ms.into()]))
     }
 }
 
@@ -158,12 +172,15 @@ fn levels() -> Vec<Level> {
         "Exclusive, and each acquisition has a greater fencing token than those before it.";
     let lease = "Nobody gets the lock until its holder releases it, or DURATION has passed since \
         the holder requested it. Updates may be lost.";
+
     vec![
-        Level::new("exclusive", exclusive, |it| Sections::boxed(EXCLUSIVE, it)),
-        Level::new("fenced", fenced, |it| Sections::boxed(FENCED, it)),
+        Level::new("exclusive", exclusive, |conditions| {
+            CriticalSections::boxed(EXCLUSIVE, conditions)
+        }),
+        Level::new("fenced", fenced, |conditions| CriticalSections::boxed(FENCED, conditions)),
         Level {
             bound: Some(Duration::ZERO),
-            ..Level::new("lease", lease, |it| Sections::boxed(LEASES, it))
+            ..Level::new("lease", lease, |conditions| CriticalSections::boxed(LEASES, conditions))
         },
     ]
 }
@@ -174,7 +191,7 @@ const LEASES: &str = "exclusive-leases";
 
 /// Checks the critical sections.
 #[derive(Default)]
-struct Sections {
+struct CriticalSections {
     name: &'static str,
     lease: Duration,
     patience: Patience,
@@ -200,48 +217,58 @@ struct Sections {
     successors: SortedMap<Value, Value>,
 }
 
-impl Sections {
+impl CriticalSections {
     fn boxed(name: &'static str, conditions: &Conditions) -> Box<dyn Checker> {
-        let (lease, patience) = (conditions.bound.unwrap_or_default(), conditions.patience.clone());
+        let lease = conditions.bound.unwrap_or_default();
+        let patience = conditions.patience.clone();
         Box::new(Self { name, lease, patience, ..Self::default() })
     }
 
     fn on_acquired(&mut self, owner: &Value, call: ClientCall) -> Result<(), Violation> {
-        // A lease begins no earlier than its request. So it is certain only from then on.
-        let holds_at =
-            |owner: &Value, grant: &ClientCall| grant.end.at < self.requested[owner] + self.lease;
-        // The later answer may be that of the earlier grant, if its lease had ended by the other.
-        let mut holders = self.holders.iter();
-        if let Some((other, held)) =
-            holders.find(|(other, held)| holds_at(other, &call) && holds_at(owner, held))
-        {
-            let [age, lease] =
-                [call.end.at.since(self.requested[other]), self.lease].map(format_duration);
+        // A lease begins no earlier than its request, so it certainly lasts until this time.
+        let lease_end = |owner: &Value| self.requested[owner] + self.lease;
+
+        // Answers may be late, so either grant may have been the first. Two holders are certain
+        // only if each got its answer before the other's lease could end.
+        let overlapping = self
+            .holders
+            .iter()
+            .find(|(other, held)| call.end.at < lease_end(other) && held.end.at < lease_end(owner));
+        if let Some((other, held)) = overlapping {
+            let age = format_duration(call.end.at.since(self.requested[other]));
+            let lease = format_duration(self.lease);
             let text = format!(
                 "owner {owner} gets the lock at most {age} into the lease of owner {other}, which \
                  lasts {lease}"
             );
             return Err(call.contradicts(held, text).with_signature("two holders"));
         }
+
         if self.name == FENCED {
             self.check_token(owner, &call)?;
         }
-        (self.refusal, self.is_unanswered) = (None, false);
+
+        self.refusal = None;
+        self.is_unanswered = false;
         self.holders.insert(owner.clone(), call.clone());
         self.acquisitions.push(call);
         Ok(())
     }
 
+    /// Checks that the token is unique, and greater than those that were returned before `call`.
     fn check_token(&self, owner: &Value, call: &ClientCall) -> Result<(), Violation> {
         let token = call.result();
         if *token == Value::Nil {
             let text = format!("owner {owner} gets the lock without a fencing token");
             return Err(call.violation(text).with_signature("no token"));
         }
-        let conflicts = |it: &&ClientCall| {
-            it.result() == token || it.result() > token && it.end.event < call.invoked.event
+
+        let conflicts = |other: &&ClientCall| {
+            let ended_before = other.end.event < call.invoked.event;
+            other.result() == token || (ended_before && other.result() > token)
         };
         let Some(earlier) = self.acquisitions.iter().rfind(conflicts) else { return Ok(()) };
+
         let text = format!(
             "owner {owner} gets token {token}, after token {} was given out",
             earlier.result()
@@ -249,29 +276,35 @@ impl Sections {
         Err(call.contradicts(earlier, text).with_signature("stale token"))
     }
 
-    /// Takes note that the write of this owner has taken effect, as `proof` shows.
+    /// Records that the write of this owner has taken effect, as `proof` shows. It is a lost update
+    /// if another owner has replaced the same value.
     fn on_written(&mut self, owner: &Value, proof: &ClientCall) -> Result<(), Violation> {
-        let Some(read) = self.reads.get(owner).filter(|_| self.name != LEASES) else {
+        if self.name == LEASES {
             return Ok(());
-        };
+        }
+        let Some(read) = self.reads.get(owner) else { return Ok(()) };
+
         let value = read.result();
         let other = &*self.successors.entry(value.clone()).or_insert_with(|| owner.clone());
         if other == owner {
             return Ok(());
         }
+
         let text = format!(
             "lost update: owners {other} and {owner} both read {value} under the lock, and both \
              then wrote"
         );
-        let is_involved = |it: &&ClientCall| {
-            it.argument.elements().first().is_some_and(|it| [other, owner].contains(&it))
-        };
+
+        let mut violation = proof.violation(text);
         let calls = self.acquisitions.iter().chain(self.reads.values()).chain(self.writes.values());
-        let requests = calls
-            .filter(is_involved)
-            .map(|it| it.ended.request)
-            .filter(|it| *it != proof.ended.request);
-        Err(requests.fold(proof.violation(text), Violation::about).with_signature("lost update"))
+        for call in calls {
+            let caller = call.argument.elements().first();
+            let is_involved = caller == Some(other) || caller == Some(owner);
+            if is_involved && call.ended.request != proof.ended.request {
+                violation = violation.about(call.ended.request);
+            }
+        }
+        Err(violation.with_signature("lost update"))
     }
 
     fn on_read(&mut self, owner: &Value, call: &ClientCall) -> Result<(), Violation> {
@@ -281,34 +314,44 @@ impl Sections {
                 format!("owner {owner} reads {value}, but no write of it can have taken effect");
             return Err(call.violation(text).with_signature("garbage read"));
         }
+
         self.reads.insert(owner.clone(), call.clone());
+
+        // Each owner writes its own name, so the value shows whose write has taken effect.
         self.on_written(value, call)
     }
 
-    fn on_refused(&mut self, owner: &Value, write: &ClientCall) -> Result<(), Violation> {
-        // If it repeats a write of unknown outcome, that one stays.
+    /// Checks that nobody has read the value of a write that fails.
+    fn on_write_failed(&mut self, owner: &Value, write: &ClientCall) -> Result<(), Violation> {
+        // If it repeats a write of unknown outcome, the first write stays, and explains any read.
         self.writes.retain(|_, first| first.invoked != write.invoked);
-        match self.reads.values().find(|read| read.result() == owner) {
-            Some(read) if !self.writes.contains_key(owner) => {
-                let text = format!("the write of {owner} fails, though a read has returned it");
-                Err(write.contradicts(read, text).with_signature("garbage read"))
-            }
-            _ => Ok(()),
+        if self.writes.contains_key(owner) {
+            return Ok(());
         }
+
+        let Some(read) = self.reads.values().find(|read| read.result() == owner) else {
+            return Ok(());
+        };
+        let text = format!("the write of {owner} fails, though a read has returned it");
+        Err(write.contradicts(read, text).with_signature("garbage read"))
     }
 
     /// The violation if the lock has stayed held for all the time that a recovery may take.
     fn stuck(&self) -> Option<Violation> {
-        let (refusal, last) = (self.refusal.as_ref()?, self.acquisitions.last()?);
+        let refusal = self.refusal.as_ref()?;
+        let last = self.acquisitions.last()?;
+        if !self.patience.must_show(last.end.at, &refusal.ended, refusal.invoked.at) {
+            return None;
+        }
+
         let when = self.patience.limit_in_words();
         let text = format!("nobody holds the lock, but it cannot be acquired {when}");
-        let is_due = self.patience.must_show(last.end.at, &refusal.ended, refusal.invoked.at);
-        let stuck = || refusal.violation(text).about(last.ended.request).with_signature("stuck");
-        is_due.then(|| stuck().with_kind(ViolationKind::Liveness))
+        let violation = refusal.violation(text).about(last.ended.request);
+        Some(violation.with_signature("stuck").with_kind(ViolationKind::Liveness))
     }
 }
 
-impl Checker for Sections {
+impl Checker for CriticalSections {
     fn property(&self) -> Property {
         Property::of_answers(self.name, When::Eventually)
     }
@@ -321,8 +364,11 @@ impl Checker for Sections {
         self.patience.observe(event);
         let Some(call) = self.calls.observe(event) else { return Ok(()) };
         let Some(owner) = call.argument.elements().first().cloned() else { return Ok(()) };
+        if self.is_ambiguous {
+            return Ok(());
+        }
+
         match (&*call.ended.operation.function, call.ended.phase) {
-            _ if self.is_ambiguous => {}
             ("acquire", Phase::Invoke) => {
                 self.requested.entry(owner).or_insert(call.invoked.at);
             }
@@ -335,11 +381,18 @@ impl Checker for Sections {
                 self.refusal = Some(call);
             }
             ("read", Phase::Ok) => self.on_read(&owner, &call)?,
-            ("write", Phase::Invoke) => _ = self.writes.entry(owner).or_insert(call),
+            ("write", Phase::Invoke) => {
+                self.writes.entry(owner).or_insert(call);
+            }
             ("write", Phase::Ok) => self.on_written(&owner, &call)?,
-            ("write", Phase::Fail) => self.on_refused(&owner, &call)?,
-            ("release", Phase::Invoke) => _ = self.holders.remove(&owner),
-            ("release", _) => (self.released, self.refusal) = (call.end.event, None),
+            ("write", Phase::Fail) => self.on_write_failed(&owner, &call)?,
+            ("release", Phase::Invoke) => {
+                self.holders.remove(&owner);
+            }
+            ("release", _) => {
+                self.released = call.end.event;
+                self.refusal = None;
+            }
             _ => {}
         }
         Ok(())
@@ -351,21 +404,26 @@ impl Checker for Sections {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
-        match self.stuck() {
-            _ if self.is_ambiguous => Verdict::Unknown(
+        if self.is_ambiguous {
+            return Verdict::Unknown(
                 "an owner got the lock twice; give each acquisition its own".into(),
-            ),
-            Some(violation) => Verdict::Violation(violation),
-            None if self.awaits(end).is_some() => {
-                Verdict::Unknown("no acquisition shows that the lock is free in the end".into())
-            }
-            None if self.name == LEASES && self.lease.is_zero() => {
-                Verdict::Vacuous("a lease of no time excludes nobody".into())
-            }
-            None if self.name == LEASES => {
-                Verdict::ok_if(self.acquisitions.len() > 1, "the lock had no two holders")
-            }
-            None => Verdict::ok_if(self.successors.len() > 1, "no two holders wrote the resource"),
+            );
+        }
+        if let Some(violation) = self.stuck() {
+            return Verdict::Violation(violation);
+        }
+        if self.awaits(end).is_some() {
+            return Verdict::Unknown(
+                "no acquisition shows that the lock is free in the end".into(),
+            );
+        }
+
+        if self.name != LEASES {
+            Verdict::ok_if(self.successors.len() > 1, "no two holders wrote the resource")
+        } else if self.lease.is_zero() {
+            Verdict::Vacuous("a lease of no time excludes nobody".into())
+        } else {
+            Verdict::ok_if(self.acquisitions.len() > 1, "the lock had no two holders")
         }
     }
 }

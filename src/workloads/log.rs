@@ -56,9 +56,9 @@ static SEND: Function = Function {
     result: ValueShape::NumberOrNil,
     reply: Some("offset"),
     example: [r#"{"type": "send", "key": "1", "msg": 7}"#, r#"{"offset": 4}"#],
-    encode: Some(|it| json!({ "key": messages::name(&it.key), "msg": it.value })),
+    encode: Some(|call| json!({ "key": messages::name(&call.key), "msg": call.value })),
     decode: Some(|_, json| crate::messages::integer(json, "offset").map(Value::Int)),
-    words: |it| Phrases::new(it, "event $value in log $key", "sends $value to log $key"),
+    words: |call| Phrases::new(call, "event $value in log $key", "sends $value to log $key"),
     ..Function::new(functions::SEND, "Appends an event to a log, and returns its offset.")
 };
 
@@ -69,20 +69,20 @@ static POLL: Function = Function {
     is_read: |_| true,
     encode: Some(messages::offsets),
     decode: Some(messages::polled),
-    words: |it| match words::invocation(it) {
+    words: |call| match words::invocation(call) {
         Some(phrases) => phrases,
-        None if it.key == Value::Nil => Phrases::new(it, "poll", "polls its logs"),
+        None if call.key == Value::Nil => Phrases::new(call, "poll", "polls its logs"),
         None => Phrases::new(
-            it,
+            call,
             "poll of log $key from offset $value on",
             "polls log $key from offset $value on",
         ),
     },
     result_words: words::result,
     // A poll of no logs stays, because it stands for a crash of the consumer.
-    scripted: |it| {
-        let has_offsets = logs::is_consumer_poll(it) && !it.value.elements().is_empty();
-        Some(if has_offsets { Value::Nil } else { it.value.clone() })
+    scripted: |call| {
+        let has_offsets = logs::is_consumer_poll(call) && !call.value.elements().is_empty();
+        Some(if has_offsets { Value::Nil } else { call.value.clone() })
     },
     ..Function::new(
         functions::POLL,
@@ -94,7 +94,7 @@ static POLL: Function = Function {
 static COMMIT: Function = Function {
     example: [r#"{"type": "commit_offsets", "offsets": {"1": 4}}"#, "{}"],
     encode: Some(messages::offsets),
-    words: |it| words::invocation(it).unwrap_or_else(|| Phrases::of_call(it)),
+    words: |call| words::invocation(call).unwrap_or_else(|| Phrases::of_call(call)),
     ..Function::follow_up(
         functions::COMMIT_OFFSETS,
         "Commits the last offsets that a poll returned.",
@@ -108,9 +108,10 @@ static LIST_COMMITTED: Function = Function {
     is_read: |_| true,
     // It may fail for a log without a commit. Then its client polls nothing, and so never commits.
     fails: Fails::Freely,
-    encode: Some(
-        |it| json!({ "keys": it.value.elements().iter().map(messages::name).collect::<Vec<_>>() }),
-    ),
+    encode: Some(|call| {
+        let keys: Vec<String> = call.value.elements().iter().map(messages::name).collect();
+        json!({ "keys": keys })
+    }),
     decode: Some(messages::committed),
     words: COMMIT.words,
     result_words: words::result,

@@ -16,14 +16,24 @@ pub fn request(operation: &Operation) -> Json {
     let Operation { function, key, value } = operation;
     let function = function.definition();
     let mut fields = Map::from_iter([("type".to_owned(), request_type(operation).into())]);
-    if let Some(Json::Object(own)) = function.encode.map(|encode| encode(operation)) {
-        fields.extend(own);
+
+    if let Some(encode) = function.encode
+        && let Json::Object(encoded) = encode(operation)
+    {
+        fields.extend(encoded);
         return fields.into();
     }
-    fields.extend((*key != Value::Nil).then(|| ("key".to_owned(), json!(key))));
+
+    if *key != Value::Nil {
+        fields.insert("key".to_owned(), json!(key));
+    }
+
+    // A single field gets the whole argument; several get its elements.
     let values =
         if function.request.len() == 1 { std::slice::from_ref(value) } else { value.elements() };
-    fields.extend(function.request.iter().zip(values).map(|(&name, it)| (name.into(), json!(it))));
+    for (&name, value) in function.request.iter().zip(values) {
+        fields.insert(name.to_owned(), json!(value));
+    }
     fields.into()
 }
 
@@ -36,6 +46,7 @@ pub fn result(operation: &Operation, json: &Json) -> Result<Value, String> {
     if let Some(decode) = function.decode {
         return decode(operation, json);
     }
+
     let name = function.reply.unwrap_or_default();
     match (function.result, value_of(json)) {
         (ValueShape::Number, _) => integer(json, name).map(Value::Int),
@@ -46,6 +57,7 @@ pub fn result(operation: &Operation, json: &Json) -> Result<Value, String> {
     }
 }
 
+/// The error message for a field that does not have the `expected` type.
 pub(crate) fn mismatch(name: &str, json: &Json, expected: &str) -> String {
     format!("`{name}` is {}, not {expected}", excerpt(&json.to_string()))
 }
@@ -53,7 +65,7 @@ pub(crate) fn mismatch(name: &str, json: &Json, expected: &str) -> String {
 /// The integer in the field of this name.
 ///
 /// # Errors
-/// It is something else.
+/// If the field is not an integer.
 pub fn integer(json: &Json, name: &str) -> Result<i64, String> {
     json.as_i64().ok_or_else(|| mismatch(name, json, "an integer"))
 }
@@ -64,7 +76,10 @@ pub(crate) fn value_of(json: &Json) -> Value {
         Json::Null => Value::Nil,
         Json::String(text) => text.as_str().into(),
         Json::Array(items) => Value::list(items.iter().map(value_of)),
-        other => other.as_i64().map_or_else(|| other.to_string().as_str().into(), Value::Int),
+        other => match other.as_i64() {
+            Some(number) => Value::Int(number),
+            None => other.to_string().as_str().into(),
+        },
     }
 }
 
@@ -76,10 +91,13 @@ pub(crate) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     })
 }
 
-/// An account or a log. In JSON the keys of a map are texts, so `"7"` there is `7` elsewhere.
+/// Normalizes the name of an account or a log. The keys of a JSON map are strings, so `"7"` becomes
+/// `7`. Other spellings of a number, such as `"07"`, stay text.
 #[must_use]
 pub fn map_key(key: &Value) -> Value {
     let Value::Text(text) = key else { return key.clone() };
-    let number = text.parse::<i64>().ok().filter(|number| number.to_string() == **text);
-    number.map_or_else(|| key.clone(), Value::Int)
+    match text.parse::<i64>() {
+        Ok(number) if number.to_string() == **text => Value::Int(number),
+        _ => key.clone(),
+    }
 }

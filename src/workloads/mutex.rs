@@ -16,7 +16,7 @@ use crate::level::Level;
 pub(crate) static MUTEX: Workload = Workload {
     functions: &[(&ACQUIRE, 1)],
     further_functions: &[&RELEASE],
-    generators: |plan| plan.each(&Owner),
+    generators: |plan| plan.each(&MutexClient),
     levels: || Level::searches(&Mutex).into(),
     compares_answers: true,
     ..Workload::new("mutex", "A lock without a lease, held by at most one owner; free at first.")
@@ -67,13 +67,14 @@ static RELEASE_TOKEN: Function = Function {
 };
 
 /// The time before each release, in which others find the lock held.
-const HOLD: Duration = Duration::from_millis(100);
+const HOLD_TIME: Duration = Duration::from_millis(100);
 
-/// Releases each lock that it may hold, until that is answered: nothing else would free it.
+/// Releases each lock that it may hold, and repeats the release until it is answered: nothing else
+/// would free the lock.
 #[derive(Clone)]
-struct Owner;
+struct MutexClient;
 
-impl OperationGenerator for Owner {
+impl OperationGenerator for MutexClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         Operation::new(function, Value::Nil, choices.unique())
     }
@@ -86,14 +87,18 @@ impl OperationGenerator for Owner {
 
     fn learn(&mut self, argument: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, value, .. } = &ended.operation;
-        let is_answered = ended.ended_by == EndedBy::Answer && ended.phase != Phase::Info;
+        if *function == RELEASE.name {
+            let is_answered = ended.ended_by == EndedBy::Answer && ended.phase != Phase::Info;
+            return if is_answered { None } else { Some((HOLD_TIME, ended.operation.clone())) };
+        }
+
+        // An acquisition has ended. If its token is unknown, nil releases any token.
         let release = match ended.phase {
-            _ if *function == RELEASE.name => (!is_answered).then(|| ended.operation.clone())?,
             Phase::Fail => return None,
             _ if function.is(&ACQUIRE) => Operation::new(&RELEASE, Value::Nil, argument.clone()),
             Phase::Ok => Operation::new(&RELEASE_TOKEN, Value::Nil, value.clone()),
             _ => Operation::new(&RELEASE_TOKEN, Value::Nil, Value::Nil),
         };
-        Some((HOLD, release))
+        Some((HOLD_TIME, release))
     }
 }

@@ -29,7 +29,7 @@ use crate::proof::transactions::steps;
 /// A longer proof is cut to its latest answers.
 const OPERATIONS_MAX: usize = 10;
 
-/// The history of a run, and the promises that it was checked against.
+/// The history of a run, and the consistency levels that it was checked against.
 pub struct TracedHistory<'a> {
     /// The words of the run, with its trace.
     pub words: &'a Words<'a>,
@@ -62,7 +62,7 @@ pub struct HistoryProof<'a> {
 /// The number in the name of a transaction, such as `T1`: its rank in the proof, by invocation.
 #[must_use]
 pub fn transaction_number(proof: &[&TracedOperation<'_>], of: &TracedOperation<'_>) -> u64 {
-    proof.iter().filter(|it| it.begin.number <= of.begin.number).count() as u64
+    proof.iter().filter(|operation| operation.begin.number <= of.begin.number).count() as u64
 }
 
 /// The proof of a violation. It has no operations if the violation is not about any.
@@ -73,9 +73,13 @@ pub fn prove<'a>(
     violation: &Violation,
 ) -> HistoryProof<'a> {
     let checker = property.name;
+
+    // The requests of these checkers are independent examples, so the first one is enough.
     let has_examples = ["durability", "progress"].contains(&checker);
-    let requests = violation.requests.iter().filter_map(|it| history.words.index().operation(*it));
-    let named: Vec<_> = requests.take(if has_examples { 1 } else { OPERATIONS_MAX }).collect();
+    let count = if has_examples { 1 } else { OPERATIONS_MAX };
+    let index = history.words.index();
+    let traced = violation.requests.iter().filter_map(|request| index.operation(*request));
+    let named: Vec<_> = traced.take(count).collect();
     let Some(&first) = named.first() else { return HistoryProof::default() };
 
     if checker == "durability" && is_still_read(history.lines, history.final_reads, violation) {
@@ -83,6 +87,7 @@ pub fn prove<'a>(
         let headline = Some(format!("the last leader lacks {write}, which was acknowledged"));
         return HistoryProof { operations: named, headline, ..HistoryProof::default() };
     }
+
     let chosen = history.levels.iter().copied().find(|level| level.property.name == checker);
     let must_be_fresh = match (checker, &*first.invoked.operation.function) {
         ("linearizability", _) => true,
@@ -90,8 +95,10 @@ pub fn prove<'a>(
         | ("session-guarantees", functions::READ_SESSION) => chosen.is_none(),
         _ => false,
     };
+
     if must_be_fresh && let Some(stale) = StaleRead::of(history, first) {
-        let (missed, headline) = (Some(stale.missed), stale_read(history, first, &stale));
+        let missed = Some(stale.missed);
+        let headline = stale_read(history, first, &stale);
         let operations = distinct(named.into_iter().chain(missed).chain(stale.sources));
         return HistoryProof { operations, missed, headline, dependencies: None };
     }
@@ -102,34 +109,45 @@ pub fn prove<'a>(
         return HistoryProof { operations: named, missed, ..HistoryProof::default() };
     }
 
-    let level = chosen.or_else(|| {
-        let level = STANDARD
-            .iter()
-            .flat_map(|it| (it.levels)())
-            .find(|level| level.property.name == checker)?;
-        let bound = level.bound.and(Some(history.staleness));
-        Some(Level { bound, ..level })
+    if let Some(level) = chosen.or_else(|| standard_level(checker, history.staleness))
+        && let Some(proof) = by_reduction(history, level, first)
+    {
+        return proof;
+    }
+
+    // The operations that the checker has named are the proof.
+    let contradicted = violation.contradiction.map(|(earlier, _)| earlier);
+    let missed = named.get(1).copied().filter(|second| {
+        let is_contradicted = second.end.map(|(end, _)| end.number) == contradicted;
+        is_contradicted && is_update_before(second, first)
     });
-    level.and_then(|level| by_reduction(history, level, first)).unwrap_or_else(|| {
-        let contradicted = violation.contradiction.map(|(earlier, _)| earlier);
-        let missed = named.get(1).copied().filter(|it| {
-            it.end.map(|(end, _)| end.number) == contradicted && is_update_before(it, first)
-        });
-        // An operation that is only late has a right answer.
-        let is_late = property.severity == Severity::NoAnswer;
-        let operations = if is_late { named } else { with_sources(history, &named) };
-        HistoryProof { operations, missed, ..HistoryProof::default() }
-    })
+
+    // An operation that is only late has a right answer.
+    let is_late = property.severity == Severity::NoAnswer;
+    let operations = if is_late { named } else { with_sources(history, &named) };
+    HistoryProof { operations, missed, ..HistoryProof::default() }
 }
 
-/// `None` if the checker of this level names its proof itself. It has named `first`.
+/// The level of a standard workload that has this checker. If it has a bound, that is `staleness`.
+fn standard_level(checker: &str, staleness: Duration) -> Option<Level> {
+    let mut levels = STANDARD.iter().flat_map(|workload| (workload.levels)());
+    let mut level = levels.find(|level| level.property.name == checker)?;
+    if level.bound.is_some() {
+        level.bound = Some(staleness);
+    }
+    Some(level)
+}
+
+/// Reduces the history to the answers that violate `level`. `first` is the first operation that the
+/// checker has named. `None` if the checker names the whole proof itself.
 fn by_reduction<'a>(
     history: &TracedHistory<'a>,
     level: Level,
     first: &'a TracedOperation<'a>,
 ) -> Option<HistoryProof<'a>> {
-    let all =
-        history.words.index().operations().iter().take_while(|it| it.begin.number <= history.last);
+    let traced = history.words.index().operations().iter();
+    let all = traced.take_while(|operation| operation.begin.number <= history.last);
+
     // Where real time counts, each key is checked alone, and the checker finds the wrong answer.
     let (wrong, order) = match level.method {
         Method::Observer(_) | Method::Offsets => return None,
@@ -140,22 +158,31 @@ fn by_reduction<'a>(
         Method::Session(_) => (None, "order of the writes"),
         Method::Causal(_) => (None, "causal order of the operations"),
     };
-    let key = wrong.map(|it| &it.invoked.operation.key);
-    let all = all.filter(|it| key.is_none_or(|key| *key == it.invoked.operation.key));
-    let mut needed =
-        Reduction::of(all.clone(), wrong, &|it| level.is_violated_by(it))?.operations();
+
+    let key = wrong.map(|wrong| &wrong.invoked.operation.key);
+    let all = all.filter(|other| key.is_none_or(|key| *key == other.invoked.operation.key));
+    let reduction = Reduction::of(all.clone(), wrong, &|part| level.is_violated_by(part))?;
+    let mut needed = reduction.operations();
 
     let wrong = needed[0];
-    let missed = needed.get(1).copied().filter(|it| {
-        needed.len() == 2 && wrong.invoked.operation.is_read() && is_update_before(it, wrong)
-    });
+    let missed = match needed[..] {
+        [read, update] if read.invoked.operation.is_read() && is_update_before(update, read) => {
+            Some(update)
+        }
+        _ => None,
+    };
+
     // An answer that is wrong in any order is shown after the last update, for comparison.
     if needed.len() == 1 {
-        let same_key = all.filter(|it| it.invoked.operation.key == wrong.invoked.operation.key);
-        needed.extend(same_key.filter(|it| is_update_before(it, wrong)).last());
+        let same_key =
+            all.filter(|other| other.invoked.operation.key == wrong.invoked.operation.key);
+        needed.extend(same_key.filter(|other| is_update_before(other, wrong)).last());
     }
-    let sum =
-        impossible_sum(history, wrong).filter(|_| matches!(level.method, Method::Linearizable));
+
+    let sum = match level.method {
+        Method::Linearizable => impossible_sum(history, wrong),
+        _ => None,
+    };
     let headline = sum.or_else(|| unexplained_answer(history, wrong, order));
     let operations = with_sources(history, &needed);
     Some(HistoryProof { operations, missed, headline, dependencies: None })
@@ -166,35 +193,44 @@ fn is_update_before(update: &TracedOperation<'_>, other: &TracedOperation<'_>) -
     ends_before(update, other) && !update.invoked.operation.is_read()
 }
 
-/// These operations, and the last update that has stored each single value which they found.
+/// These operations, and for each value that they found, the last update that stored it. An update
+/// that has succeeded is preferred.
 fn with_sources<'a>(
     history: &TracedHistory<'a>,
     operations: &[&'a TracedOperation<'a>],
 ) -> Vec<&'a TracedOperation<'a>> {
-    let sources = operations.iter().flat_map(|reader| {
-        found_values(reader).into_iter().filter_map(|found| {
-            let updates = history
-                .words
-                .index()
-                .operations_on(&reader.invoked.operation.key, reader.end?.0.number);
-            let writers = updates.into_iter().filter(|it| stores(&it.invoked.operation, found));
-            writers.max_by_key(|it| it.succeeded().is_some())
-        })
-    });
+    let mut sources = Vec::new();
+    for reader in operations {
+        let Some((end, _)) = reader.end else { continue };
+        for found in found_values(reader) {
+            let earlier =
+                history.words.index().operations_on(&reader.invoked.operation.key, end.number);
+            let writers =
+                earlier.into_iter().filter(|update| stores(&update.invoked.operation, found));
+            sources.extend(writers.max_by_key(|writer| writer.succeeded().is_some()));
+        }
+    }
     distinct(operations.iter().copied().chain(sources))
 }
 
 /// The values that an operation has found, each after its key.
 fn found_values<'a>(reader: &TracedOperation<'a>) -> Vec<(&'a Value, &'a Value)> {
     let Some(ended) = reader.succeeded() else { return Vec::new() };
-    let (asked, result) = (&reader.invoked.operation, &ended.operation);
-    if asked.function == functions::TRANSACTION {
-        return steps(result, "r").collect();
+    let call = &reader.invoked.operation;
+    let result = &ended.operation;
+
+    if call.function == functions::TRANSACTION {
+        steps(result, "r").collect()
+    } else if let Some(expected) = replaced(reader) {
+        vec![(&call.key, expected)]
+    } else if call.is_read() || call.value == Value::Nil {
+        vec![(&call.key, &result.value)]
+    } else {
+        Vec::new()
     }
-    let returned = (asked.is_read() || asked.value == Value::Nil).then_some(&result.value);
-    Vec::from_iter(replaced(reader).or(returned).map(|value| (&asked.key, value)))
 }
 
+/// Whether an update stores this value. Only a transaction may have other keys than `key`.
 fn stores(update: &Operation, (key, value): (&Value, &Value)) -> bool {
     match &*update.function {
         functions::WRITE | "put" | "enqueue" => update.value == *value,
@@ -204,9 +240,10 @@ fn stores(update: &Operation, (key, value): (&Value, &Value)) -> bool {
     }
 }
 
+/// The operations in the same order, without duplicates.
 fn distinct<'a>(
     operations: impl Iterator<Item = &'a TracedOperation<'a>>,
 ) -> Vec<&'a TracedOperation<'a>> {
     let mut seen = SortedSet::new();
-    operations.filter(|it| seen.insert(it.begin.number)).collect()
+    operations.filter(|operation| seen.insert(operation.begin.number)).collect()
 }

@@ -8,7 +8,7 @@
 //!
 //! Source: Jepsen's checker `total-queue`, which is the level `at-least-once`.
 
-mod fate;
+mod message_history;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,7 +30,9 @@ use elara_checkers::{
 use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::{Conditions, Level};
-use crate::queue::fate::{Delivery, Fate, overtaken};
+use crate::queue::message_history::{
+    Delivery, MessageHistory, Overtaking, Redelivery, Surplus, overtakings,
+};
 
 pub(crate) static QUEUE: Workload = Workload {
     // The backlog grows, so that a fault finds messages to lose.
@@ -50,7 +52,10 @@ pub(crate) static JOB_QUEUE: Workload = Workload {
     further_functions: &[&DONE],
     generators: |plan| plan.each(&draw),
     // Workers run side by side, so jobs have no order.
-    levels: || delivery_levels()[..3].into(),
+    levels: || {
+        let [at_least_once, at_most_once, exactly_once, _fifo] = delivery_levels();
+        vec![at_least_once, at_most_once, exactly_once]
+    },
     has_many_objects: false,
     ..Workload::new(
         "job-queue",
@@ -62,8 +67,8 @@ static ENQUEUE: Function = Function {
     result: ValueShape::Argument,
     request: &["message"],
     example: [r#"{"type": "enqueue", "message": 7}"#, "{}"],
-    words: |it| {
-        Phrases::new(it, "enqueue of $value[ on key $key]", "enqueues $value[ on key $key]")
+    words: |call| {
+        Phrases::new(call, "enqueue of $value[ on key $key]", "enqueues $value[ on key $key]")
     },
     ..Function::new("enqueue", "Adds a message.")
 };
@@ -73,14 +78,14 @@ static DEQUEUE: Function = Function {
     result: ValueShape::State,
     reply: Some("message"),
     example: [r#"{"type": "dequeue"}"#, r#"{"message": 7}"#],
-    words: |it| Phrases::new(it, "dequeue[ on key $key]", "dequeues[ on key $key]"),
+    words: |call| Phrases::new(call, "dequeue[ on key $key]", "dequeues[ on key $key]"),
     ..Function::new("dequeue", "Takes a message without waiting; nil if there is none.")
 };
 
 static ACK: Function = Function {
     request: &["message"],
     example: [r#"{"type": "ack", "message": 7}"#, "{}"],
-    words: |it| Phrases::new(it, "ack of $value", "acks $value"),
+    words: |call| Phrases::new(call, "ack of $value", "acks $value"),
     ..Function::follow_up(
         "ack",
         "Follows each delivery, and removes the message for good. Fails if the client no longer \
@@ -105,7 +110,7 @@ static DONE: Function = Function {
     result: ValueShape::List,
     reply: Some("messages"),
     example: [r#"{"type": "done"}"#, r#"{"messages": [2, 7, 7]}"#],
-    words: |it| Phrases::new(it, "read of the finished jobs", "reads the finished jobs"),
+    words: |call| Phrases::new(call, "read of the finished jobs", "reads the finished jobs"),
     ..Function::read("done", "The final read: returns each job as often as workers have done it.")
 };
 
@@ -130,13 +135,20 @@ impl OperationGenerator for Consumer {
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, value, .. } = &ended.operation;
         if !function.is(&DEQUEUE) {
-            self.backlog.update(|length| length + usize::from(function.is(&ENQUEUE)));
+            if function.is(&ENQUEUE) {
+                self.backlog.update(|length| length + 1);
+            }
             return None;
         }
+
         if *value == Value::Nil {
-            self.is_draining &= ended.phase == Phase::Info;
+            // Only a dequeue of unknown outcome leaves open whether the queue is empty.
+            if ended.phase != Phase::Info {
+                self.is_draining = false;
+            }
             return None;
         }
+
         self.backlog.update(|length| length.saturating_sub(1));
         Some((Duration::ZERO, Operation::new(&ACK, Value::Nil, value.clone())))
     }
@@ -151,88 +163,92 @@ impl OperationGenerator for Consumer {
     }
 
     fn final_left(&self) -> (usize, Duration) {
-        (usize::from(self.is_draining) * (self.backlog.get() + 1), Duration::ZERO)
+        // The last dequeue finds the queue empty.
+        let dequeues = if self.is_draining { self.backlog.get() + 1 } else { 0 };
+        (dequeues, Duration::ZERO)
     }
 }
 
 fn delivery_levels() -> [Level; 4] {
     [
-        Level::new("at-least-once", "No message is lost, and none is unexpected.", |it| {
-            Deliveries::boxed(Promise::AtLeastOnce, it)
+        Level::new("at-least-once", "No message is lost, and none is unexpected.", |conditions| {
+            DeliveryChecker::boxed(DeliveryGuarantee::AtLeastOnce, conditions)
         }),
         Level::new(
             "at-most-once",
             "No message is delivered twice, and none is unexpected.",
-            |it| Deliveries::boxed(Promise::AtMostOnce, it),
+            |conditions| DeliveryChecker::boxed(DeliveryGuarantee::AtMostOnce, conditions),
         ),
         Level::new(
             "exactly-once",
             "At least once, and a message comes again only if its ack did not succeed.",
-            |it| Deliveries::boxed(Promise::ExactlyOnce, it),
+            |conditions| DeliveryChecker::boxed(DeliveryGuarantee::ExactlyOnce, conditions),
         ),
         Level::new(
             "fifo",
             "At least once, and messages are first delivered in the order of their enqueues.",
-            |it| Deliveries::boxed(Promise::Fifo, it),
+            |conditions| DeliveryChecker::boxed(DeliveryGuarantee::Fifo, conditions),
         ),
     ]
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Promise {
+enum DeliveryGuarantee {
     AtLeastOnce,
     AtMostOnce,
     ExactlyOnce,
     Fifo,
 }
 
-struct Deliveries {
-    promise: Promise,
+/// Counts the enqueues and the deliveries of each message.
+struct DeliveryChecker {
+    guarantee: DeliveryGuarantee,
     patience: Patience,
     calls: ClientCalls,
-    messages: SortedMap<Value, Fate>,
+    messages: SortedMap<Value, MessageHistory>,
     /// The invocations of the dequeues that may have taken a message which nobody saw.
     unanswered: Vec<Moment>,
-    /// The last call that found nothing more, when the time after the faults was up.
+    /// The last call that showed the queue to be drained, after the time for recovery had passed.
     exhausted: Option<ClientCall>,
     /// The end of the last dequeue of unknown outcome. It may have hidden a message for a while.
     last_unknown: Instant,
     has_acks: bool,
 }
 
-impl Deliveries {
-    fn boxed(promise: Promise, conditions: &Conditions) -> Box<dyn Checker> {
-        let (calls, messages, unanswered, exhausted) = Default::default();
-        let patience = conditions.patience.clone();
+impl DeliveryChecker {
+    fn boxed(guarantee: DeliveryGuarantee, conditions: &Conditions) -> Box<dyn Checker> {
         Box::new(Self {
-            promise,
-            patience,
-            calls,
-            messages,
-            unanswered,
-            exhausted,
-
+            guarantee,
+            patience: conditions.patience.clone(),
+            calls: ClientCalls::default(),
+            messages: SortedMap::new(),
+            unanswered: Vec::new(),
+            exhausted: None,
             last_unknown: Instant::ZERO,
             has_acks: false,
         })
     }
 
+    /// Records the deliveries in the result of a dequeue, a drain, or a read of the finished jobs.
     fn on_result(&mut self, call: &ClientCall) {
         let Operation { function, value, .. } = &call.ended.operation;
         let is_single = function.is(&DEQUEUE) && *value != Value::Nil;
+        let messages = if is_single { std::slice::from_ref(value) } else { value.elements() };
+
         let mut counts: SortedMap<&Value, usize> = SortedMap::new();
-        for message in if is_single { std::slice::from_ref(value) } else { value.elements() } {
+        for message in messages {
             let deliveries = &mut self.messages.entry(message.clone()).or_default().deliveries;
             let count = counts.entry(message).or_default();
             *count += 1;
+
             // Each read of the finished jobs repeats those of the one before.
             if !function.is(&DONE) || *count > deliveries.len() {
-                deliveries.push(Delivery {
-                    call: call.clone(),
-                    removal: (!is_single).then(|| call.clone()),
-                });
+                // Only a dequeued message waits for an ack.
+                let removal = if is_single { None } else { Some(call.clone()) };
+                deliveries.push(Delivery { call: call.clone(), removal });
             }
         }
+
         if !is_single && self.patience.must_show(Instant::ZERO, &call.ended, call.invoked.at) {
             self.exhausted = Some(call.clone());
         }
@@ -240,35 +256,40 @@ impl Deliveries {
 
     /// The acknowledged enqueues of the messages that were not delivered.
     fn missing(&self) -> impl Iterator<Item = &ClientCall> {
-        self.messages.values().flat_map(|fate| fate.enqueued().skip(fate.deliveries.len()))
+        self.messages.values().flat_map(|history| history.enqueued().skip(history.deliveries.len()))
     }
 
+    /// The earliest delivery of a message that nobody had enqueued by then.
     fn unexpected(&self) -> Option<Violation> {
-        let unsent = self.messages.iter().filter_map(|(message, fate)| {
-            let call = &fate.deliveries.first()?.call;
-            (fate.copies_for(call) == 0).then_some((message, call))
+        let unsent = self.messages.iter().filter_map(|(message, history)| {
+            let call = &history.deliveries.first()?.call;
+            (history.copies_for(call) == 0).then_some((message, call))
         });
         let (message, call) = unsent.min_by_key(|(_, call)| call.end.event)?;
+
         let text =
             format!("message {message} is delivered, but no enqueue of it can have taken effect");
         Some(call.violation(text).with_signature("unexpected"))
     }
 
+    /// The earliest acknowledged message that is still missing after the queue was drained.
     fn lost(&self) -> Option<Violation> {
-        let last = self.exhausted.as_ref().filter(|_| self.promise != Promise::AtMostOnce)?;
-        let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
-        if !self.patience.must_show(
-            first.end.at.max(self.last_unknown),
-            &last.ended,
-            last.invoked.at,
-        ) {
+        if self.guarantee == DeliveryGuarantee::AtMostOnce {
             return None;
         }
-        let is_job = last.ended.operation.function.is(&DONE);
-        let (noun, verb) = if is_job { ("job", "done") } else { ("message", "delivered") };
-        let (message, when) = (&first.argument, self.patience.limit_in_words());
-        let is_later = |it: &&ClientCall| it.invoked.event > first.end.event;
-        let later = self.messages.values().flat_map(Fate::enqueued).filter(is_later).count();
+        let last = self.exhausted.as_ref()?;
+        let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
+        let visible_since = first.end.at.max(self.last_unknown);
+        if !self.patience.must_show(visible_since, &last.ended, last.invoked.at) {
+            return None;
+        }
+
+        let (noun, verb) = delivery_words(last);
+        let message = &first.argument;
+        let when = self.patience.limit_in_words();
+        let is_later = |enqueue: &&ClientCall| enqueue.invoked.event > first.end.event;
+        let later =
+            self.messages.values().flat_map(MessageHistory::enqueued).filter(is_later).count();
         let more = match self.missing().count() as u64 - 1 {
             0 => String::new(),
             _ if later > 1 && self.missing().filter(is_later).count() == later => {
@@ -276,62 +297,90 @@ impl Deliveries {
             }
             more => format!(", like {}", count_of(more, &format!("other {noun}"))),
         };
+
         let text = format!("{noun} {message} was enqueued, but is not {verb} {when}{more}");
         let lost = last.contradicts(first, text).with_signature("lost");
         Some(lost.with_kind(ViolationKind::Either))
     }
 
+    /// The earliest delivery that exceeds the enqueues of its message.
     fn duplicated(&self) -> Option<Violation> {
-        let may_redeliver = match self.promise {
-            Promise::AtMostOnce => false,
-            Promise::ExactlyOnce => true,
-            Promise::AtLeastOnce | Promise::Fifo => return None,
+        let redelivery = match self.guarantee {
+            DeliveryGuarantee::AtMostOnce => Redelivery::Never,
+            DeliveryGuarantee::ExactlyOnce => Redelivery::UntilAcked,
+            DeliveryGuarantee::AtLeastOnce | DeliveryGuarantee::Fifo => return None,
         };
-        let surplus = self
+        let surpluses = self
             .messages
             .iter()
-            .filter_map(|(message, fate)| Some((message, fate.surplus(may_redeliver)?)));
-        let (message, (earlier, last)) =
-            surplus.min_by_key(|(_, (_, last))| last.call.end.event)?;
-        let (first, again, attempts) = (&earlier.first()?.call, &last.call, earlier.len());
-        let is_job = again.ended.operation.function.is(&DONE);
-        let (noun, verb) = if is_job { ("job", "done") } else { ("message", "delivered") };
+            .filter_map(|(message, history)| Some((message, history.surplus(redelivery)?)));
+        let (message, Surplus { allowed, extra }) =
+            surpluses.min_by_key(|(_, surplus)| surplus.extra.call.end.event)?;
+        let first = &allowed.first()?.call;
+
+        let (noun, verb) = delivery_words(&extra.call);
+        let attempts = allowed.len();
         let text = match attempts {
             1 => format!("{noun} {message} is {verb} twice, but was enqueued once"),
             _ => format!(
                 "{noun} {message} is {verb} more than the {attempts} times that it was enqueued"
             ),
         };
-        let removals = earlier.iter().chain([&last]).flat_map(|delivery| &delivery.removal);
-        let acks = removals.filter(|call| may_redeliver && call.ended.operation.function.is(&ACK));
-        let others = self.messages[message].enqueued().chain(acks).map(|call| call.ended.request);
-        let violation = again.contradicts(first, text).with_signature("duplicated");
-        Some(others.fold(violation, Violation::about))
+
+        // The proof also needs the enqueues, and the acks that ruled out a redelivery.
+        let mut violation = extra.call.contradicts(first, text).with_signature("duplicated");
+        for enqueue in self.messages[message].enqueued() {
+            violation = violation.about(enqueue.ended.request);
+        }
+        if redelivery == Redelivery::UntilAcked {
+            let removals = allowed.iter().chain([&extra]).flat_map(|delivery| &delivery.removal);
+            for ack in removals.filter(|call| call.ended.operation.function.is(&ACK)) {
+                violation = violation.about(ack.ended.request);
+            }
+        }
+        Some(violation)
     }
 
-    /// Each dequeue without an answer may have been the first delivery of one message.
+    /// The earliest message that was overtaken by a later one.
     fn reordered(&self) -> Option<Violation> {
-        if self.promise != Promise::Fifo {
+        if self.guarantee != DeliveryGuarantee::Fifo {
             return None;
         }
-        let mut excuses = self.unanswered.iter();
-        let [slow, fast] = overtaken(self.messages.values()).into_iter().find(|[_, fast]| {
-            excuses.next().is_none_or(|dequeue| dequeue.event > fast.1.end.event)
-        })?;
-        let (early, late) = (&slow.0.argument, &fast.0.argument);
-        let text = format!("message {early} was enqueued before {late}, but is delivered after it");
-        let violation = slow.1.contradicts(fast.1, text).with_signature("reordered");
-        Some(violation.about(slow.0.ended.request).about(fast.0.ended.request))
+
+        // Each dequeue without an answer may have been the first delivery of one overtaken message.
+        let mut unanswered = self.unanswered.iter();
+        for Overtaking { slow, fast } in overtakings(self.messages.values()) {
+            if unanswered.next().is_some_and(|dequeue| dequeue.event <= fast.delivery.end.event) {
+                continue;
+            }
+
+            let early = &slow.enqueue.argument;
+            let late = &fast.enqueue.argument;
+            let text =
+                format!("message {early} was enqueued before {late}, but is delivered after it");
+            let violation =
+                slow.delivery.contradicts(fast.delivery, text).with_signature("reordered");
+            return Some(
+                violation.about(slow.enqueue.ended.request).about(fast.enqueue.ended.request),
+            );
+        }
+        None
     }
 }
 
-impl Checker for Deliveries {
+/// The noun for a message, and the verb for its delivery by this call.
+fn delivery_words(call: &ClientCall) -> (&'static str, &'static str) {
+    let is_job = call.ended.operation.function.is(&DONE);
+    if is_job { ("job", "done") } else { ("message", "delivered") }
+}
+
+impl Checker for DeliveryChecker {
     fn property(&self) -> Property {
-        let name = match self.promise {
-            Promise::AtLeastOnce => "at-least-once-delivery",
-            Promise::AtMostOnce => "at-most-once-delivery",
-            Promise::ExactlyOnce => "exactly-once-delivery",
-            Promise::Fifo => "fifo-delivery",
+        let name = match self.guarantee {
+            DeliveryGuarantee::AtLeastOnce => "at-least-once-delivery",
+            DeliveryGuarantee::AtMostOnce => "at-most-once-delivery",
+            DeliveryGuarantee::ExactlyOnce => "exactly-once-delivery",
+            DeliveryGuarantee::Fifo => "fifo-delivery",
         };
         Property::of_answers(name, When::Eventually)
     }
@@ -343,14 +392,21 @@ impl Checker for Deliveries {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.patience.observe(event);
         let Some(call) = self.calls.observe(event) else { return Ok(()) };
-        let (function, phase) = (call.ended.operation.function, call.ended.phase);
+
+        let function = call.ended.operation.function;
+        let phase = call.ended.phase;
         if function == ENQUEUE.name {
-            let fate = self.messages.entry(call.argument.clone()).or_default();
-            fate.attempts.retain(|attempt| attempt.invoked != call.invoked);
-            fate.attempts.extend((phase != Phase::Fail).then_some(call));
+            // The end of an enqueue replaces its invocation.
+            let history = self.messages.entry(call.argument.clone()).or_default();
+            history.attempts.retain(|attempt| attempt.invoked != call.invoked);
+            if phase != Phase::Fail {
+                history.attempts.push(call);
+            }
         } else if function.is(&ACK) {
             self.has_acks = true;
-            // A repeated ack comes from a new process, and may have found nothing to remove.
+
+            // Only the ack of the receiving process counts: a repeated ack comes from a new
+            // process, and may have found nothing to remove.
             let deliveries =
                 &mut self.messages.entry(call.argument.clone()).or_default().deliveries;
             let own =
@@ -361,7 +417,9 @@ impl Checker for Deliveries {
         } else if function.is(&DEQUEUE) || function.is(&DRAIN) || function.is(&DONE) {
             match phase {
                 Phase::Invoke => self.unanswered.push(call.invoked),
-                Phase::Ok | Phase::Fail => self.unanswered.retain(|it| *it != call.invoked),
+                Phase::Ok | Phase::Fail => {
+                    self.unanswered.retain(|invoked| *invoked != call.invoked);
+                }
                 Phase::Info if function.is(&DONE) => {}
                 Phase::Info => self.last_unknown = call.end.at,
             }
@@ -373,13 +431,15 @@ impl Checker for Deliveries {
     }
 
     fn awaits(&self, _: Instant) -> Option<Awaited> {
-        let misses = self.promise != Promise::AtMostOnce && self.missing().next().is_some();
-        if misses && self.lost().is_none() {
+        let has_missing =
+            self.guarantee != DeliveryGuarantee::AtMostOnce && self.missing().next().is_some();
+        if has_missing && self.lost().is_none() {
             return Some(Awaited::Data);
         }
 
         // A duplicate may come as late as a missing message, after a visibility timeout.
-        let may_repeat = [Promise::AtMostOnce, Promise::ExactlyOnce].contains(&self.promise);
+        let may_repeat = [DeliveryGuarantee::AtMostOnce, DeliveryGuarantee::ExactlyOnce]
+            .contains(&self.guarantee);
         (may_repeat && self.exhausted.is_none()).then_some(Awaited::Nodes)
     }
 
@@ -389,7 +449,8 @@ impl Checker for Deliveries {
         if let Some(violation) = found.or_else(|| self.lost()) {
             return Verdict::Violation(violation);
         }
-        if self.promise != Promise::AtMostOnce && self.missing().next().is_some() {
+
+        if self.guarantee != DeliveryGuarantee::AtMostOnce && self.missing().next().is_some() {
             let missing = count_of(self.missing().count() as u64, "message");
             let when = self.patience.limit_in_words();
             return Verdict::Unknown(format!(
@@ -397,29 +458,39 @@ impl Checker for Deliveries {
                  slow, raise `recovery`"
             ));
         }
-        if self.promise == Promise::ExactlyOnce
+
+        if self.guarantee == DeliveryGuarantee::ExactlyOnce
             && !self.has_acks
-            && let Some((message, _)) =
-                self.messages.iter().find(|(_, fate)| fate.surplus(false).is_some())
+            && let Some((message, _)) = self
+                .messages
+                .iter()
+                .find(|(_, history)| history.surplus(Redelivery::Never).is_some())
         {
             return Verdict::Unknown(format!(
                 "message {message} is delivered again, and the history has no `ack`; \
                  if the queue needs none, check `at-most-once`"
             ));
         }
-        let has_delivered = self.messages.values().any(|fate| !fate.deliveries.is_empty());
+
+        let has_delivered = self.messages.values().any(|history| !history.deliveries.is_empty());
         Verdict::ok_if(has_delivered, "no message was delivered")
     }
 
     fn figures(&self) -> Vec<Figure> {
-        let count = |has: fn(&Fate) -> bool| self.messages.values().filter(|it| has(it)).count();
+        let histories = || self.messages.values();
+        let delivered = histories().filter(|history| !history.deliveries.is_empty());
+        let duplicated =
+            histories().filter(|history| history.deliveries.len() > history.attempts.len().max(1));
         let counts = [
-            ("delivered-messages", count(|it| !it.deliveries.is_empty())),
+            ("delivered-messages", delivered.count()),
             ("undelivered-messages", self.missing().count()),
-            ("duplicated-messages", count(|it| it.deliveries.len() > it.attempts.len().max(1))),
-            ("reordered-messages", overtaken(self.messages.values()).len()),
+            ("duplicated-messages", duplicated.count()),
+            ("reordered-messages", overtakings(histories()).len()),
         ];
-        let counts = counts.into_iter().filter(|(_, count)| *count > 0);
-        counts.map(|(name, it)| Figure { name, value: FigureValue::Count(it as u64) }).collect()
+
+        let nonzero = counts.into_iter().filter(|(_, count)| *count > 0);
+        nonzero
+            .map(|(name, count)| Figure { name, value: FigureValue::Count(count as u64) })
+            .collect()
     }
 }

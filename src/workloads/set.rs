@@ -36,10 +36,14 @@ pub(crate) static G_SET: Workload = Workload {
 pub static BROADCAST: Workload = Workload {
     name: "broadcast",
     about: "Messages that reach all nodes in the end.",
-    functions: &[(&SPREAD, 1), (&READ_MESSAGES, 1)],
+    functions: &[(&BROADCAST_MESSAGE, 1), (&READ_MESSAGES, 1)],
     levels: || {
-        let level = Level::new("eventual", EVENTUAL, |it| {
-            Box::new(Union::new("all-messages-arrive", SPREAD.name, it.patience.clone()))
+        let level = Level::new("eventual", EVENTUAL, |conditions| {
+            Box::new(Union::new(
+                "all-messages-arrive",
+                BROADCAST_MESSAGE.name,
+                conditions.patience.clone(),
+            ))
         });
         vec![level]
     },
@@ -53,8 +57,8 @@ static ADD: Function = Function {
     example: [r#"{"type": "add", "element": 7}"#, "{}"],
     ignores_error_codes: true,
     final_reads: |_| vec![Operation::new(&READ, Value::Nil, Value::Nil)],
-    words: |it| {
-        Phrases::new(it, "addition of $value to the set[ $key]", "adds $value to the set[ $key]")
+    words: |call| {
+        Phrases::new(call, "addition of $value to the set[ $key]", "adds $value to the set[ $key]")
     },
     ..Function::new("add", "Adds an element.")
 };
@@ -64,9 +68,9 @@ static REMOVE: Function = Function {
     about: "Removes an element, which need not be there.",
     aliases: &[],
     example: [r#"{"type": "remove", "element": 7}"#, "{}"],
-    words: |it| {
+    words: |call| {
         Phrases::new(
-            it,
+            call,
             "removal of $value from the set[ $key]",
             "removes $value from the set[ $key]",
         )
@@ -79,19 +83,19 @@ static READ: Function = Function {
     example: [r#"{"type": "read"}"#, r#"{"value": [2, 7]}"#],
     ignores_error_codes: true,
     // Go writes an empty list as `null`, and Maelstrom records that.
-    import: |it, is_result| {
-        if is_result && *it == Value::Nil { Value::list([]) } else { it.clone() }
+    import: |value, is_result| {
+        if is_result && *value == Value::Nil { Value::list([]) } else { value.clone() }
     },
-    words: |it| Phrases::new(it, "read[ of key $key]", "reads the set[ $key]"),
+    words: |call| Phrases::new(call, "read[ of key $key]", "reads the set[ $key]"),
     ..Function::read(functions::READ, "Returns all elements, in any order.")
 };
 
-static SPREAD: Function = Function {
+static BROADCAST_MESSAGE: Function = Function {
     result: ValueShape::Acknowledgement,
     request: &["message"],
     example: [r#"{"type": "broadcast", "message": 7}"#, "{}"],
     final_reads: |_| vec![Operation::new(&READ_MESSAGES, Value::Nil, Value::Nil)],
-    words: |it| Phrases::new(it, "broadcast of $value", "broadcasts $value"),
+    words: |call| Phrases::new(call, "broadcast of $value", "broadcasts $value"),
     ..Function::new("broadcast", "Spreads a message to all nodes.")
 };
 
@@ -100,7 +104,7 @@ static READ_MESSAGES: Function = Function {
     reply: Some("messages"),
     example: [r#"{"type": "read"}"#, r#"{"messages": [2, 7]}"#],
     ignores_error_codes: false,
-    words: |it| Phrases::new(it, "read", "reads the messages"),
+    words: |call| Phrases::new(call, "read", "reads the messages"),
     ..READ
 };
 
@@ -108,14 +112,14 @@ const EVENTUAL: &str =
     "Reads return only values that were sent, and the final reads all that were acknowledged.";
 
 fn eventual() -> Level {
-    let level = Level::new("eventual", EVENTUAL, |it| {
-        Box::new(Union::new("all-elements-stay", ADD.name, it.patience.clone()))
+    let level = Level::new("eventual", EVENTUAL, |conditions| {
+        Box::new(Union::new("all-elements-stay", ADD.name, conditions.patience.clone()))
     });
     Level { functions: &["add", "read"], ..level }
 }
 
-/// Jepsen's `set-full` with `:linearizable? true`. It needs no search, so unknown outcomes are
-/// free.
+/// Jepsen's `set-full` with `:linearizable? true`. It needs no search, so unknown outcomes do not
+/// slow it down.
 fn every_read() -> Level {
     let about = "Each read returns only elements that were added, and all that were acknowledged \
         or read before it began.";
@@ -134,11 +138,13 @@ struct SetClient {
 impl OperationGenerator for SetClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         let call = choices.call(function);
+        // Only an update without a stated range of arguments still needs an element.
         if call.is_read() || call.value != Value::Nil {
             return call;
         }
+
         if !function.is(&REMOVE) {
-            // As in Maelstrom they begin with 0, which some programs take for "no value".
+            // As in Maelstrom, elements begin with 0, which some programs take for "no value".
             self.last = choices.unique() - 1;
         }
         Operation { value: self.last.into(), ..call }

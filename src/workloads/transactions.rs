@@ -23,7 +23,7 @@ pub static LIST_APPEND: Workload = Workload {
     functions: &[(&ON_LISTS, 1)],
     keys: 10,
     writes_per_key: Some(16),
-    generators: |plan| plan.each(&Transactions("append")),
+    generators: |plan| plan.each(&TransactionClient { write: "append" }),
     levels: || levels(DataType::ListAppend),
     has_many_objects: false,
     ..Workload::new(
@@ -37,7 +37,7 @@ pub(crate) static RW_REGISTER: Workload = Workload {
     alias: Some("txn-rw-register"),
     about: "Transactions that read registers and write unique values to them.",
     functions: &[(&ON_REGISTERS, 1)],
-    generators: |plan| plan.each(&Transactions("w")),
+    generators: |plan| plan.each(&TransactionClient { write: "w" }),
     levels: || levels(DataType::RwRegister),
     ..LIST_APPEND
 };
@@ -61,16 +61,16 @@ static ON_LISTS: Function = Function {
         r#"{"type": "txn", "txn": [["append", 1, 5], ["r", 2, null]]}"#,
         r#"{"txn": [["append", 1, 5], ["r", 2, [1, 2]]]}"#,
     ],
-    is_read: |it| it.value.elements().iter().all(is_read),
-    words: |it| phrases(it).unwrap_or_else(|| Phrases::of_call(it)),
-    result_words: |it| Some((reads_in_words(&it.value)?, it.value.to_string())),
+    is_read: |call| call.value.elements().iter().all(is_read),
+    words: |call| phrases(call).unwrap_or_else(|| Phrases::of_call(call)),
+    result_words: |call| Some((reads_in_words(&call.value)?, call.value.to_string())),
     fails: Fails::OnConflict,
-    observes: |it| it.value.elements().iter().any(is_read),
-    final_reads: |it| {
-        let keys = it.value.elements().iter().filter_map(|step| step.elements().get(1));
-        keys.map(|key| read_of(it.function, key.clone())).collect()
+    observes: |call| call.value.elements().iter().any(is_read),
+    final_reads: |call| {
+        let keys = call.value.elements().iter().filter_map(|step| step.elements().get(1));
+        keys.map(|key| read_of(call.function, key.clone())).collect()
     },
-    decode: Some(|it, txn| completed_transaction(it, DataType::ListAppend, txn)),
+    decode: Some(|call, txn| completed_transaction(call, DataType::ListAppend, txn)),
     ..Function::new(
         functions::TRANSACTION,
         "Executes the steps in one transaction, and returns them with the values that were read.",
@@ -83,15 +83,17 @@ static ON_REGISTERS: Function = Function {
         r#"{"type": "txn", "txn": [["w", 1, 5], ["r", 2, null]]}"#,
         r#"{"txn": [["w", 1, 5], ["r", 2, 3]]}"#,
     ],
-    decode: Some(|it, txn| completed_transaction(it, DataType::RwRegister, txn)),
+    decode: Some(|call, txn| completed_transaction(call, DataType::RwRegister, txn)),
     ..ON_LISTS
 };
 
 fn levels(data_type: DataType) -> Vec<Level> {
-    let levels = CONSISTENCIES.iter().rev();
+    let mut levels = Vec::new();
+    for consistency in CONSISTENCIES.iter().rev() {
+        let method = Method::Isolation(data_type, consistency);
+        levels.push(Level::of(consistency.name, consistency.name, consistency.about, method));
+    }
     levels
-        .map(|it| Level::of(it.name, it.name, it.about, Method::Isolation(data_type, it)))
-        .collect()
 }
 
 /// The data type of a workload whose levels are those of Elle.
@@ -102,56 +104,76 @@ pub fn data_type(workload: &Workload) -> Option<DataType> {
 }
 
 fn is_read(step: &Value) -> bool {
-    matches!(step.elements(), [Value::Text(name), ..] if ["r", "read"].contains(&&**name))
+    let [Value::Text(name), ..] = step.elements() else { return false };
+    matches!(&**name, "r" | "read")
 }
 
-/// `None` unless the operation has steps, and each has the usual form.
+/// The words for a transaction; `None` unless it has steps, and each has the usual form.
 fn phrases(transaction: &Operation) -> Option<Phrases> {
-    let steps = parse_operations(&transaction.value).filter(|it| !it.is_empty())?;
+    let steps = parse_operations(&transaction.value)?;
+    if steps.is_empty() {
+        return None;
+    }
+
     let clauses = steps.iter().map(|MicroOperation { function, key, value }| match function {
         MicroFunction::Read => format!("reads key {key}"),
         MicroFunction::Append => format!("appends {value} to key {key}"),
         MicroFunction::Write => format!("writes {value} to key {key}"),
     });
     let all = join_list(clauses.collect());
-    let (noun, clause) = (format!("transaction ({all})"), format!("{all} in a transaction"));
-    Some(Phrases { noun, clause, short: transaction.to_string() })
+    Some(Phrases {
+        noun: format!("transaction ({all})"),
+        clause: format!("{all} in a transaction"),
+        short: transaction.to_string(),
+    })
 }
 
 /// The values that a transaction has read; `None` unless the result has the usual form.
 fn reads_in_words(result: &Value) -> Option<String> {
     let mut reads = parse_operations(result)?;
-    reads.retain(|it| it.function == MicroFunction::Read);
+    reads.retain(|step| step.function == MicroFunction::Read);
     reads.dedup();
-    let values = reads.iter().map(|it| format!("{} for key {}", it.value, it.key));
-    Some(if reads.is_empty() { "done".into() } else { join_list(values.collect()) })
+    if reads.is_empty() {
+        return Some("done".into());
+    }
+
+    let values = reads.iter().map(|read| format!("{} for key {}", read.value, read.key));
+    Some(join_list(values.collect()))
 }
 
 /// A transaction that reads one key.
 fn read_of(function: FunctionName, key: Value) -> Operation {
-    Operation::new(function, Value::Nil, Value::list([Value::list(["r".into(), key, Value::Nil])]))
+    let read = Value::list(["r".into(), key, Value::Nil]);
+    Operation::new(function, Value::Nil, Value::list([read]))
 }
 
-/// Draws transactions whose writes have this function.
+/// Draws transactions of reads and writes.
 #[derive(Clone)]
-struct Transactions(&'static str);
+struct TransactionClient {
+    /// The function of its writes: `append` or `w`.
+    write: &'static str,
+}
 
-impl OperationGenerator for Transactions {
+impl OperationGenerator for TransactionClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         let RunPlan { chooser, transaction_length, .. } = choices.plan;
         if choices.is_probe() {
             let key = chooser.probe(choices.key_number());
-            let write = Value::list([self.0.into(), key, choices.unique().into()]);
+            let write = Value::list([self.write.into(), key, choices.unique().into()]);
             return Operation::new(function, Value::Nil, Value::list([write]));
         }
 
-        let steps = (0..=choices.stream.below(*transaction_length)).map(|_| {
+        let length = 1 + choices.stream.below(*transaction_length);
+        let steps = (0..length).map(|_| {
             let slot = chooser.draw(choices.stream);
-            if choices.stream.below(2) == 0 {
+            let is_read = choices.stream.below(2) == 0;
+            if is_read {
                 return Value::list(["r".into(), chooser.read(slot), Value::Nil]);
             }
+
             let (key, value) = chooser.write(slot);
-            Value::list([self.0.into(), key, value.unwrap_or_else(|| choices.unique().into())])
+            let value = value.unwrap_or_else(|| choices.unique().into());
+            Value::list([self.write.into(), key, value])
         });
         Operation::new(function, Value::Nil, Value::list(steps))
     }
@@ -191,13 +213,16 @@ fn completed_transaction(
         let txn = excerpt(&txn.to_string());
         return Err(format!("`txn` is {txn}, not the list of the request's micro-operations"));
     };
+
     if returned.len() != requested.len() {
-        let (returned, requested) = (returned.len(), requested.len());
+        let returned = returned.len();
+        let requested = requested.len();
         return Err(format!(
             "the length of `txn` is {returned} in the reply and {requested} in the request; return \
              all reads and writes"
         ));
     }
+
     for (requested, returned) in requested.iter().zip(returned) {
         if let Some(problem) = problem_of(requested, returned, data_type) {
             let returned = excerpt(&returned.to_string());
@@ -217,11 +242,16 @@ fn problem_of(requested: &Json, returned: &Json, data_type: DataType) -> Option<
     if *function != requested[0] || *key != requested[1] {
         return Some("return the same functions and keys, in the same order");
     }
-    if function != "r" {
-        return (*value != requested[2]).then_some("return writes unchanged");
+
+    let is_read = function == "r";
+    if !is_read && *value != requested[2] {
+        return Some("return writes unchanged");
     }
     let is_list = value.is_array() || value.is_null();
-    (data_type == DataType::ListAppend && !is_list).then_some("a read returns a list or null")
+    if is_read && data_type == DataType::ListAppend && !is_list {
+        return Some("a read returns a list or null");
+    }
+    None
 }
 
 #[cfg(test)]
@@ -261,7 +291,10 @@ mod tests {
             (json!([["r", 1, 7], ["append", 2, 5]]), "a list or null"),
         ] {
             let result = completed(&txn, DataType::ListAppend);
-            assert!(result.as_ref().is_err_and(|it| it.contains(expected)), "{txn}: {result:?}");
+            assert!(
+                result.as_ref().is_err_and(|error| error.contains(expected)),
+                "{txn}: {result:?}"
+            );
         }
     }
 }

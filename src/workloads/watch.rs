@@ -40,7 +40,7 @@ pub(crate) static WATCHES: Workload = Workload {
     levels: || {
         let about = "The revisions in answers respect real time, \
                      and a watch delivers each change since its start revision, once and in order.";
-        vec![Level::new("gapless", about, |_| Box::<Gapless>::default())]
+        vec![Level::new("gapless", about, |_| Box::<GaplessWatches>::default())]
     },
     has_many_objects: false,
     ..Workload::new(
@@ -111,6 +111,7 @@ fn revision_words(call: &Operation) -> Option<(String, String)> {
     call.value.as_int().map(|revision| (format!("revision {revision}"), revision.to_string()))
 }
 
+/// The first revision that a watch asks for.
 fn start_of(argument: &Value) -> Option<i64> {
     argument.elements().first().unwrap_or(argument).as_int()
 }
@@ -118,37 +119,46 @@ fn start_of(argument: &Value) -> Option<i64> {
 /// A key, and its new value unless it is deleted.
 type Change = (Value, Option<Value>);
 
-fn in_words((key, value): &Change) -> String {
+fn change_in_words((key, value): &Change) -> String {
     match value {
         Some(value) => format!("the write of {value} to key {key}"),
         None => format!("the deletion of key {key}"),
     }
 }
 
-enum Entry {
+enum WatchEvent {
     Change(Change),
     Progress,
     Compacted,
 }
 
-/// An entry in the result of a watch, with its revision.
-fn entry(value: &Value) -> Option<(i64, Entry)> {
+/// Parses an event in the result of a watch. Returns its revision and the event.
+fn parse_event(value: &Value) -> Option<(i64, WatchEvent)> {
     let [Value::Text(kind), Value::Int(revision), rest @ ..] = value.elements() else {
         return None;
     };
-    let entry = match (&**kind, rest) {
-        ("put", [key, value]) => Entry::Change((key.clone(), Some(value.clone()))),
-        ("delete", [key]) => Entry::Change((key.clone(), None)),
-        ("progress", []) => Entry::Progress,
-        ("compacted", []) => Entry::Compacted,
+    // Callers add 1 to the revision.
+    if *revision == i64::MAX {
+        return None;
+    }
+
+    let event = match (&**kind, rest) {
+        ("put", [key, value]) => WatchEvent::Change((key.clone(), Some(value.clone()))),
+        ("delete", [key]) => WatchEvent::Change((key.clone(), None)),
+        ("progress", []) => WatchEvent::Progress,
+        ("compacted", []) => WatchEvent::Compacted,
         _ => return None,
     };
-    (*revision < i64::MAX).then_some((*revision, entry))
+    Some((*revision, event))
 }
+
+/// One in this many watches starts near the latest revision. The others resume.
+const WATCHES_PER_JUMP: u64 = 3;
 
 /// Mostly resumes its watch, and sometimes begins one near the latest revision.
 #[derive(Clone, Default)]
 struct Watcher {
+    /// The revision at which its watch resumes.
     next: i64,
     /// The highest revision that any client knows.
     latest: Rc<Cell<i64>>,
@@ -159,7 +169,7 @@ impl OperationGenerator for Watcher {
         let argument = match &*function {
             "put" => Value::list([choices.key(), choices.unique().into()]),
             "delete" => choices.key(),
-            "watch" if choices.stream.below(3) == 0 => {
+            "watch" if choices.stream.below(WATCHES_PER_JUMP) == 0 => {
                 choices.argument(function).map_or(Value::Nil, Value::Int)
             }
             _ => Value::Nil,
@@ -167,19 +177,32 @@ impl OperationGenerator for Watcher {
         Operation::new(function, Value::Nil, argument)
     }
 
-    fn complete(&mut self, Operation { function, value, .. }: &mut Operation) {
-        if function.is(&WATCH) && value.elements().is_empty() {
-            let jump = |distance| self.latest.get().saturating_add(distance);
-            self.next = value.as_int().map_or(self.next, jump).max(1);
-            *value = Value::list([self.next.into(), value.clone()]);
+    /// Adds the start revision to a watch. Its drawn argument is the distance from the latest
+    /// revision, or nil to resume.
+    fn complete(&mut self, operation: &mut Operation) {
+        let Operation { function, value, .. } = operation;
+        if !function.is(&WATCH) || !value.elements().is_empty() {
+            return;
         }
+
+        if let Some(distance) = value.as_int() {
+            self.next = self.latest.get().saturating_add(distance);
+        }
+        self.next = self.next.max(1);
+        *value = Value::list([self.next.into(), value.clone()]);
     }
 
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
-        let result = Some(&ended.operation.value).filter(|_| ended.phase == Phase::Ok)?;
+        if ended.phase != Phase::Ok {
+            return None;
+        }
+        let result = &ended.operation.value;
         self.latest.update(|latest| latest.max(result.as_int().unwrap_or(0)));
-        for (revision, entry) in result.elements().iter().filter_map(entry) {
-            self.next = self.next.max(revision + i64::from(!matches!(entry, Entry::Compacted)));
+
+        for (revision, event) in result.elements().iter().filter_map(parse_event) {
+            // A compaction names the first revision that is still there.
+            let next = if matches!(event, WatchEvent::Compacted) { revision } else { revision + 1 };
+            self.next = self.next.max(next);
         }
         None
     }
@@ -206,25 +229,29 @@ impl Unmatched {
     /// Removes a revision that no update can have made: each needs its own, invoked before it.
     fn take_phantom(&mut self) -> Option<i64> {
         let mut updates = self.invoked.iter();
-        let index = (self.shown.iter())
-            .position(|(_, shown)| updates.next().is_none_or(|invoked| invoked > shown))?;
-        Some(self.shown.remove(index).0)
+        let index = self.shown.iter().position(|(_, shown_at)| {
+            updates.next().is_none_or(|invoked_at| invoked_at > shown_at)
+        })?;
+
+        let (revision, _) = self.shown.remove(index);
+        Some(revision)
     }
 }
 
+/// Checks the revisions in all answers, and that no watch skips or repeats a change.
 #[derive(Default)]
-struct Gapless {
+struct GaplessWatches {
     calls: ClientCalls,
     /// The change of each revision, with a call that shows it: its update, once that is answered.
     changes: SortedMap<i64, (Change, Rc<ClientCall>)>,
     unmatched: SortedMap<Change, Unmatched>,
     gaps: Vec<Gap>,
-    /// The calls that have shown a higher revision than all before them.
-    records: Vec<(i64, Rc<ClientCall>)>,
+    /// The calls that have shown a higher revision than all before them, with that revision.
+    highest: Vec<(i64, Rc<ClientCall>)>,
     has_events: bool,
 }
 
-impl Gapless {
+impl GaplessWatches {
     fn on_update(&mut self, change: Change, call: &Rc<ClientCall>) -> Result<(), Violation> {
         let unmatched = self.unmatched.entry(change.clone()).or_default();
         let revision = match call.ended.phase {
@@ -236,47 +263,66 @@ impl Gapless {
             Phase::Ok => call.result().as_int(),
             Phase::Fail => None,
         };
+
         unmatched.invoked.retain(|invoked| *invoked != call.invoked.event);
         unmatched.shown.retain(|(shown, _)| Some(*shown) != revision);
-        let made = self.check_made(&change, call);
-        let Some(revision) = revision else { return made };
-        self.on_answer(revision, call).and(self.on_change(revision, change, call)).and(made)
+        let phantoms = self.check_phantoms(&change, call);
+        let Some(revision) = revision else { return phantoms };
+
+        // Run all checks, because they also update the state. The first violation counts.
+        let real_time = self.on_answer(revision, call);
+        let uniqueness = self.on_change(revision, change, call);
+        real_time.and(uniqueness).and(phantoms)
     }
 
-    fn check_made(&mut self, change: &Change, call: &ClientCall) -> Result<(), Violation> {
+    /// Checks that each revision of this change can come from an update.
+    fn check_phantoms(&mut self, change: &Change, call: &ClientCall) -> Result<(), Violation> {
         let Some(phantom) = self.unmatched.get_mut(change).and_then(Unmatched::take_phantom) else {
             return Ok(());
         };
-        let text =
-            format!("{} has more revisions than calls that can have made it", in_words(change));
-        let shown = (self.changes.get(&phantom))
+
+        let text = format!(
+            "{} has more revisions than calls that can have made it",
+            change_in_words(change)
+        );
+        let shown = self
+            .changes
+            .get(&phantom)
             .or_else(|| self.changes.values().rfind(|(other, _)| other == change));
-        Err(call.contradicts(shown.map_or(call, |(_, by)| by), text).with_signature("phantom"))
+        let shown_by = shown.map_or(call, |(_, by)| by);
+        Err(call.contradicts(shown_by, text).with_signature("phantom"))
     }
 
+    /// Records that this call proves the store to have reached `revision`.
     fn record(&mut self, revision: i64, call: &Rc<ClientCall>) {
-        if self.records.last().is_none_or(|(highest, _)| *highest < revision) {
-            self.records.push((revision, Rc::clone(call)));
+        if self.highest.last().is_none_or(|(highest, _)| *highest < revision) {
+            self.highest.push((revision, Rc::clone(call)));
         }
     }
 
     /// A read is not older than any answer before its invocation, and an update is newer.
     fn on_answer(&mut self, revision: i64, call: &Rc<ClientCall>) -> Result<(), Violation> {
         self.record(revision, call);
+
+        let ended_before =
+            self.highest.iter().rfind(|(_, earlier)| earlier.end.event < call.invoked.event);
+        let Some((known, earlier)) = ended_before else { return Ok(()) };
+
         let is_read = call.ended.operation.is_read();
-        match self.records.iter().rfind(|(_, earlier)| earlier.end.event < call.invoked.event) {
-            Some((known, earlier)) if revision < *known || revision == *known && !is_read => {
-                let kind = if is_read { "a read" } else { "an update" };
-                let text = format!(
-                    "{kind} gets revision {revision}, though revision {known} existed before it \
-                     began"
-                );
-                Err(call.contradicts(earlier, text).with_signature("old revision"))
-            }
-            _ => Ok(()),
+        let is_new_enough = if is_read { revision >= *known } else { revision > *known };
+        if is_new_enough {
+            return Ok(());
         }
+
+        let kind = if is_read { "a read" } else { "an update" };
+        let text = format!(
+            "{kind} gets revision {revision}, though revision {known} existed before it began"
+        );
+        Err(call.contradicts(earlier, text).with_signature("old revision"))
     }
 
+    /// Records that an update or a watch shows this change at `revision`. Each revision has one
+    /// change, and one update that made it.
     fn on_change(
         &mut self,
         revision: i64,
@@ -285,49 +331,65 @@ impl Gapless {
     ) -> Result<(), Violation> {
         let is_update = |call: &ClientCall| !call.ended.operation.is_read();
         let Some((known, shown_by)) = self.changes.get_mut(&revision) else {
-            if !is_update(call) {
-                let unmatched = self.unmatched.entry(change.clone()).or_default();
-                unmatched.shown.push((revision, call.end.event));
-            }
-            let made = self.check_made(&change, call);
-            self.changes.insert(revision, (change, Rc::clone(call)));
-            let mut gaps = self.gaps.iter().filter(|gap| gap.revisions.contains(&revision));
-            return made.and(gaps.try_for_each(|gap| self.check_gap(gap)));
+            return self.on_new_revision(revision, change, call);
         };
-        if *known != change || is_update(call) && is_update(shown_by) {
+
+        if *known != change || (is_update(call) && is_update(shown_by)) {
             let text = format!(
                 "revision {revision} is given to two changes: {} and {}",
-                in_words(known),
-                in_words(&change)
+                change_in_words(known),
+                change_in_words(&change)
             );
             return Err(call.contradicts(shown_by, text).with_signature("reused revision"));
         }
+
         if is_update(call) {
             *shown_by = Rc::clone(call);
         }
         Ok(())
     }
 
-    fn check_gap(
-        &self,
-        Gap { revisions, ends_with_progress, watch }: &Gap,
+    /// Records the first call that shows the change of `revision`.
+    fn on_new_revision(
+        &mut self,
+        revision: i64,
+        change: Change,
+        call: &Rc<ClientCall>,
     ) -> Result<(), Violation> {
+        if call.ended.operation.is_read() {
+            let unmatched = self.unmatched.entry(change.clone()).or_default();
+            unmatched.shown.push((revision, call.end.event));
+        }
+        let phantoms = self.check_phantoms(&change, call);
+        self.changes.insert(revision, (change, Rc::clone(call)));
+        phantoms?;
+
+        // An earlier watch may have skipped this revision.
+        for gap in &self.gaps {
+            if gap.revisions.contains(&revision) {
+                self.check_gap(gap)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no change is known in the revisions that a watch has skipped.
+    fn check_gap(&self, gap: &Gap) -> Result<(), Violation> {
+        let Gap { revisions, ends_with_progress, watch } = gap;
         let Some((revision, (change, shown_by))) = self.changes.range(revisions.clone()).next()
         else {
             return Ok(());
         };
-        let missing = format!("revision {revision}, {}", in_words(change));
+
+        let missing = format!("revision {revision}, {}", change_in_words(change));
         let (text, signature) = if *ends_with_progress {
-            (
-                format!(
-                    "a watch reports progress up to revision {} without {missing}",
-                    revisions.end - 1
-                ),
-                "early progress",
-            )
+            let last = revisions.end - 1;
+            let text = format!("a watch reports progress up to revision {last} without {missing}");
+            (text, "early progress")
         } else {
             (format!("a watch skips {missing}"), "skipped event")
         };
+
         let [earlier, later] = if watch.end.event < shown_by.end.event {
             [watch, shown_by]
         } else {
@@ -336,49 +398,52 @@ impl Gapless {
         Err(later.contradicts(earlier, text).with_signature(signature))
     }
 
+    /// Checks the events of a watch in order. `next` is the first revision that it has not covered.
     fn on_watch(&mut self, watch: &Rc<ClientCall>) -> Result<(), Violation> {
         let Some(mut next) = start_of(&watch.argument) else { return Ok(()) };
         let wrong = |text, signature| watch.violation(text).with_signature(signature);
+
         for value in watch.result().elements() {
-            let (revision, entry) = entry(value).ok_or_else(|| {
-                wrong(
-                    format!(
-                        "a watch returns {value}, which is no event; see `elara explain watch`"
-                    ),
-                    "malformed",
-                )
-            })?;
-            let ends_with_progress = matches!(entry, Entry::Progress);
+            let Some((revision, event)) = parse_event(value) else {
+                let text = format!(
+                    "a watch returns {value}, which is no event; see `elara explain watch`"
+                );
+                return Err(wrong(text, "malformed"));
+            };
+
+            // The event claims that these revisions have no change. Progress includes its own.
+            let ends_with_progress = matches!(event, WatchEvent::Progress);
             let revisions = next..revision + i64::from(ends_with_progress);
-            match entry {
-                Entry::Compacted => {
+            match event {
+                WatchEvent::Compacted => {
                     self.record(revision.saturating_sub(1), watch);
                     next = next.max(revision);
                     continue;
                 }
-                Entry::Progress if revisions.end < next => {
+                WatchEvent::Progress if revisions.end < next => {
                     let text = format!(
                         "a watch that waits for revision {next} reports progress up to revision \
                          {revision} only"
                     );
                     return Err(wrong(text, "old progress"));
                 }
-                // One that only repeats the start of the watch says nothing about the store.
-                Entry::Progress if revisions.is_empty() => {}
-                Entry::Progress => self.record(revision, watch),
-                Entry::Change(_) if revision < next => {
+                // Progress that only repeats the start of the watch says nothing about the store.
+                WatchEvent::Progress if revisions.is_empty() => {}
+                WatchEvent::Progress => self.record(revision, watch),
+                WatchEvent::Change(_) if revision < next => {
                     let text = format!(
                         "a watch that waits for revision {next} goes back to the event of revision \
                          {revision}"
                     );
                     return Err(wrong(text, "old event"));
                 }
-                Entry::Change(change) => {
+                WatchEvent::Change(change) => {
                     self.has_events = true;
                     self.record(revision, watch);
                     self.on_change(revision, change, watch)?;
                 }
             }
+
             if !revisions.is_empty() {
                 let gap = Gap { revisions, ends_with_progress, watch: Rc::clone(watch) };
                 self.check_gap(&gap)?;
@@ -390,7 +455,7 @@ impl Gapless {
     }
 }
 
-impl Checker for Gapless {
+impl Checker for GaplessWatches {
     fn property(&self) -> Property {
         Property::of_answers("gapless-watches", When::Always)
     }

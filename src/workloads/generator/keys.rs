@@ -27,14 +27,20 @@ pub(crate) enum KeyChooser {
     Retiring(Rc<RefCell<ActiveKeys>>),
 }
 
-/// The place of a key in a [`KeyChooser`].
+/// The index of a slot in a [`KeyChooser`]. If the keys are fixed, it is the key itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeySlot(u64);
 
+/// The key that is in a slot now.
+#[derive(Debug)]
+struct ActiveKey {
+    key: u64,
+    writes: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct ActiveKeys {
-    /// The key in each slot, and the number of its writes.
-    slots: Vec<(u64, u64)>,
+    slots: Vec<ActiveKey>,
     writes_per_key: u64,
     next_key: u64,
     /// The keys that some operation has used, active or retired.
@@ -45,29 +51,30 @@ impl KeyChooser {
     pub fn new(keys: u64, writes_per_key: Option<u64>) -> Self {
         let keys = keys.max(1);
         let Some(writes_per_key) = writes_per_key else { return Self::Fixed(keys) };
-        Self::Retiring(Rc::new(RefCell::new(ActiveKeys {
-            slots: (keys.saturating_sub(SLOTS_MAX)..keys).map(|key| (key, 0)).collect(),
-            writes_per_key,
-            next_key: keys,
-            used: SortedSet::new(),
-        })))
+
+        let first_keys = keys.saturating_sub(SLOTS_MAX)..keys;
+        let slots = first_keys.map(|key| ActiveKey { key, writes: 0 }).collect();
+        let active = ActiveKeys { slots, writes_per_key, next_key: keys, used: SortedSet::new() };
+        Self::Retiring(Rc::new(RefCell::new(active)))
     }
 
     pub(crate) fn draw(&self, stream: &mut Stream) -> KeySlot {
-        KeySlot(match self {
-            Self::Fixed(keys) => stream.below(*keys),
+        match self {
+            Self::Fixed(keys) => KeySlot(stream.below(*keys)),
             Self::Retiring(active) => {
+                // Slot n has the weight 2^n: that many numbers have the logarithm n.
                 let total_weight = (1 << active.borrow().slots.len()) - 1;
-                u64::from((1 + stream.below(total_weight)).ilog2())
+                let number = 1 + stream.below(total_weight);
+                KeySlot(u64::from(number.ilog2()))
             }
-        })
+        }
     }
 
     /// The key for a read.
     pub(crate) fn read(&self, KeySlot(slot): KeySlot) -> Value {
         let Self::Retiring(active) = self else { return Value::Int(slot as i64) };
         let active = &mut *active.borrow_mut();
-        let (key, _) = active.slots[slot as usize];
+        let key = active.slots[slot as usize].key;
         active.used.insert(key);
         Value::Int(key as i64)
     }
@@ -118,13 +125,14 @@ impl ActiveKeys {
     /// Returns the number of this write of the slot's key. A key retires only when a further write
     /// is due, so that reads can still see its last write.
     fn count_write(&mut self, KeySlot(slot): KeySlot) -> u64 {
-        let (key, writes) = &mut self.slots[slot as usize];
-        if *writes >= self.writes_per_key {
-            (*key, *writes) = (self.next_key, 0);
+        let active = &mut self.slots[slot as usize];
+        if active.writes >= self.writes_per_key {
+            *active = ActiveKey { key: self.next_key, writes: 0 };
             self.next_key += 1;
         }
-        *writes += 1;
-        *writes
+
+        active.writes += 1;
+        active.writes
     }
 }
 
@@ -143,9 +151,11 @@ mod tests {
         let busy = retiring(3, 2);
         let idle = busy.clone();
         let written = |key, value| (Value::Int(key), Some(Value::Int(value)));
+
         assert_eq!(busy.write(KeySlot(1)), written(1, 1));
         assert_eq!(busy.write(KeySlot(1)), written(1, 2));
         assert_eq!(idle.read(KeySlot(1)), Value::Int(1));
+
         assert_eq!(busy.write(KeySlot(1)), written(3, 1));
         assert_eq!(idle.write(KeySlot(1)), written(3, 2));
         assert_eq!(idle.read(KeySlot(2)), Value::Int(2));
@@ -155,13 +165,16 @@ mod tests {
     #[test]
     fn each_slot_is_twice_as_likely_as_the_one_before() {
         let mut stream = Stream::new(1, Purpose::Client, 0, 0);
-        let (chooser, mut counts) = (retiring(3, 16), [0_u32; 3]);
+        let chooser = retiring(3, 16);
+        let mut counts = [0_u32; 3];
         for _ in 0..7_000 {
             counts[chooser.draw(&mut stream).0 as usize] += 1;
         }
+
         for (count, expected) in counts.into_iter().zip([1_000, 2_000, 4_000]) {
             assert!(count.abs_diff(expected) < 150, "{counts:?}");
         }
+
         let many = retiring(1 << 32, 16);
         assert!(many.read(many.draw(&mut stream)) > Value::Int((1 << 32) - 20));
     }

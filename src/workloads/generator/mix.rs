@@ -31,14 +31,24 @@ pub struct MixOptions<'a> {
     pub transaction_length: u64,
 }
 
+/// A function of a client.
+#[derive(Clone, Copy)]
+pub(super) struct WeightedFunction {
+    pub function: FunctionName,
+    pub weight: u32,
+    /// The index of its generator in [`Mix::generators`].
+    pub generator: usize,
+}
+
 /// All generators of one client.
 pub struct Mix {
     pub(super) plan: Rc<RunPlan>,
+    /// One for each workload that the run uses.
     pub(super) generators: Vec<Box<dyn OperationGenerator>>,
-    /// Each function, with its weight and the index of its generator.
-    pub(super) choices: Vec<(FunctionName, u64, usize)>,
-    /// Each function of a script, with the index of its generator.
-    pub(super) scripted: Rc<[(FunctionName, usize)]>,
+    /// The functions that it draws from.
+    pub(super) functions: Vec<WeightedFunction>,
+    /// The functions that a script calls. Their weights are 0.
+    pub(super) scripted: Rc<[WeightedFunction]>,
     pub(super) next_unique: i64,
 }
 
@@ -47,50 +57,59 @@ impl Mix {
     #[must_use]
     pub fn of_clients(options: MixOptions<'_>) -> Vec<Self> {
         let MixOptions { kind, weights, mut arguments, transaction_length, .. } = options;
+
+        // Look up each function, and collect the workloads that they belong to.
         let mut workloads: Vec<Workload> = Vec::new();
-        let mut choice = |name: &str, weight: u32| {
+        let mut look_up = |name: &str, weight: u32| {
             let (workload, function) = resolve(kind, name);
-            let index = workloads.iter().position(|it| *it == workload).unwrap_or(workloads.len());
-            workloads.extend((index == workloads.len()).then_some(workload));
-            (function, u64::from(weight), index)
+            let known = workloads.iter().position(|other| *other == workload);
+            let generator = known.unwrap_or(workloads.len());
+            if known.is_none() {
+                workloads.push(workload);
+            }
+            WeightedFunction { function, weight, generator }
         };
-        let choices: Vec<Vec<_>> = weights
-            .iter()
-            .map(|weights| weights.iter().map(|(name, weight)| choice(name, *weight)).collect())
-            .collect();
+        let mut functions_by_client: Vec<Vec<WeightedFunction>> = Vec::new();
+        for of_client in &weights {
+            let functions = of_client.iter().map(|(name, weight)| look_up(name, *weight));
+            functions_by_client.push(functions.collect());
+        }
         let scripted: SortedSet<FunctionName> = options.scripted.into_iter().collect();
-        let scripted: Rc<[_]> = scripted
-            .into_iter()
-            .map(|function| {
-                let (function, _, generator) = choice(&function, 0);
-                (function, generator)
-            })
-            .collect();
+        let scripted: Rc<[_]> = scripted.into_iter().map(|name| look_up(&name, 0)).collect();
+
+        // The workload's ranges come last, so that those of the scenario override them.
         let defaults = kind.iter().flat_map(|kind| kind.arguments);
         arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
-        let keys = if kind.is_some_and(|kind| kind.keys == 0) { 0 } else { options.keys };
+        let has_one_object = kind.is_some_and(|kind| kind.keys == 0);
+        let keys = if has_one_object { 0 } else { options.keys };
+        let all_functions = functions_by_client.iter().flatten();
         let plan = Rc::new(RunPlan {
             clients: weights.len(),
-            functions: choices.iter().flatten().map(|it| (it.0, it.1 as u32)).collect(),
+            functions: all_functions.map(|entry| (entry.function, entry.weight)).collect(),
             arguments,
             keys,
             chooser: KeyChooser::new(keys, options.writes_per_key),
             transaction_length,
         });
-        let mut all: Vec<_> =
+
+        // Each workload creates the generators of all clients. Each client takes one of them.
+        let mut by_workload: Vec<_> =
             workloads.iter().map(|workload| (workload.generators)(&plan).into_iter()).collect();
-        let mixes = (1..).zip(choices).map(|(next_unique, choices)| {
-            let generators =
-                all.iter_mut().map(|it| it.next().expect("each client has a generator"));
-            Self {
+        let mut mixes = Vec::new();
+        for (next_unique, functions) in (1..).zip(functions_by_client) {
+            let generators = by_workload
+                .iter_mut()
+                .map(|remaining| remaining.next().expect("each client has a generator"))
+                .collect();
+            mixes.push(Self {
                 plan: Rc::clone(&plan),
-                generators: generators.collect(),
-                choices,
+                generators,
+                functions,
                 scripted: Rc::clone(&scripted),
                 next_unique,
-            }
-        });
-        mixes.collect()
+            });
+        }
+        mixes
     }
 
     /// For a client that draws nothing.
@@ -106,19 +125,23 @@ impl Mix {
 
     /// Draws a read, or an update; `None` if no such function has a weight.
     pub fn draw_access(&mut self, stream: &mut Stream, is_read: bool) -> Option<Operation> {
-        self.draw_among(stream, |it| {
-            Operation::new(it, Value::Nil, Value::Nil).is_read() == is_read
+        self.draw_among(stream, |function| {
+            Operation::new(function, Value::Nil, Value::Nil).is_read() == is_read
         })
     }
 
+    /// Draws one of the functions that `fits` accepts, by weight, and then its operation.
     fn draw_among(
         &mut self,
         stream: &mut Stream,
         fits: impl Fn(FunctionName) -> bool,
     ) -> Option<Operation> {
-        let choices = self.choices.iter().filter(|it| fits(it.0));
-        let mut rest = stream.below(choices.clone().map(|it| it.1).sum::<u64>().max(1));
-        for &(function, weight, index) in choices {
+        let candidates = self.functions.iter().filter(|entry| fits(entry.function));
+        let total_weight: u64 = candidates.clone().map(|entry| u64::from(entry.weight)).sum();
+
+        let mut rest = stream.below(total_weight.max(1));
+        for &WeightedFunction { function, weight, generator } in candidates {
+            let weight = u64::from(weight);
             if rest < weight {
                 let mut choices = Choices {
                     stream,
@@ -127,7 +150,7 @@ impl Mix {
                     probed_key: None,
                     is_probe: false,
                 };
-                return Some(self.generators[index].draw(function, &mut choices));
+                return Some(self.generators[generator].draw(function, &mut choices));
             }
             rest -= weight;
         }
@@ -140,19 +163,29 @@ impl Mix {
         argument: &Value,
         ended: &HistoryEvent,
     ) -> Option<(Duration, Operation)> {
-        self.generators.iter_mut().fold(None, |next, it| it.learn(argument, ended).or(next))
+        // Every generator must learn, so do not stop at the first follow-up.
+        let mut follow_up = None;
+        for generator in &mut self.generators {
+            follow_up = generator.learn(argument, ended).or(follow_up);
+        }
+        follow_up
     }
 
     /// Adds the arguments that come from earlier answers.
     pub fn complete(&mut self, operation: &mut Operation) {
-        self.generators.iter_mut().for_each(|generator| generator.complete(operation));
+        for generator in &mut self.generators {
+            generator.complete(operation);
+        }
     }
 
     /// The final reads for all that it may have drawn, possibly with duplicates.
     #[must_use]
     pub fn final_reads(&self) -> Vec<Operation> {
-        let choices = self.choices.iter();
-        choices.flat_map(|it| self.generators[it.2].final_reads(it.0, &self.plan)).collect()
+        let mut reads = Vec::new();
+        for entry in &self.functions {
+            reads.extend(self.generators[entry.generator].final_reads(entry.function, &self.plan));
+        }
+        reads
     }
 
     /// Begins a round of final operations. Returns the final reads that come from its memory.
@@ -165,7 +198,8 @@ impl Mix {
         self.generators.iter_mut().find_map(|generator| generator.next_final())
     }
 
-    /// A bound on the number of these, and the pause before the next one.
+    /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
+    /// the pause before the next one.
     #[must_use]
     pub fn final_left(&self) -> (usize, Duration) {
         self.generators.iter().map(|generator| generator.final_left()).max().unwrap_or_default()

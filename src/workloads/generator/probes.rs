@@ -29,16 +29,17 @@ impl Probe {
 impl Mix {
     /// The kinds of updates that it draws, each with the number of its keys.
     pub fn updates(&self) -> impl Iterator<Item = (FunctionName, u64)> {
-        self.choices.iter().filter_map(|&(function, weight, generator)| {
-            let keys = self.generators[generator].probed_keys(function, &self.plan);
-            (weight > 0 && keys > 0).then_some((function, keys))
+        self.functions.iter().filter_map(|entry| {
+            let keys = self.generators[entry.generator].probed_keys(entry.function, &self.plan);
+            let is_drawn_update = entry.weight > 0 && keys > 0;
+            is_drawn_update.then_some((entry.function, keys))
         })
     }
 
     /// Whether it draws this function. It does not draw follow-ups.
     #[must_use]
     pub fn draws(&self, function: FunctionName) -> bool {
-        self.choices.iter().any(|&(own, weight, _)| own == function && weight > 0)
+        self.functions.iter().any(|entry| entry.function == function && entry.weight > 0)
     }
 
     /// Makes its unique numbers greater than `highest`, and than the values of keys that retire.
@@ -56,8 +57,8 @@ impl Mix {
         }
     }
 
-    /// An operation after which a probe may succeed, whose attempt `failed` the state did not
-    /// allow.
+    /// An operation after which a probe may succeed. `failed` is its last attempt, which the state
+    /// did not allow.
     pub fn unblock(
         &mut self,
         probe: &Probe,
@@ -78,6 +79,7 @@ impl Mix {
         generator.unblock(failed, &mut choices)
     }
 
+    /// The generator of a probe's function, and the choices for one attempt.
     fn generator_of<'a>(
         &'a mut self,
         probe: &Probe,
@@ -85,10 +87,9 @@ impl Mix {
     ) -> (&'a mut dyn OperationGenerator, Choices<'a>) {
         // Two workloads may have functions of the same name.
         let wanted = probe.function();
-        let drawn = self.choices.iter().map(|&(function, _, generator)| (function, generator));
-        let (_, generator) = drawn
-            .chain(self.scripted.iter().copied())
-            .find(|(function, _)| *function == wanted && function.is(wanted.definition()))
+        let mut entries = self.functions.iter().chain(self.scripted.iter());
+        let entry = entries
+            .find(|entry| entry.function == wanted && entry.function.is(wanted.definition()))
             .expect("a probe has a function of its client");
 
         let probed_key = match probe {
@@ -102,6 +103,6 @@ impl Mix {
             probed_key,
             is_probe: true,
         };
-        (&mut *self.generators[generator], choices)
+        (&mut *self.generators[entry.generator], choices)
     }
 }

@@ -35,7 +35,7 @@ const LOGS_BEHIND_MAX: usize = 4;
 const FINAL_LOGS_MAX: usize = 100;
 /// The number of final polls without progress after which a consumer gives up.
 const STALLS_MAX: u32 = 15;
-/// Each of them makes the pause before the next final poll this much longer. The pauses add up to
+/// Each stall makes the pause before the next final poll this much longer. The pauses add up to
 /// more than Maelstrom's 10 s.
 const PAUSE_PER_STALL: Duration = Duration::from_millis(100);
 
@@ -50,7 +50,7 @@ pub(crate) struct LogPositions {
     next: Offsets,
     /// The greatest offset of an event that it sent or saw.
     last: Offsets,
-    /// The same, of all clients.
+    /// The greatest offset that any client sent or saw.
     ends: Rc<RefCell<Offsets>>,
     /// The greatest offset of an event that it sent, for the logs in which it has not polled that
     /// far.
@@ -60,6 +60,7 @@ pub(crate) struct LogPositions {
     final_polls: Option<FinalPolls>,
 }
 
+/// The progress of a consumer's final polls.
 #[derive(Clone, Debug)]
 struct FinalPolls {
     /// The greatest offsets that any client knows.
@@ -67,6 +68,7 @@ struct FinalPolls {
     has_begun: bool,
     /// The number of logs that the final polls have asked for.
     requested: usize,
+    /// The number of final polls that made no progress.
     stalls: u32,
 }
 
@@ -87,11 +89,13 @@ impl LogPositions {
         raise(&mut self.ends.borrow_mut(), log, offset);
     }
 
+    /// Moves its positions past the events that a poll has returned.
     fn learn_events(&mut self, poll: &Operation) {
         for (log, events) in logs::by_log(poll) {
             let Some(last) = logs::events(events).map(|(offset, _)| offset).max() else { continue };
             self.learn_offset(log, last);
             raise(&mut self.next, log, last.saturating_add(1));
+
             if self.behind.get(log).is_some_and(|sent| *sent <= last) {
                 self.behind.remove(log);
             }
@@ -104,22 +108,29 @@ impl LogPositions {
     /// The number of offsets that the final polls have not reached.
     fn missing(&self) -> u64 {
         let Some(polls) = &self.final_polls else { return 0 };
-        let missing = polls.ends.iter().map(|(log, &end)| {
-            let next = self.next.get(log).filter(|_| polls.has_begun).map_or(0, |next| *next);
-            u64::try_from(end.saturating_add(1).saturating_sub(next)).unwrap_or(0)
-        });
-        missing.fold(0, u64::saturating_add)
+
+        let mut missing: u64 = 0;
+        for (log, &end) in &polls.ends {
+            let next = match self.next.get(log) {
+                Some(&next) if polls.has_begun => next,
+                _ => 0,
+            };
+            let unread = end.saturating_add(1).saturating_sub(next);
+            missing = missing.saturating_add(u64::try_from(unread).unwrap_or(0));
+        }
+        missing
     }
 
     /// An upper bound of the number of final polls that are still to come. Each of them lowers it.
     fn final_polls_left(&self) -> usize {
-        let stalls = self.final_polls.as_ref().map_or(STALLS_MAX, |polls| polls.stalls);
-        match (self.missing(), STALLS_MAX.saturating_sub(stalls)) {
-            (0, _) | (_, 0) => 0,
-            (missing, stalls) => {
-                usize::try_from(missing.saturating_add(stalls.into())).unwrap_or(usize::MAX)
-            }
+        let Some(polls) = &self.final_polls else { return 0 };
+        let missing = self.missing();
+        let stalls_left = STALLS_MAX.saturating_sub(polls.stalls);
+        if missing == 0 || stalls_left == 0 {
+            return 0;
         }
+
+        usize::try_from(missing.saturating_add(stalls_left.into())).unwrap_or(usize::MAX)
     }
 }
 
@@ -130,6 +141,7 @@ impl OperationGenerator for LogPositions {
             let logs = if crashes { Value::list([]) } else { Value::Nil };
             return Operation::new(function, Value::Nil, logs);
         }
+
         let chooser = &choices.plan.chooser;
         if choices.is_probe() {
             return Operation::new(function, chooser.probe(choices.key_number()), choices.unique());
@@ -138,16 +150,20 @@ impl OperationGenerator for LogPositions {
         let slot = chooser.draw(choices.stream);
         if function.is(&SEND) {
             // Values are unique over all logs, so that an event in the wrong log is noticed.
-            return Operation::new(function, chooser.write(slot).0, choices.unique());
+            let (log, _) = chooser.write(slot);
+            return Operation::new(function, log, choices.unique());
         }
         let log = chooser.read(slot);
         if function.is(&POLL) {
             let from = self.next.get(&log).copied().unwrap_or_default();
             return Operation::new(function, log, from);
         }
+
+        // `list-committed-offsets` assigns this log, and half of the time some in which it lags.
         let count = if choices.stream.below(2) == 0 { LOGS_BEHIND_MAX } else { 0 };
         let behind = self.behind.keys().rev().filter(|other| **other != log).take(count);
-        Operation::new(function, Value::Nil, Value::list([&log].into_iter().chain(behind).cloned()))
+        let assigned = [&log].into_iter().chain(behind).cloned();
+        Operation::new(function, Value::Nil, Value::list(assigned))
     }
 
     fn probed_keys(&self, function: FunctionName, plan: &RunPlan) -> u64 {
@@ -169,7 +185,8 @@ impl OperationGenerator for LogPositions {
     fn learn(&mut self, argument: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let function = &*ended.operation.function;
         let is_final = self.final_polls.as_ref().is_some_and(|polls| polls.has_begun);
-        let missing = self.missing();
+        let missing_before = self.missing();
+
         match (function, ended.phase) {
             (functions::SEND, Phase::Ok) => {
                 for (log, offset) in logs::offsets(&ended.operation) {
@@ -179,43 +196,57 @@ impl OperationGenerator for LogPositions {
             }
             (functions::POLL, Phase::Ok) => self.learn_events(&ended.operation),
             (functions::LIST_COMMITTED_OFFSETS, Phase::Ok) => {
-                let position = |log: &Value| (log.clone(), self.next.get(log).map_or(0, |it| *it));
+                // The logs in the argument are now assigned. A new one begins at offset 0.
+                let position =
+                    |log: &Value| (log.clone(), self.next.get(log).copied().unwrap_or(0));
                 self.next = argument.elements().iter().map(position).collect();
             }
             (functions::LIST_COMMITTED_OFFSETS, _) => {}
+            // After an unknown outcome, a consumer crashes and loses its assignment.
             (_, Phase::Info) if self.is_consumer && !is_final => self.next.clear(),
             _ => {}
         }
-        let has_stalled = is_final && function == functions::POLL && self.missing() == missing;
+
+        let has_stalled =
+            is_final && function == functions::POLL && self.missing() == missing_before;
         if let Some(polls) = &mut self.final_polls {
             polls.stalls += u32::from(has_stalled);
         }
+
+        // A consumer commits at once what its poll has returned.
         let polled = std::mem::take(&mut self.uncommitted);
-        let commit = || Operation::new(&COMMIT, Value::Nil, logs::offset_list(polled.iter()));
-        (!polled.is_empty()).then(|| (Duration::ZERO, commit()))
+        if polled.is_empty() {
+            return None;
+        }
+        let commit = Operation::new(&COMMIT, Value::Nil, logs::offset_list(polled.iter()));
+        Some((Duration::ZERO, commit))
     }
 
     /// A consumer polls all logs from 0. For any other client, somebody polls each log from the
     /// last event that this one sent or saw.
     fn begin_final(&mut self) -> Vec<Operation> {
         if !self.is_consumer {
-            return self
-                .last
-                .iter()
-                .map(|(log, &last)| Operation::new(&POLL, log.clone(), last))
-                .collect();
+            let polls =
+                self.last.iter().map(|(log, &last)| Operation::new(&POLL, log.clone(), last));
+            return polls.collect();
         }
+
         let ends = self.ends.borrow().clone();
         self.final_polls = Some(FinalPolls { ends, has_begun: false, requested: 0, stalls: 0 });
         Vec::new()
     }
 
     fn next_final(&mut self) -> Option<Operation> {
-        let is_needed = self.final_polls_left() > 0;
-        let polls = self.final_polls.as_mut().filter(|_| is_needed)?;
-        if !std::mem::replace(&mut polls.has_begun, true) {
+        if self.final_polls_left() == 0 {
+            return None;
+        }
+        let polls = self.final_polls.as_mut()?;
+        if !polls.has_begun {
+            polls.has_begun = true;
             self.next = polls.ends.keys().map(|log| (log.clone(), 0)).collect();
         }
+
+        // Poll the logs in batches. After the last batch, nil stands for all of them.
         let new_logs: Vec<_> =
             self.next.iter().skip(polls.requested).take(FINAL_LOGS_MAX).collect();
         polls.requested += new_logs.len();

@@ -4,7 +4,7 @@ use elara_base::history::{Operation, Value, logs};
 use elara_base::primitives::printable::excerpt;
 use serde_json::{Map, Value as Json, json};
 
-use crate::messages::{integer, value_of};
+use crate::messages::{integer, map_key, mismatch, value_of};
 
 /// The fields of a poll or a commit.
 pub(super) fn offsets(operation: &Operation) -> Json {
@@ -12,6 +12,7 @@ pub(super) fn offsets(operation: &Operation) -> Json {
     json!({ "offsets": offsets.collect::<Map<_, _>>() })
 }
 
+/// The name of a log in a message, which is always a string.
 pub(super) fn name(log: &Value) -> String {
     match log {
         Value::Text(text) => text.to_string(),
@@ -24,9 +25,12 @@ pub(super) fn polled(poll: &Operation, msgs: &Json) -> Result<Value, String> {
     let requested = logs::by_log(poll).map(|(log, _)| log);
     let mut polled = by_log(msgs, "msgs", requested, events)?;
     polled.retain(|(_, events)| !events.elements().is_empty());
+
     if logs::is_consumer_poll(poll) {
         return Ok(pair_list(polled));
     }
+
+    // Any other poll names one log, and its result is only the events of that log.
     let own = polled.into_iter().find(|(log, _)| *log == poll.key);
     Ok(own.map_or_else(|| Value::list([]), |(_, events)| events))
 }
@@ -52,31 +56,36 @@ fn by_log<'a>(
     if !map.is_object() && !map.is_null() {
         return Err(format!("`{field}` is {}, not a map by key", excerpt(&map.to_string())));
     }
-    let texts: Vec<&Value> = requested.filter(|log| matches!(log, Value::Text(_))).collect();
-    let entry = |(key, json): (&String, &Json)| {
+
+    let text_keys: Vec<&Value> = requested.filter(|log| matches!(log, Value::Text(_))).collect();
+    let mut entries = Vec::new();
+    for (key, json) in map.as_object().into_iter().flatten() {
+        // "7" stands for log 7, unless the request has named a log "7".
         let text = Value::from(key.as_str());
-        let number = key.parse::<i64>().ok().filter(|number| number.to_string() == *key);
-        let log = number.filter(|_| !texts.contains(&&text)).map_or(text, Value::Int);
-        Ok((log, read(json, &format!("{field}[\"{}\"]", excerpt(key)))?))
-    };
-    let entries = map.as_object().into_iter().flatten().map(entry);
-    let mut entries = entries.collect::<Result<Vec<_>, String>>()?;
+        let log = if text_keys.contains(&&text) { text } else { map_key(&text) };
+        let value = read(json, &format!("{field}[\"{}\"]", excerpt(key)))?;
+        entries.push((log, value));
+    }
+
     entries.sort_unstable();
     Ok(entries)
 }
 
+/// The events of one log: a list of `[offset, message]`, or `null` for none.
 fn events(json: &Json, name: &str) -> Result<Value, String> {
-    let is_event =
-        |json: &&Json| json.as_array().is_some_and(|pair| pair.len() == 2 && pair[0].is_i64());
-    let (wrong, verb, expected) = match json {
+    let items = match json {
         Json::Null => return Ok(Value::list([])),
-        Json::Array(items) => match items.iter().find(|item| !is_event(item)) {
-            Some(item) => (item, "has", "a pair of an integer offset and a message"),
-            None => return Ok(value_of(json)),
-        },
-        other => (other, "is", "a list"),
+        Json::Array(items) => items,
+        other => return Err(mismatch(name, other, "a list")),
     };
-    Err(format!("`{name}` {verb} {}, not {expected}", excerpt(&wrong.to_string())))
+
+    let is_event =
+        |item: &Json| item.as_array().is_some_and(|pair| pair.len() == 2 && pair[0].is_i64());
+    if let Some(wrong) = items.iter().find(|item| !is_event(item)) {
+        let wrong = excerpt(&wrong.to_string());
+        return Err(format!("`{name}` has {wrong}, not a pair of an integer offset and a message"));
+    }
+    Ok(value_of(json))
 }
 
 #[cfg(test)]
@@ -94,10 +103,12 @@ mod tests {
         let poll = operation(functions::POLL, &json!([[9, 2], [10, 0], ["7", 0]]));
         let offsets = json!({ "9": 2, "10": 0, "7": 0 });
         assert_eq!(super::offsets(&poll), json!({ "offsets": offsets }));
+
         let msgs = json!({ "10": [[0, 5]], "7": [[1, 6]], "9": [[2, 7]], "8": null, "x": [] });
         let expected = json!([[9, [[2, 7]]], [10, [[0, 5]]], ["7", [[1, 6]]]]);
         assert_eq!(polled(&poll, &msgs), Ok(value_of(&expected)));
         assert_eq!(polled(&poll, &Json::Null), Ok(Value::list([])));
+
         let single = Operation::new(functions::POLL, 10, 0);
         assert_eq!(polled(&single, &msgs), Ok(value_of(&json!([[0, 5]]))));
     }
@@ -114,6 +125,7 @@ mod tests {
         ] {
             assert!(polled(&poll, &msgs).is_err_and(|why| why.contains(problem)), "{msgs}");
         }
+
         let list = operation(functions::LIST_COMMITTED_OFFSETS, &json!([9]));
         assert_eq!(committed(&list, &json!({ "9": 3 })), Ok(value_of(&json!([[9, 3]]))));
         let problem = "`offsets[\"9\"]` is null, not an integer".to_owned();

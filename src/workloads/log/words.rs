@@ -7,11 +7,16 @@ use elara_base::words::{count_of, join_list};
 /// The maximum number of logs that a sentence names.
 const LOGS_NAMED_MAX: usize = 3;
 
-/// `None` if it is not the operation of a consumer.
+/// The words for a consumer's call; `None` for any other operation.
 pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
-    let (Value::Nil, Value::List(parts)) = (&operation.key, &operation.value) else { return None };
+    if operation.key != Value::Nil {
+        return None;
+    }
+    let Value::List(parts) = &operation.value else { return None };
+
     let count = count_of(parts.len() as u64, "log");
     let offsets = || logs::offsets(operation);
+
     let (noun, verb, object, short) = match &*operation.function {
         functions::POLL => {
             let each = offsets().map(|(log, from)| format!("log {log} from offset {from} on"));
@@ -31,6 +36,8 @@ pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
         }
         _ => return None,
     };
+
+    // The short form names a single log, and counts several.
     let short = match (&**parts, offsets().next()) {
         ([_], Some((log, offset))) => format!("{short} k{log} {offset}"),
         ([log], None) => format!("{short} k{log}"),
@@ -43,22 +50,28 @@ pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
 /// words.
 pub(super) fn result(completed: &Operation) -> Option<(String, String)> {
     if logs::is_consumer_poll(completed) {
-        let filled = || logs::by_log(completed).filter(|(_, events)| !events.elements().is_empty());
-        let events = filled().map(|(_, events)| events.elements().len() as u64).sum();
-        let events = count_of(events, "event");
-        let each = filled().map(|(log, events)| format!("{events} for log {log}"));
-        let all = format!("{events} of {}", count_of(filled().count() as u64, "log"));
-        return Some((list(each, "no events", all), events));
+        let non_empty =
+            || logs::by_log(completed).filter(|(_, events)| !events.elements().is_empty());
+        let total = non_empty().map(|(_, events)| events.elements().len() as u64).sum();
+        let event_count = count_of(total, "event");
+        let log_count = count_of(non_empty().count() as u64, "log");
+
+        let each = non_empty().map(|(log, events)| format!("{events} for log {log}"));
+        let full = list(each, "no events", format!("{event_count} of {log_count}"));
+        return Some((full, event_count));
     }
-    (completed.function == functions::LIST_COMMITTED_OFFSETS).then(|| {
-        let offsets = || logs::offsets(completed);
-        let each = offsets().map(|(log, offset)| format!("offset {offset} for log {log}"));
-        let count = count_of(offsets().count() as u64, "offset");
-        let short = offsets().map(|(log, offset)| format!("k{log} {offset}"));
-        (list(each, "no offsets", count.clone()), list(short, "none", count))
-    })
+    if completed.function != functions::LIST_COMMITTED_OFFSETS {
+        return None;
+    }
+
+    let offsets = || logs::offsets(completed);
+    let count = count_of(offsets().count() as u64, "offset");
+    let full = offsets().map(|(log, offset)| format!("offset {offset} for log {log}"));
+    let short = offsets().map(|(log, offset)| format!("k{log} {offset}"));
+    Some((list(full, "no offsets", count.clone()), list(short, "none", count)))
 }
 
+/// Joins a few items. Returns `none` if there are none, and `many` if there are too many to name.
 fn list(items: impl Iterator<Item = String>, none: &str, many: String) -> String {
     let items: Vec<String> = items.take(LOGS_NAMED_MAX + 1).collect();
     match items.len() {
@@ -90,11 +103,13 @@ mod tests {
         assert_eq!(clause(&poll(&[])), "polls no log");
         let four = poll(&[1, 2, 3, 4].map(|log| (log, 0.into())));
         assert_eq!(noun(&four), "poll of 4 logs from the beginning");
+
         let events = Value::list([Value::list([2.into(), 70.into()])]);
         let answered = |pairs: &[_]| answer(&two, &poll(pairs)).expect("a poll has a result");
         assert_eq!(answered(&[(3, events.clone()), (5, Value::list([]))]), "[[2, 70]] for log 3");
         assert_eq!(answered(&[1, 2, 3, 4].map(|log| (log, events.clone()))), "4 events of 4 logs");
         assert_eq!(answered(&[]), "no events");
+
         let commit = operation(functions::COMMIT_OFFSETS, &[(3, 2.into())]);
         assert_eq!(clause(&commit), "commits offset 2 of log 3");
     }

@@ -34,13 +34,15 @@ pub(super) struct Reduction<'a> {
     earlier: Vec<u64>,
 }
 
+/// The number of the event in which an operation has succeeded.
 fn answer_of(operation: &TracedOperation<'_>) -> Option<u64> {
     operation.succeeded().and(operation.end).map(|(end, _)| end.number)
 }
 
-/// If the updates of unknown outcome make the search too hard, it is repeated without them. An
-/// order that exists is usually found long before all are refuted.
-fn is_seen_to_pass(mut history: Vec<HistoryEvent>, fails: HistoryTest<'_>) -> bool {
+/// Whether a search shows that the history passes. If the updates of unknown outcome make the
+/// search too hard, it is repeated without them. An order that exists is usually found long before
+/// all orders are refuted.
+fn certainly_passes(mut history: Vec<HistoryEvent>, fails: HistoryTest<'_>) -> bool {
     let verdict = fails(&history).or_else(|| {
         history.retain(|line| line.process < WITHHELD_PROCESSES);
         fails(&history)
@@ -56,7 +58,8 @@ impl<'a> Reduction<'a> {
         wrong: Option<&TracedOperation<'_>>,
         fails: HistoryTest<'_>,
     ) -> Option<Self> {
-        let (mut lines, mut answers) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut answers = Vec::new();
         for operation in operations {
             lines.push((operation.begin.number, operation));
             lines.extend(operation.end.map(|(end, _)| (end.number, operation)));
@@ -65,13 +68,16 @@ impl<'a> Reduction<'a> {
         lines.sort_by_key(|(event, _)| *event);
         answers.sort_unstable();
 
+        // Find the wrong answer: the given one, or the end of the shortest prefix that fails.
         let mut reduction = Self { lines, needed: Vec::new(), earlier: answers };
         let position = reduction.earlier.partition_point(|&last| match wrong {
             Some(wrong) => Some(last) < answer_of(wrong),
-            None => fails(&reduction.part(0, last, &|it| it <= last)) != Some(true),
+            None => fails(&reduction.part(0, last, &|answer| answer <= last)) != Some(true),
         });
         reduction.needed.push(*reduction.earlier.get(position)?);
         reduction.earlier.truncate(position);
+
+        // Go back in time, and add the answers without which the history passes.
         while reduction.needed.len() < OPERATIONS_MAX
             && !reduction.stands_alone(fails)
             && let Some(answer) = reduction.next_needed(fails)
@@ -89,43 +95,55 @@ impl<'a> Reduction<'a> {
 
     /// The history with the needed answers, and the first `count` earlier ones.
     pub fn history(&self, count: usize) -> Vec<HistoryEvent> {
-        let last = self.earlier[..count].last();
-        self.part(0, self.needed[0], &|it| Some(&it) <= last || self.needed.contains(&it))
+        let last_kept = self.earlier[..count].last();
+        let is_kept = |answer: u64| {
+            last_kept.is_some_and(|last| answer <= *last) || self.needed.contains(&answer)
+        };
+        self.part(0, self.needed[0], &is_kept)
     }
 
-    /// The history of the operations that are pending at some time between two events.
+    /// The history of the operations that are pending at some time between the events `from` and
+    /// `to`. The answers that `is_kept` rejects are withheld.
     fn part(&self, from: u64, to: u64, is_kept: &dyn Fn(u64) -> bool) -> Vec<HistoryEvent> {
-        let line = |&(event, operation): &(u64, &TracedOperation<'_>)| {
+        let mut part = Vec::new();
+        for &(event, operation) in &self.lines {
             let answer = answer_of(operation);
-            if operation.begin.number > to || answer.is_some_and(|it| it < from) {
-                return None;
+            if operation.begin.number > to || answer.is_some_and(|answer| answer < from) {
+                continue;
             }
-            let is_withheld = answer.is_some_and(|it| !is_kept(it));
-            if is_withheld && operation.invoked.operation.is_read() {
-                return None;
-            }
-            let ended = operation.ended().filter(|_| event != operation.begin.number);
+
+            let is_invocation = event == operation.begin.number;
+            let ended = if is_invocation { None } else { operation.ended() };
             let line = ended.unwrap_or(operation.invoked);
-            if !is_withheld {
-                return Some(line.clone());
+            if answer.is_none_or(is_kept) {
+                part.push(line.clone());
+            } else if !operation.invoked.operation.is_read() {
+                // A process ends with an unknown outcome, so the update gets one of its own.
+                let process = WITHHELD_PROCESSES + operation.begin.number;
+                let phase = if ended.is_some() { Phase::Info } else { Phase::Invoke };
+                part.push(HistoryEvent {
+                    at: line.at,
+                    process,
+                    phase,
+                    ..operation.invoked.clone()
+                });
             }
-            // A process ends with an unknown outcome, so the update gets one of its own.
-            let process = WITHHELD_PROCESSES + operation.begin.number;
-            let phase = if ended.is_some() { Phase::Info } else { Phase::Invoke };
-            Some(HistoryEvent { at: line.at, process, phase, ..operation.invoked.clone() })
-        };
-        self.lines.iter().filter_map(line).collect()
+        }
+        part
     }
 
     /// Withholds the earlier answers, from the latest on, and returns the first that is needed.
     fn next_needed(&mut self, fails: HistoryTest<'_>) -> Option<u64> {
-        let (mut passing, mut distance) = (None, 1);
+        // Keep fewer and fewer answers, in growing steps, until the history passes. Then bisect
+        // between that count and `earlier.len()`, with which it does not pass.
+        let mut passing = None;
+        let mut distance = 1;
         while self.earlier.len() > passing.map_or(0, |count| count + 1) {
             let count = match passing {
                 Some(passing) => usize::midpoint(passing, self.earlier.len()),
                 None => self.earlier.len().saturating_sub(distance),
             };
-            if is_seen_to_pass(self.history(count), fails) {
+            if certainly_passes(self.history(count), fails) {
                 passing = Some(count);
             } else {
                 self.earlier.truncate(count);
@@ -140,9 +158,11 @@ impl<'a> Reduction<'a> {
     fn stands_alone(&self, fails: HistoryTest<'_>) -> bool {
         let [last, .., first] = self.needed[..] else { return false };
         let fails_without = |withheld: Option<u64>| {
-            fails(&self.part(first, last, &|it| self.needed.contains(&it) && Some(it) != withheld))
+            let is_kept = |answer: u64| self.needed.contains(&answer) && Some(answer) != withheld;
+            fails(&self.part(first, last, &is_kept))
         };
+
         fails_without(None) == Some(true)
-            && self.needed.iter().all(|it| fails_without(Some(*it)) == Some(false))
+            && self.needed.iter().all(|&answer| fails_without(Some(answer)) == Some(false))
     }
 }

@@ -12,33 +12,44 @@ use elara_checkers::Violation;
 use crate::proof::TracedHistory;
 use crate::proof::staleness::{StaleRead, ends_before, replaced, returned};
 
-/// The headline for a read of a counter, if no choice among its additions comes to that much or
-/// that little.
+/// The headline for a read of a counter, if the value is outside the range that the additions until
+/// then can give.
 pub(super) fn impossible_sum(
     history: &TracedHistory<'_>,
     read: &TracedOperation<'_>,
 ) -> Option<String> {
     let found = i128::from(returned(read)?.as_int()?);
-    let mut updates =
-        history.words.index().operations_on(&read.invoked.operation.key, read.end?.0.number);
+    let (end, _) = read.end?;
+    let mut updates = history.words.index().operations_on(&read.invoked.operation.key, end.number);
     updates.retain(|update| {
         !update.invoked.operation.is_read()
             && update.ended().is_none_or(|end| end.phase != Phase::Fail)
     });
-    updates.first()?;
-    let (mut least, mut greatest) = (0, 0);
+    if updates.is_empty() {
+        return None;
+    }
+
+    let mut least = 0;
+    let mut greatest = 0;
     for update in updates {
         let Operation { function, value, .. } = &update.invoked.operation;
-        let is_addition = matches!(&**function, "add" | functions::INCREMENT);
-        let delta = i128::from(value.as_int().filter(|_| is_addition)?);
-        let otherwise = if ends_before(update, read) { delta } else { 0 };
-        least += delta.min(otherwise);
-        greatest += delta.max(otherwise);
+        if !matches!(&**function, "add" | functions::INCREMENT) {
+            return None;
+        }
+
+        // An addition that was not acknowledged before the read may count or not.
+        let delta = i128::from(value.as_int()?);
+        let is_certain = ends_before(update, read);
+        least += if is_certain { delta } else { delta.min(0) };
+        greatest += if is_certain { delta } else { delta.max(0) };
     }
-    let limit = match found {
-        _ if found < least => format!("at least {least}"),
-        _ if found > greatest => format!("at most {greatest}"),
-        _ => return None,
+
+    let limit = if found < least {
+        format!("at least {least}")
+    } else if found > greatest {
+        format!("at most {greatest}")
+    } else {
+        return None;
     };
     let request = history.words.request(read.invoked.request);
     Some(format!("{request} returns {found}, but the additions until then come to {limit}"))
@@ -51,7 +62,10 @@ pub(super) fn unexplained_answer(
     order: &str,
 ) -> Option<String> {
     let answer = answer(&wrong.invoked.operation, &wrong.succeeded()?.operation);
-    let outcome = answer.map_or_else(|| "succeeds".to_owned(), |it| format!("returns {it}"));
+    let outcome = match answer {
+        Some(result) => format!("returns {result}"),
+        None => "succeeds".to_owned(),
+    };
     let request = history.words.request(wrong.invoked.request);
     Some(format!("{request} {outcome}, which no {order} explains"))
 }
@@ -65,12 +79,14 @@ pub(super) fn time_after(earlier: Instant, later: Instant) -> String {
     }
 }
 
+/// The headline for a read or a CAS that has found an old value.
 pub(super) fn stale_read(
     history: &TracedHistory<'_>,
     read: &TracedOperation<'_>,
     stale: &StaleRead<'_>,
 ) -> Option<String> {
-    let (update, acknowledged) = (stale.missed.invoked, stale.missed.ended()?);
+    let update = stale.missed.invoked;
+    let acknowledged = stale.missed.ended()?;
     let after = time_after(acknowledged.at, read.invoked.at);
     let update_noun = match (&*update.operation.function, &acknowledged.operation.value) {
         (functions::WRITE, value) => format!("write of {value}"),
@@ -78,12 +94,15 @@ pub(super) fn stale_read(
         (functions::INCREMENT, Value::Int(sum)) => format!("increment to {sum}"),
         _ => noun(&update.operation),
     };
-    let allowed = match stale.allowed {
-        bound if bound.is_zero() => String::new(),
-        bound => format!(", though the staleness bound is {}", format_duration(bound)),
+
+    let allowed = if stale.allowed.is_zero() {
+        String::new()
+    } else {
+        format!(", though the staleness bound is {}", format_duration(stale.allowed))
     };
-    let [reader, writer] =
-        [read.invoked.client, update.client].map(|client| history.words.client(client));
+
+    let reader = history.words.client(read.invoked.client);
+    let writer = history.words.client(update.client);
     let key = &update.operation.key;
     let finds = match returned(read) {
         Some(value) => format!("{reader} reads {value} from key {key}"),
@@ -104,7 +123,7 @@ pub fn is_still_read(
     let mut invoked = SortedMap::new();
     let mut lost_updates = Vec::new();
     let mut last_updates = SortedMap::new();
-    let mut is_read = false;
+    let mut is_shown = false;
 
     for event in history {
         let Operation { key, value: result, .. } = &event.operation;
@@ -119,19 +138,22 @@ pub fn is_still_read(
 
         if !call.operation.is_read() {
             last_updates.insert(key, call.request);
-            lost_updates.extend(lost.contains(&call.request).then_some((call, result)));
+            if lost.contains(&call.request) {
+                lost_updates.push((call, result));
+            }
         } else if call.at >= final_reads {
-            for (update, answer) in lost_updates.iter().filter(|(of, _)| of.operation.key == *key) {
+            let of_key = lost_updates.iter().filter(|(update, _)| update.operation.key == *key);
+            for (update, answer) in of_key {
                 let is_last = last_updates.get(key) == Some(&update.request);
                 if shows(result, &update.operation, answer, is_last) {
-                    is_read = true;
+                    is_shown = true;
                 } else if is_last {
                     return false;
                 }
             }
         }
     }
-    is_read
+    is_shown
 }
 
 /// Whether the result of a read shows an update that had this answer. Sums and deletions are not

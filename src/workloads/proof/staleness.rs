@@ -30,8 +30,10 @@ pub(super) fn ends_before(one: &TracedOperation<'_>, other: &TracedOperation<'_>
 
 /// The value that a successful read returned.
 pub(super) fn returned<'a>(read: &TracedOperation<'a>) -> Option<&'a Value> {
-    let is_read = functions::is_read(&read.invoked.operation.function);
-    read.succeeded().filter(|_| is_read).map(|ended| &ended.operation.value)
+    if !functions::is_read(&read.invoked.operation.function) {
+        return None;
+    }
+    read.succeeded().map(|ended| &ended.operation.value)
 }
 
 /// The value that a successful compare-and-set has found.
@@ -55,62 +57,83 @@ fn may_produce(update: &TracedOperation<'_>, value: &Value) -> bool {
         (functions::APPEND, _, Value::Nil | Value::Int(_))
         | (functions::INCREMENT, _, Value::Nil) => false,
         (functions::INCREMENT, ..) => {
-            update.succeeded().is_none_or(|it| it.operation.value == *value)
+            update.succeeded().is_none_or(|ended| ended.operation.value == *value)
         }
         _ => true,
     }
 }
 
+/// Whether an operation is an update that has not failed, and so may have taken effect.
+fn is_possible_update(operation: &TracedOperation<'_>) -> bool {
+    !functions::is_read(&operation.invoked.operation.function)
+        && operation.ended().is_none_or(|ended| ended.phase != Phase::Fail)
+}
+
+fn is_positive_increment(update: &TracedOperation<'_>) -> bool {
+    let operation = &update.invoked.operation;
+    operation.function == functions::INCREMENT
+        && operation.value.as_int().is_some_and(|delta| delta > 0)
+}
+
+/// Whether a read must show an update, if it may be stale by `allowed`.
+fn must_see(read: &TracedOperation<'_>, update: &TracedOperation<'_>, allowed: Duration) -> bool {
+    // A read in a session need only see the writes of that session.
+    let is_session_read = read.invoked.operation.function == functions::READ_SESSION;
+    let is_same_session =
+        update.invoked.request.client_session() == read.invoked.request.client_session();
+
+    ends_before(update, read)
+        && update.ended().is_some_and(|ended| ended.at + allowed <= read.invoked.at)
+        && (is_same_session || !is_session_read)
+}
+
 impl<'a> StaleRead<'a> {
     /// `None` unless the read is certainly stale. A CAS that succeeds counts as a read.
     pub fn of(history: &TracedHistory<'a>, read: &TracedOperation<'a>) -> Option<Self> {
-        let (value, (end, _)) = (returned(read).or_else(|| replaced(read))?, read.end?);
-        let function = &*read.invoked.operation.function;
-        let allowed =
-            if function == functions::READ_BOUNDED { history.staleness } else { Duration::ZERO };
+        let value = returned(read).or_else(|| replaced(read))?;
+        let (end, _) = read.end?;
+        let is_bounded = read.invoked.operation.function == functions::READ_BOUNDED;
+        let allowed = if is_bounded { history.staleness } else { Duration::ZERO };
+
         let earlier = history.words.index().operations_on(&read.invoked.operation.key, end.number);
-        let is_update = |it: &&&TracedOperation<'_>| {
-            !functions::is_read(&it.invoked.operation.function)
-                && it.begin.number != read.begin.number
-                && it.ended().is_none_or(|it| it.phase != Phase::Fail)
+        let updates = || {
+            let others =
+                earlier.iter().copied().filter(|other| other.begin.number != read.begin.number);
+            others.filter(|other| is_possible_update(other))
         };
-        let updates = || earlier.iter().filter(is_update).copied();
-        // A read in a session need only see the writes of that session.
-        let is_required = |it: &&TracedOperation<'_>| {
-            let is_own =
-                it.invoked.request.client_session() == read.invoked.request.client_session();
-            ends_before(it, read)
-                && it.ended().is_some_and(|ended| ended.at + allowed <= read.invoked.at)
-                && (is_own || function != functions::READ_SESSION)
-        };
-        let missed = updates().rfind(is_required).filter(|it| !may_produce(it, value))?;
-        let mut sources: Vec<_> = updates().filter(|it| may_produce(it, value)).collect();
-        let only_grows = updates().all(|it| {
-            let operation = &it.invoked.operation;
-            operation.function == functions::INCREMENT
-                && operation.value.as_int().is_some_and(|by| by > 0)
-        });
-        if only_grows {
-            sources.retain(|it| it.succeeded().is_some());
-            return (*value < missed.ended()?.operation.value).then_some(Self {
-                missed,
-                sources,
-                allowed,
-            });
+
+        // The last update that the read had to see must have replaced the value.
+        let missed = updates().rfind(|update| must_see(read, update, allowed))?;
+        if may_produce(missed, value) {
+            return None;
         }
+        let mut sources: Vec<_> = updates().filter(|update| may_produce(update, value)).collect();
+
+        // The value of a counter that only grows is old if it is lower.
+        if updates().all(is_positive_increment) {
+            if *value >= missed.ended()?.operation.value {
+                return None;
+            }
+            sources.retain(|source| source.succeeded().is_some());
+            return Some(Self { missed, sources, allowed });
+        }
+
+        // Otherwise each update that may have written the value must be older than the missed one.
         match sources[..] {
             // No update has written this value, so it is not an old one.
             [] if *value != Value::Nil => return None,
+            // The only source may be concurrent, but an earlier read can show that it came first.
             [source] if !ends_before(source, missed) && *value != Value::Nil => {
-                let saw_value = |it: &&&TracedOperation<'_>| {
-                    returned(it) == Some(value) && ends_before(it, missed)
-                };
-                sources.push(earlier.iter().find(saw_value)?);
+                let witness = earlier
+                    .iter()
+                    .find(|other| returned(other) == Some(value) && ends_before(other, missed))?;
+                sources.push(witness);
             }
             _ if sources.iter().all(|source| ends_before(source, missed)) => {
-                // A function that may produce any value may not be about this register at all.
-                let other = Value::List([value.clone()].into());
-                let writer = sources.iter().rfind(|it| !may_produce(it, &other));
+                // Show one source. Prefer one that cannot produce any other value: a function
+                // that can may not be about this register at all.
+                let other_value = Value::List([value.clone()].into());
+                let writer = sources.iter().rfind(|source| !may_produce(source, &other_value));
                 sources = Vec::from_iter(writer.or(sources.last()).copied());
             }
             _ => return None,

@@ -14,8 +14,9 @@ pub(super) fn of<'a>(
     all: impl Iterator<Item = &'a TracedOperation<'a>>,
     level: &Level,
 ) -> Option<HistoryProof<'a>> {
-    let reduction = Reduction::of(all, None, &|it| level.is_violated_by(it))?;
-    let (needed, lines) = (reduction.operations(), reduction.history(0));
+    let reduction = Reduction::of(all, None, &|part| level.is_violated_by(part))?;
+    let needed = reduction.operations();
+    let lines = reduction.history(0);
     let at_line = |line: usize| {
         history.words.index().operation(lines[line].request).expect("the history is from the trace")
     };
@@ -23,10 +24,16 @@ pub(super) fn of<'a>(
     // A transaction whose writes were read is part of the anomaly even without its answer.
     let involved = level.anomaly(&lines, &|line| line as u64)?.operations.into_iter();
     let proof = distinct(needed.into_iter().chain(involved.map(|line| at_line(line as usize))));
+
+    let wrong = proof[0];
     for &update in &proof[1..] {
-        if let headline @ Some(_) = missed_append(history, proof[0], update, level) {
-            let (operations, missed) = (vec![proof[0], update], Some(update));
-            return Some(HistoryProof { operations, missed, headline, dependencies: None });
+        if let Some(headline) = missed_append(history, wrong, update, level) {
+            return Some(HistoryProof {
+                operations: vec![wrong, update],
+                missed: Some(update),
+                headline: Some(headline),
+                dependencies: None,
+            });
         }
     }
 
@@ -47,22 +54,28 @@ fn missed_append(
 ) -> Option<String> {
     let is_own = read.invoked.process == update.invoked.process;
     let name = if is_own { "G-single-process" } else { "G-single-realtime" };
-    let is_forbidden = matches!(level.method, Method::Isolation(_, it) if it.forbids(name));
+    let is_forbidden =
+        matches!(level.method, Method::Isolation(_, consistency) if consistency.forbids(name));
     if !is_forbidden || !is_update_before(update, read) {
         return None;
     }
-    let has = |reader: &TracedOperation<'_>, key: &Value, element: &Value| {
+
+    // `None` if the transaction has not read the key.
+    let shows = |reader: &TracedOperation<'_>, key: &Value, element: &Value| {
         let mut reads = steps(&reader.succeeded()?.operation, "r");
-        reads.find(|(read, _)| *read == key).map(|(_, list)| list.elements().contains(element))
+        let (_, list) = reads.find(|(read_key, _)| *read_key == key)?;
+        Some(list.elements().contains(element))
     };
     let (key, value) = steps(&update.invoked.operation, functions::APPEND)
-        .find(|(key, value)| has(read, key, value) == Some(false))?;
+        .find(|(key, value)| shows(read, key, value) == Some(false))?;
 
     let all = history.words.index().operations();
-    let mut later = all.iter().filter(|it| it.begin.number > read.begin.number);
-    let returns = later.any(|it| has(it, key, value) == Some(true));
-    let harm = if returns { "a read is stale" } else { "a committed append is lost" };
-    let [reader, writer] = [read, update].map(|it| history.words.client(it.invoked.client));
+    let mut later = all.iter().filter(|other| other.begin.number > read.begin.number);
+    let is_read_later = later.any(|other| shows(other, key, value) == Some(true));
+    let harm = if is_read_later { "a read is stale" } else { "a committed append is lost" };
+
+    let reader = history.words.client(read.invoked.client);
+    let writer = history.words.client(update.invoked.client);
     let after = time_after(update.ended()?.at, read.invoked.at);
     Some(format!(
         "{harm} ({name}): {reader} reads key {key} without {value}, {after} {writer}'s append of \
