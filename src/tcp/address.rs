@@ -28,7 +28,7 @@ impl Route {
     }
 }
 
-/// A node's place in the network.
+/// The network as one node sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct IpHost {
     /// The node itself.
@@ -80,18 +80,19 @@ impl IpHost {
         Ok(route)
     }
 
-    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a
-    /// source by the nearest one.
+    /// Replaces the unspecified addresses of a route. The destination becomes the loopback address.
+    /// The source becomes the address from which the destination can be reached.
     #[must_use]
     pub fn complete(self, mut from: SocketAddr, mut to: SocketAddr) -> Route {
         let loopback: IpAddr =
             if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+
         if to.ip().is_unspecified() {
             to.set_ip(loopback);
         }
         if from.ip().is_unspecified() {
-            let is_near = to.is_ipv6() || to.ip().is_loopback();
-            from.set_ip(if is_near { loopback } else { self.address().into() });
+            let is_local = to.is_ipv6() || to.ip().is_loopback();
+            from.set_ip(if is_local { loopback } else { self.address().into() });
         }
         Route { from, to }
     }

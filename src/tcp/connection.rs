@@ -33,17 +33,17 @@ use crate::segment::{Content, Incarnation, TcpSegment};
 
 /// The default size of the send buffer, in bytes. Linux lets it grow to about this.
 pub const SEND_BUFFER: usize = 2 << 20;
-/// The same for the receive buffer.
+/// The default size of the receive buffer, in bytes.
 pub const RECEIVE_BUFFER: usize = 256 << 10;
 
 /// The least and the greatest retransmission timeout. The handshake uses the greatest.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
-/// How long Linux retransmits data (`tcp_retries2`), and the response to a request
-/// (`tcp_synack_retries`).
-const DATA_PATIENCE: Duration = Duration::from_millis(924_600);
-const ACCEPT_PATIENCE: Duration = Duration::from_secs(63);
+/// How long Linux retransmits data (`tcp_retries2`).
+const DATA_TIMEOUT: Duration = Duration::from_millis(924_600);
+/// How long Linux retransmits a SYN-ACK (`tcp_synack_retries`).
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(63);
 
 /// How long an acknowledgement waits for data with which it can travel, unless it covers more than
 /// a packet of Ethernet.
@@ -58,13 +58,13 @@ const LINGER: Duration = Duration::from_secs(60);
 /// The states of RFC 9293, without those that follow from the two directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It has sent a request.
+    /// SYN-SENT: it has sent a request.
     Opening,
-    /// It has accepted a request, and the opener has not confirmed that.
+    /// SYN-RECEIVED: it has accepted a request, and the opener has not acknowledged that.
     HalfOpen,
-    /// It lasts until both directions are closed and acknowledged.
+    /// ESTABLISHED, and the closing states until both directions are closed and acknowledged.
     Open,
-    /// It has closed first, and stays to acknowledge the peer's end again.
+    /// TIME-WAIT: it has closed first, and stays to acknowledge the peer's FIN again.
     TimeWait,
     /// It has ended, and its route is free.
     Closed,
@@ -97,12 +97,14 @@ pub struct Settings {
     pub is_remote: bool,
 }
 
-/// The wait for a response.
+/// The retransmission timer.
 #[derive(Clone, Copy, Debug)]
 struct Retry {
     /// When the peer last made progress.
     since: LocalTime,
+    /// When to retransmit next.
     at: LocalTime,
+    /// The current timeout, which doubles with each retransmission.
     timeout: Duration,
     /// When the first segment was first sent again.
     repeated_at: Option<LocalTime>,
@@ -130,19 +132,22 @@ pub struct Connection {
     pub is_orphan: bool,
     incarnation: Incarnation,
     has_closed_first: bool,
-    /// Whether to send a segment even without new data, and whether that repeats the first one and
-    /// needs a response.
+    /// Whether to send a segment even without new data.
     must_send: bool,
+    /// Whether the next segment repeats the first unacknowledged one, and needs a response.
     must_probe: bool,
-    /// The last acknowledgement that was sent, and when the next is due.
+    /// The last acknowledgement that was sent.
     acknowledged: u64,
+    /// When a delayed acknowledgement is due.
     acknowledge_at: Option<LocalTime>,
     retry: Option<Retry>,
+    /// The end of TIME-WAIT, or of an orphan's wait for the peer's FIN.
     expires_at: Option<LocalTime>,
     /// When the last segment arrived.
     pub heard_at: LocalTime,
-    /// The keepalive probes since then, and the time of the last.
+    /// The number of keepalive probes since then, and the time of the last.
     probes: Option<(u32, LocalTime)>,
+    /// The latest timestamp of the peer, which each segment returns to it.
     echo: LocalTime,
 }
 
@@ -231,7 +236,8 @@ impl Connection {
     }
 
     fn end(&mut self, error: Option<ErrorKind>) {
-        (self.phase, self.error) = (Phase::Closed, error);
+        self.phase = Phase::Closed;
+        self.error = error;
         self.sender.abandon();
     }
 
@@ -255,27 +261,38 @@ impl Connection {
         // New writes get a segment even if the window is closed: it marks the end of their step.
         let writes_from = self.sender.writes_from.take();
         let must_send = std::mem::take(&mut self.must_send) || must_probe || writes_from.is_some();
+
         self.start_timers(now);
+
+        // Between machines, a segment is at most as large as the data in flight before it.
         let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
         let in_flight = (sequence - self.sender.acknowledged).max(PACKET_BYTES) as usize;
         let limit = if self.settings.is_remote { in_flight.min(SEGMENT_MAX) } else { SEGMENT_MAX };
+
         let content = match self.phase {
             Phase::Opening if must_send => Content::Open,
             Phase::HalfOpen if must_send => Content::Accept,
             Phase::Opening | Phase::HalfOpen | Phase::Closed => return None,
-            Phase::Open | Phase::TimeWait => match self.sender.piece(sequence, limit) {
-                (bytes, false) if bytes.is_empty() && !must_send => return None,
-                (bytes, is_last) => Content::Data { bytes, is_last },
-            },
+            Phase::Open | Phase::TimeWait => {
+                let (bytes, is_last) = self.sender.piece(sequence, limit);
+                if bytes.is_empty() && !is_last && !must_send {
+                    return None;
+                }
+                Content::Data { bytes, is_last }
+            }
         };
+
         let plain = self.segment(sequence, content, now);
         let segment = TcpSegment { is_probe: must_probe, writes_from, ..plain };
         self.sender.next = self.sender.next.max(sequence + segment.length());
         Some(segment)
     }
 
+    /// Builds a segment. It acknowledges all that has arrived, and so cancels the delayed ACK.
     fn segment(&mut self, sequence: u64, content: Content, now: LocalTime) -> TcpSegment {
-        (self.acknowledged, self.acknowledge_at) = (self.receiver.next, None);
+        self.acknowledged = self.receiver.next;
+        self.acknowledge_at = None;
+
         TcpSegment {
             route: self.route,
             content,
@@ -295,13 +312,16 @@ impl Connection {
     /// one.
     #[must_use]
     pub fn owns(&self, segment: &TcpSegment) -> bool {
-        let (own, other) = (self.incarnation, segment.incarnation);
-        own.opener == other.opener
-            && match (self.phase, &segment.content) {
-                (Phase::Opening, content) => matches!(content, Content::Accept | Content::Reset),
-                (_, Content::Open) => true,
-                _ => own.acceptor == other.acceptor,
-            }
+        if self.incarnation.opener != segment.incarnation.opener {
+            return false;
+        }
+
+        // Before the handshake is complete, the opener does not know the acceptor's number.
+        match (self.phase, &segment.content) {
+            (Phase::Opening, content) => matches!(content, Content::Accept | Content::Reset),
+            (_, Content::Open) => true,
+            _ => self.incarnation.acceptor == segment.incarnation.acceptor,
+        }
     }
 
     /// Whether a segment has bytes that have not arrived yet. If nobody will read them, the caller
@@ -316,23 +336,34 @@ impl Connection {
     pub fn receive(&mut self, segment: TcpSegment, now: LocalTime) {
         assert!(self.owns(&segment), "the caller refuses the segments of other connections");
         assert!(self.phase != Phase::Closed, "a closed connection has no route");
+
         self.echo = self.echo.max(segment.sent_at);
         match (self.phase, &segment.content) {
             (_, Content::Reset) => return self.on_reset(segment.sequence),
-            (_, Content::Open) => return self.must_send |= self.phase == Phase::HalfOpen,
+            (_, Content::Open) => {
+                // A repeated SYN: the response may have been lost.
+                self.must_send |= self.phase == Phase::HalfOpen;
+                return;
+            }
             (Phase::Opening | Phase::HalfOpen, _) => {
-                (self.phase, self.incarnation, self.retry) =
-                    (Phase::Open, segment.incarnation, None);
+                // The handshake is complete.
+                self.phase = Phase::Open;
+                self.incarnation = segment.incarnation;
+                self.retry = None;
                 self.round_trip = now.since(segment.echo).min(TIMEOUT_MAX);
             }
             _ => {}
         }
-        (self.heard_at, self.probes) = (now, None);
+
+        self.heard_at = now;
+        self.probes = None;
         self.must_send |= segment.is_probe || segment.content == Content::Accept;
         self.on_acknowledgement(&segment, now);
+
         if segment.length() > 0 {
             self.on_data(segment, now);
         }
+
         if self.phase == Phase::Open && self.sender.is_finished() && self.receiver.is_finished() {
             self.phase = if self.has_closed_first { Phase::TimeWait } else { Phase::Closed };
             self.expires_at = Some(now + LINGER);
@@ -353,18 +384,23 @@ impl Connection {
     }
 
     fn on_acknowledgement(&mut self, segment: &TcpSegment, now: LocalTime) {
-        let is_window_closed = !self.sender.has_window();
-        if self.sender.acknowledge(segment.received, segment.window_end) {
+        let was_window_closed = !self.sender.has_window();
+        let is_new = self.sender.acknowledge(segment.received, segment.window_end);
+
+        if is_new {
+            // The smoothed round-trip time of RFC 6298.
             let sample = now.since(segment.echo).min(TIMEOUT_MAX);
             self.round_trip = (7 * self.round_trip + sample) / 8;
+
+            // If this answers a retransmission, the original was lost: send the rest again too.
             let repeated_at = self.retry.take().and_then(|retry| retry.repeated_at);
             if repeated_at.is_some_and(|at| at <= segment.echo) {
                 self.sender.next = self.sender.acknowledged;
             }
-        } else if is_window_closed && self.sender.has_window() {
+        } else if was_window_closed && self.sender.has_window() {
             self.retry = None;
         } else if let Some(retry) = &mut self.retry
-            && is_window_closed
+            && was_window_closed
             && self.settings.user_timeout.is_none()
             && !self.is_orphan
         {
@@ -377,6 +413,8 @@ impl Connection {
         let Content::Data { bytes, is_last } = segment.content else { return };
         let is_in_order = segment.sequence == self.receiver.next;
         self.receiver.accept(segment.sequence, bytes, is_last);
+
+        // Delay the acknowledgement of a little data in order: it may travel with the reply.
         let may_wait = self.settings.is_remote
             && is_in_order
             && !self.receiver.is_finished()

@@ -10,14 +10,15 @@ pub const SEGMENT_MAX: usize = 64 << 10;
 
 /// Copies at most `count` bytes from `start` on.
 fn copy(buffer: &VecDeque<u8>, start: usize, count: usize) -> Vec<u8> {
-    let (front, back) = buffer.as_slices();
     let end = buffer.len().min(start.saturating_add(count));
-    let (start, middle) = (start.min(end), front.len());
-    [
-        &front[start.min(middle)..end.min(middle)],
-        &back[start.max(middle) - middle..end.max(middle) - middle],
-    ]
-    .concat()
+    let start = start.min(end);
+
+    // The range may span both slices of the ring buffer.
+    let (front, back) = buffer.as_slices();
+    let split = front.len();
+    let in_front = &front[start.min(split)..end.min(split)];
+    let in_back = &back[start.saturating_sub(split)..end.saturating_sub(split)];
+    [in_front, in_back].concat()
 }
 
 /// Drops the first bytes. An idle connection keeps little memory.
@@ -39,6 +40,7 @@ pub struct Sender {
     pub next: u64,
     /// The sequence number of the end, once the program has closed this direction.
     end: Option<u64>,
+    /// The first sequence number for which the peer has no room.
     window_end: u64,
     /// The length of the stream before the writes that no segment has followed yet.
     pub(crate) writes_from: Option<u64>,
@@ -71,7 +73,9 @@ impl Sender {
 
         assert!(self.acknowledged <= length, "the peer has seen none of these writes");
         self.buffer.truncate((length - self.acknowledged) as usize);
-        self.end = self.end.map(|_| length);
+        if self.end.is_some() {
+            self.end = Some(length);
+        }
         self.next = self.next.min(length);
     }
 
@@ -99,13 +103,15 @@ impl Sender {
     }
 
     pub(crate) fn awaits_acknowledgement(&self) -> bool {
-        !self.buffer.is_empty() || self.is_closed() && !self.is_finished()
+        let awaits_fin_ack = self.is_closed() && !self.is_finished();
+        !self.buffer.is_empty() || awaits_fin_ack
     }
 
     /// At most `limit` bytes from this sequence number on, as far as the window allows, and whether
     /// the end follows them.
     pub(crate) fn piece(&self, sequence: u64, limit: usize) -> (Vec<u8>, bool) {
         assert!(sequence >= self.acknowledged, "acknowledged bytes are gone");
+
         let room = limit.min(self.window_end.saturating_sub(sequence) as usize);
         let bytes = copy(&self.buffer, (sequence - self.acknowledged) as usize, room);
         let is_last = self.end == Some(sequence + bytes.len() as u64);
@@ -118,10 +124,14 @@ impl Sender {
         if received <= self.acknowledged {
             return false;
         }
+
+        // The FIN has a sequence number, but no byte in the buffer.
         let count = received.min(self.end.unwrap_or(u64::MAX)) - self.acknowledged;
         assert!(count <= self.buffer.len() as u64, "the peer acknowledges only what was sent");
         discard(&mut self.buffer, count as usize);
-        (self.acknowledged, self.next) = (received, self.next.max(received));
+
+        self.acknowledged = received;
+        self.next = self.next.max(received);
         true
     }
 }
@@ -164,6 +174,7 @@ impl Receiver {
         discard(&mut self.buffer, count);
     }
 
+    /// The first sequence number that would not fit into a buffer of this capacity.
     fn room_end(&self, capacity: usize) -> u64 {
         self.next + capacity.saturating_sub(self.buffer.len()) as u64
     }
@@ -179,23 +190,32 @@ impl Receiver {
         self.window_end
     }
 
+    /// Stores the data of a segment, which may be a duplicate or out of order.
     pub(crate) fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
         let end = sequence + bytes.len() as u64;
         assert!(bytes.is_empty() || end <= self.window_end, "no segment exceeds the window");
         if is_last {
             self.end = Some(end);
         }
+
         // A retransmitted segment may contain more than the original.
         if self.out_of_order.get(&sequence).map_or(0, Vec::len) < bytes.len() {
             self.out_of_order.insert(sequence, bytes);
         }
-        while let Some(first) = self.out_of_order.first_entry().filter(|it| *it.key() <= self.next)
+
+        // Move all bytes that are in order now to the buffer, except those that it already got.
+        while let Some(first) = self.out_of_order.first_entry()
+            && *first.key() <= self.next
         {
             let (sequence, bytes) = first.remove_entry();
             let new = bytes.get((self.next - sequence) as usize..).unwrap_or_default();
             self.buffer.extend(new);
             self.next += new.len() as u64;
         }
-        self.next += u64::from(self.end == Some(self.next));
+
+        // The FIN takes one sequence number.
+        if self.end == Some(self.next) {
+            self.next += 1;
+        }
     }
 }

@@ -45,15 +45,15 @@ pub struct OrphanedConnection {
     closing: Closing,
     /// The last reading of the process's clock, from which the connection's deadlines count.
     ended_at: LocalTime,
-    /// The true time at which the machine has first served it.
+    /// The true time at which the machine first handled it.
     adopted_at: Option<Instant>,
 }
 
 impl OrphanedConnection {
     /// Takes over a connection to `peer`, and leaves a closed one in its place.
     #[must_use]
-    pub fn new(of: &mut Connection, peer: NodeId, closing: Closing, now: LocalTime) -> Self {
-        let mut connection = of.take();
+    pub fn new(original: &mut Connection, peer: NodeId, closing: Closing, now: LocalTime) -> Self {
+        let mut connection = original.take();
         connection.is_orphan = true;
         if closing == Closing::InOrder {
             connection.close();
@@ -67,8 +67,10 @@ impl OrphanedConnection {
         Box::new(self)
     }
 
-    fn local(&mut self, now: Instant) -> LocalTime {
-        self.ended_at + now.since(*self.adopted_at.get_or_insert(now))
+    /// Converts true time to the clock of the ended process, which continues from `ended_at`.
+    fn local_time(&mut self, now: Instant) -> LocalTime {
+        let adopted_at = *self.adopted_at.get_or_insert(now);
+        self.ended_at + now.since(adopted_at)
     }
 }
 
@@ -82,8 +84,9 @@ fn segment_of(message: &impl CarriesPacket) -> Option<&TcpSegment> {
 impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
     fn receive(&mut self, message: &M, now: Instant) -> bool {
         let Some(segment) = segment_of(message) else { return false };
-        let now = self.local(now);
+        let now = self.local_time(now);
         let connection = &mut self.connection;
+
         if segment.route.reversed() != connection.route
             || connection.has_ended()
             || !connection.owns(segment)
@@ -112,7 +115,7 @@ impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
     }
 
     fn poll(&mut self, now: Instant) -> Vec<(NodeId, M)> {
-        let now = self.local(now);
+        let now = self.local_time(now);
         let segments = match self.closing {
             Closing::InOrder => {
                 self.connection.on_timeout(now);

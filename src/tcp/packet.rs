@@ -12,6 +12,9 @@ use crate::segment::{Content, TcpSegment};
 const TCP_HEADERS: usize = 40;
 const UDP_HEADERS: usize = 28;
 
+/// The maximum number of bytes that a preview of a payload shows.
+const PREVIEW_BYTES_MAX: usize = 60;
+
 /// The names of the kinds of packets in sentences.
 pub const PACKET_NAMES: &[(&str, &str)] = &[
     ("tcp-open", "a TCP SYN"),
@@ -24,7 +27,7 @@ pub const PACKET_NAMES: &[(&str, &str)] = &[
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Packet(pub IpPayload);
 
-/// The boxes keep the events of a simulation small.
+/// The content of a packet. The boxes keep the events of a simulation small.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum IpPayload {
     /// TCP.
@@ -112,8 +115,9 @@ impl fmt::Debug for Packet {
 /// Writes the readable start of `bytes`, and their number.
 fn write_preview(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let readable = |byte: &&u8| byte.is_ascii_graphic() || **byte == b' ';
+
     f.write_char('"')?;
-    for byte in bytes.iter().take_while(readable).take(60) {
+    for byte in bytes.iter().take_while(readable).take(PREVIEW_BYTES_MAX) {
         f.write_char(char::from(*byte))?;
     }
     write!(f, "...\" ({} bytes)", bytes.len())

@@ -33,7 +33,7 @@ pub enum Content {
     Reset,
 }
 
-/// Sequence numbers count the bytes of one direction from 0, and its end counts as one more.
+/// A segment. Sequence numbers count the bytes of one direction from 0, and the FIN takes one more.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TcpSegment {
     /// Its sender and its receiver.
@@ -71,17 +71,17 @@ impl TcpSegment {
     /// How many sequence numbers it takes.
     #[must_use]
     pub fn length(&self) -> u64 {
-        self.bytes().len() as u64
-            + u64::from(matches!(self.content, Content::Data { is_last: true, .. }))
+        let has_fin = matches!(self.content, Content::Data { is_last: true, .. });
+        self.bytes().len() as u64 + u64::from(has_fin)
     }
 
-    /// Whether a machine that does not know its connection responds with a reset. An orphan is
-    /// forgotten as soon as it is closed. Linux keeps it in TIME-WAIT, and so takes a repeated
-    /// acknowledgement of its end in silence.
+    /// Whether a machine that does not know its connection responds with a reset. It ignores a
+    /// repeated acknowledgement of its FIN: Linux would still be in TIME-WAIT, but here an orphan
+    /// is forgotten as soon as it is closed.
     #[must_use]
     pub fn is_refused(&self) -> bool {
-        self.content != Content::Reset
-            && !(self.has_received_end && self.length() == 0 && !self.is_probe)
+        let only_acknowledges_fin = self.has_received_end && self.length() == 0 && !self.is_probe;
+        self.content != Content::Reset && !only_acknowledges_fin
     }
 
     /// The response to a segment of an unknown connection.

@@ -6,11 +6,12 @@ use std::time::Duration;
 use elara_base::primitives::time::LocalTime;
 
 use super::{
-    ACCEPT_PATIENCE, Connection, DATA_PATIENCE, Keepalive, LINGER, Phase, Retry, TIMEOUT_MAX,
+    ACCEPT_TIMEOUT, Connection, DATA_TIMEOUT, Keepalive, LINGER, Phase, Retry, TIMEOUT_MAX,
     TIMEOUT_MIN,
 };
 
 impl Connection {
+    /// Starts the retransmission timer and an orphan's expiry, if they are needed and not running.
     pub(super) fn start_timers(&mut self, now: LocalTime) {
         let timeout = match self.phase {
             Phase::Opening | Phase::HalfOpen => Some(TIMEOUT_MAX),
@@ -18,8 +19,12 @@ impl Connection {
             _ if self.sender.awaits_acknowledgement() => Some(self.timeout()),
             _ => None,
         };
-        let start = |timeout| Retry { since: now, at: now + timeout, timeout, repeated_at: None };
-        self.retry = self.retry.or(timeout.map(start));
+
+        if let Some(timeout) = timeout {
+            let started = Retry { since: now, at: now + timeout, timeout, repeated_at: None };
+            self.retry.get_or_insert(started);
+        }
+
         if self.is_orphan && self.sender.is_finished() {
             self.expires_at.get_or_insert(now + LINGER);
         }
@@ -31,25 +36,38 @@ impl Connection {
         (TIMEOUT_MIN + 2 * self.round_trip).min(TIMEOUT_MAX)
     }
 
+    /// When the connection fails with `ETIMEDOUT`, unless the peer makes progress.
     fn gives_up_at(&self) -> Option<LocalTime> {
-        let patience = match self.phase {
-            Phase::HalfOpen => ACCEPT_PATIENCE,
+        let limit = match self.phase {
+            Phase::HalfOpen => ACCEPT_TIMEOUT,
             Phase::Opening => self.settings.user_timeout.unwrap_or(self.settings.connect_timeout),
-            _ => self.settings.user_timeout.unwrap_or(DATA_PATIENCE),
+            _ => self.settings.user_timeout.unwrap_or(DATA_TIMEOUT),
         };
-        self.retry.map(|retry| retry.since + patience)
+        self.retry.map(|retry| retry.since + limit)
     }
 
+    /// When the next keepalive probe is due.
     fn keepalive_at(&self) -> Option<LocalTime> {
+        let Keepalive { idle, interval, .. } = self.settings.keepalive?;
         let is_idle = self.phase == Phase::Open && self.retry.is_none();
-        let Keepalive { idle, interval, .. } = self.settings.keepalive.filter(|_| is_idle)?;
-        Some(self.probes.map_or(self.heard_at + idle, |(_, last)| last + interval))
+        if !is_idle {
+            return None;
+        }
+
+        match self.probes {
+            Some((_, last_probe)) => Some(last_probe + interval),
+            None => Some(self.heard_at + idle),
+        }
     }
 
     /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has
     /// returned `None`.
     #[must_use]
     pub fn next_timeout(&self) -> Option<LocalTime> {
+        if self.phase == Phase::Closed {
+            return None;
+        }
+
         let retry_at = self.retry.map(|retry| retry.at);
         let all = [
             self.acknowledge_at,
@@ -58,7 +76,7 @@ impl Connection {
             self.keepalive_at(),
             self.expires_at,
         ];
-        all.into_iter().flatten().min().filter(|_| self.phase != Phase::Closed)
+        all.into_iter().flatten().min()
     }
 
     /// Handles the timeouts that have passed.
@@ -70,14 +88,20 @@ impl Connection {
         if is_due(self.gives_up_at()) {
             return self.end(Some(ErrorKind::TimedOut));
         }
+
         self.must_send |= is_due(self.acknowledge_at);
-        if let Some(retry) = self.retry.as_mut().filter(|retry| retry.at <= now) {
+        if let Some(retry) = &mut self.retry
+            && retry.at <= now
+        {
             retry.timeout = (2 * retry.timeout).min(TIMEOUT_MAX);
             retry.at = now + retry.timeout;
             retry.repeated_at.get_or_insert(now);
             self.must_probe = true;
         }
-        if let Some(keepalive) = self.settings.keepalive.filter(|_| is_due(self.keepalive_at())) {
+
+        if let Some(keepalive) = self.settings.keepalive
+            && is_due(self.keepalive_at())
+        {
             let count = self.probes.map_or(0, |(count, _)| count);
             let is_dead = match self.settings.user_timeout {
                 Some(timeout) => count > 0 && now.since(self.heard_at) >= timeout,
@@ -86,7 +110,8 @@ impl Connection {
             if is_dead {
                 return self.end(Some(ErrorKind::TimedOut));
             }
-            (self.probes, self.must_probe) = (Some((count + 1, now)), true);
+            self.probes = Some((count + 1, now));
+            self.must_probe = true;
         }
     }
 }
