@@ -79,7 +79,12 @@ pub(crate) fn of(
         Some(&event) => event > end,
         None => step.at >= last,
     };
-    later.steps.extend(selected.into_iter().filter(is_later));
+    // A finding has no event, and its time may be after that of the step that has caused it.
+    let is_listed = |step: &ExplanationStep| {
+        let sentence = step.sentence();
+        step.events.is_empty() && steps.iter().any(|listed| listed.effects.contains(&sentence))
+    };
+    later.steps.extend(selected.into_iter().filter(|step| is_later(step) && !is_listed(step)));
     step::sort(&mut later.steps);
 
     steps.extend(later.steps);
