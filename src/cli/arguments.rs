@@ -28,6 +28,13 @@ use crate::registry::EntryKind;
 use crate::shrink::ShrinkArguments;
 use crate::tap::ALL_NODES;
 
+/// The program's help begins with what elara is. That of a command begins with its examples.
+const HELP_TEMPLATE: &str = "\
+{about-with-newline}
+{before-help}{usage-heading} {usage}
+
+{all-args}{after-help}";
+
 const EXAMPLES: &str = "\
 Examples:
   elara run west-coast-partition             run a shipped scenario
@@ -87,7 +94,7 @@ const GLOBAL: &str = "Global options";
 /// Finds bugs in distributed systems by deterministic simulation testing with fault injection:
 /// network partitions, crashes, power loss and clock skew. The same seed always gives the same run
 #[derive(Debug, Parser)]
-#[command(name = "elara", version, before_help = EXAMPLES)]
+#[command(name = "elara", version, before_help = EXAMPLES, help_template = HELP_TEMPLATE)]
 #[command(after_help = "For editors and shells: the commands schema, completions and man.")]
 pub struct Arguments {
     #[command(subcommand)]
