@@ -175,8 +175,8 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     Ok(exit)
 }
 
-/// Checks a history, with at most `--budget` steps of search. With `--for`, a search that has spent
-/// its steps starts again with more, as long as there is time.
+/// Checks a history, with at most `--budget` search steps. With `--for`, a search that runs out of
+/// steps starts again with more, as long as there is time.
 fn check_within_budget(
     recording: &Recording,
     arguments: &CheckArguments,
@@ -194,11 +194,11 @@ fn check_within_budget(
     let start = WallClock::now();
     let mut steps = FIRST_BUDGET;
     loop {
-        let round = WallClock::now();
+        let attempt_start = WallClock::now();
         let report = recording.check(&level, &assumed, steps)?;
         let remaining = time.saturating_sub(start.elapsed());
-        match next_budget(steps, round.elapsed(), remaining) {
-            Some(next) if report.spent => steps = next,
+        match next_budget(steps, attempt_start.elapsed(), remaining) {
+            Some(next) if report.is_out_of_budget => steps = next,
             _ => return Ok(report),
         }
     }

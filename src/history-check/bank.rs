@@ -1,4 +1,4 @@
-//! The limits of a check of a bank's history, in which other tools may have left out much.
+//! The limits of checking a bank history. Other tools often record too little for a full check.
 
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_base::words::count_of;
@@ -22,35 +22,35 @@ pub(super) fn is_opaque_transfer(event: &HistoryEvent) -> bool {
 /// Whether a search for an order is likely to end: each transfer of unknown outcome doubles the
 /// states that it must try.
 pub(super) fn is_searchable(history: &[HistoryEvent]) -> bool {
-    let count = |phase| history.iter().filter(|it| it.phase == phase && is_transfer(it)).count();
+    let count =
+        |phase| history.iter().filter(|event| event.phase == phase && is_transfer(event)).count();
     count(Phase::Invoke) - count(Phase::Ok) - count(Phase::Fail) <= UNKNOWN_TRANSFERS_MAX
 }
 
-/// The questions that a check of a bank leaves open.
+/// The properties of a bank that a check at `level` does not cover.
 pub(super) fn unchecked_properties(
     history: &[HistoryEvent],
     level: &Level,
     initial: Option<&Value>,
 ) -> Vec<String> {
-    let mut open = Vec::from_iter(
-        (level.name != NO_OVERDRAFT).then(|| "whether an account is overdrawn".to_owned()),
-    );
-    let answers = history.iter().filter(|event| event.phase == Phase::Ok);
-    let early = answers.take_while(|event| is_transfer(event)).count() as u64;
+    let completions = history.iter().filter(|event| event.phase == Phase::Ok);
+    let early_transfers = completions.take_while(|event| is_transfer(event)).count() as u64;
+    let has_initial_balances = matches!(initial, Some(Value::List(_)));
+
+    let mut unchecked = Vec::new();
     if !level.is_search() {
-        open.insert(
-            0,
+        unchecked.push(
             "whether each transfer took effect; `--consistency linearizable` checks that".into(),
         );
-    } else if early > 0 && !matches!(initial, Some(Value::List(_))) {
-        let transfers = count_of(early, "transfer");
-        open.insert(
-            0,
-            format!(
-                "{transfers} before the first read; `--initial \
-            [[ACCOUNT,BALANCE],...]` gives the balances"
-            ),
-        );
+    } else if early_transfers > 0 && !has_initial_balances {
+        let transfers = count_of(early_transfers, "transfer");
+        unchecked.push(format!(
+            "{transfers} before the first read; `--initial [[ACCOUNT,BALANCE],...]` gives the \
+             balances"
+        ));
     }
-    open
+    if level.name != NO_OVERDRAFT {
+        unchecked.push("whether an account is overdrawn".to_owned());
+    }
+    unchecked
 }

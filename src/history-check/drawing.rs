@@ -25,38 +25,47 @@ pub struct OperationReport {
     pub outcome: Phase,
 }
 
+/// An invocation or a completion, as text.
+struct LabeledEvent {
+    process: u64,
+    phase: Phase,
+    label: String,
+    /// `None` if the operation has no result to show.
+    result: Option<String>,
+}
+
 impl Recording {
     /// All operations, in the order of their invocations.
     #[must_use]
     pub fn operations(&self) -> Vec<OperationReport> {
         match &self.events {
-            Events::Operations(history) => {
-                let lines = history.iter().map(|event| {
-                    let result =
-                        event.operation.shows_result().then(|| event.operation.value.to_string());
-                    (event.process, event.phase, event.operation.to_string(), result)
-                });
-                self.pair_up(lines)
-            }
-            Events::Transactions(_, history) => {
-                let lines = history.iter().map(|event| {
-                    let text = transactions::label(&event.operations);
-                    (event.process, event.phase, text.clone(), Some(text))
-                });
-                self.pair_up(lines)
-            }
+            Events::Operations(history) => self.pair_up(history.iter().map(|event| {
+                let operation = &event.operation;
+                LabeledEvent {
+                    process: event.process,
+                    phase: event.phase,
+                    label: operation.to_string(),
+                    result: operation.shows_result().then(|| operation.value.to_string()),
+                }
+            })),
+            Events::Transactions(_, history) => self.pair_up(history.iter().map(|event| {
+                let label = transactions::label(&event.operations);
+                LabeledEvent {
+                    process: event.process,
+                    phase: event.phase,
+                    label: label.clone(),
+                    result: Some(label),
+                }
+            })),
         }
     }
 
-    /// Pairs invocations with completions. Each line has the process, the phase, the operation and
-    /// its result.
-    fn pair_up(
-        &self,
-        lines: impl Iterator<Item = (u64, Phase, String, Option<String>)>,
-    ) -> Vec<OperationReport> {
+    /// Pairs invocations with completions.
+    fn pair_up(&self, events: impl Iterator<Item = LabeledEvent>) -> Vec<OperationReport> {
         let mut operations: Vec<OperationReport> = Vec::new();
         let mut in_flight = SortedMap::new();
-        for (position, (process, phase, invoked, result)) in lines.enumerate() {
+
+        for (position, LabeledEvent { process, phase, label, result }) in events.enumerate() {
             let index = self.origins[position].index;
             if phase == Phase::Invoke {
                 in_flight.insert(process, operations.len());
@@ -66,26 +75,27 @@ impl Recording {
                     process,
                     from: position,
                     to: None,
-                    label: invoked,
+                    label,
                     outcome: phase,
                 });
                 continue;
             }
+
             let invocation = in_flight.remove(&process).expect("each completion has an invocation");
             let operation: &mut OperationReport = &mut operations[invocation];
-            (operation.ended, operation.outcome) = (Some(index), phase);
+            operation.ended = Some(index);
+            operation.outcome = phase;
             // An operation with an unknown outcome may take effect at any later time.
             operation.to = (phase != Phase::Info).then_some(position);
-            match result {
-                Some(result)
-                    if phase == Phase::Ok && matches!(self.events, Events::Transactions(..)) =>
-                {
+
+            if phase == Phase::Ok
+                && let Some(result) = result
+            {
+                if matches!(self.events, Events::Transactions(..)) {
                     operation.label = result;
-                }
-                Some(result) if phase == Phase::Ok && !operation.label.ends_with(&result) => {
+                } else if !operation.label.ends_with(&result) {
                     operation.label = format!("{}: {result}", operation.label);
                 }
-                _ => {}
             }
         }
         operations

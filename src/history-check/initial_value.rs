@@ -9,7 +9,7 @@ use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_checkers::models::Effect;
 use elara_checkers::transactions::{DataType, MicroFunction, TransactionEvent};
 
-use crate::recorded::RecordedError;
+use crate::recorded::{RecordedError, WHOLE_FILE};
 use crate::{Events, Level, Recording};
 
 impl Recording {
@@ -21,9 +21,11 @@ impl Recording {
         level: &Level,
         initial: Option<&Value>,
     ) -> Result<Cow<'a, [HistoryEvent]>, RecordedError> {
-        let Some(initial) = initial.filter(|_| level.looks_up_writers()) else {
-            return Ok(Cow::Borrowed(history));
+        let initial = match initial {
+            Some(initial) if level.looks_up_writers() => initial,
+            _ => return Ok(Cow::Borrowed(history)),
         };
+
         let mut history = history.to_vec();
         for (position, event) in history.iter_mut().enumerate() {
             if event.operation.value != *initial {
@@ -39,17 +41,23 @@ impl Recording {
 
     pub(super) fn transactions_with_initial_as_nil<'a>(
         &self,
-        workload: DataType,
+        data_type: DataType,
         history: &'a [TransactionEvent],
         initial: Option<&Value>,
     ) -> Result<Cow<'a, [TransactionEvent]>, RecordedError> {
         let Some(initial) = initial else { return Ok(Cow::Borrowed(history)) };
-        if workload == DataType::ListAppend {
-            return Err(self.error_at(0, "lists begin empty; leave `--initial` out".to_owned()));
+        if data_type == DataType::ListAppend {
+            return Err(
+                self.error_at(WHOLE_FILE, "lists begin empty; leave `--initial` out".to_owned())
+            );
         }
+
         let mut history = history.to_vec();
         for (position, event) in history.iter_mut().enumerate() {
-            for operation in event.operations.iter_mut().filter(|it| it.value == *initial) {
+            for operation in &mut event.operations {
+                if operation.value != *initial {
+                    continue;
+                }
                 if operation.function != MicroFunction::Read {
                     return Err(self.initial_written_error(position, initial));
                 }
@@ -90,13 +98,17 @@ impl Recording {
             }
             Events::Transactions(_, history) => {
                 let values_of = |function: MicroFunction| {
-                    let events = history.iter().flat_map(|event| &event.operations);
-                    events.filter(move |it| it.function == function).map(|it| &it.value)
+                    history
+                        .iter()
+                        .flat_map(|event| &event.operations)
+                        .filter(move |operation| operation.function == function)
+                        .map(|operation| &operation.value)
                 };
                 let is_written =
-                    |value: &&Value| values_of(MicroFunction::Write).any(|other| other == *value);
+                    |value: &Value| values_of(MicroFunction::Write).any(|written| written == value);
+
                 values_of(MicroFunction::Read)
-                    .find(|value| **value != Value::Nil && !is_written(value))
+                    .find(|&value| *value != Value::Nil && !is_written(value))
                     .cloned()
             }
         }

@@ -41,7 +41,7 @@ pub use crate::drawing::OperationReport;
 pub use crate::models::model_named;
 pub use crate::reading::{History, read};
 pub use crate::recorded::Remark;
-use crate::recorded::{Marks, RecordedError};
+use crate::recorded::{Marks, RecordedError, WHOLE_FILE};
 use crate::remarks::Remarks;
 pub use crate::remarks::remarks_of;
 
@@ -71,9 +71,9 @@ pub struct CheckReport {
     /// The operations that the verdict says nothing about, and the properties that one might expect
     /// it to cover.
     pub not_checked: Vec<String>,
-    /// Whether the search ran out of its budget, so a larger one may decide.
+    /// Whether the search ran out of steps, so a larger budget may give a verdict.
     #[serde(skip)]
-    pub spent: bool,
+    pub is_out_of_budget: bool,
     /// How long the check took, in nanoseconds. Filled in by the command line; the only field that
     /// differs between equal checks.
     pub wall_ns: u64,
@@ -92,10 +92,15 @@ pub struct KeyCounts {
 
 impl fmt::Display for KeyCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [all, failing, undecided] =
-            [self.all, self.failing, self.undecided].map(with_thousands_separators);
-        write!(f, "{failing} of {all} keys {}", if self.failing == 1 { "fails" } else { "fail" })?;
-        if self.undecided > 0 { write!(f, " ({undecided} not decided)") } else { Ok(()) }
+        let all = with_thousands_separators(self.all);
+        let failing = with_thousands_separators(self.failing);
+        let verb = if self.failing == 1 { "fails" } else { "fail" };
+        write!(f, "{failing} of {all} keys {verb}")?;
+
+        if self.undecided > 0 {
+            write!(f, " ({} not decided)", with_thousands_separators(self.undecided))?;
+        }
+        Ok(())
     }
 }
 
@@ -144,8 +149,8 @@ struct Origin {
 }
 
 impl Origin {
-    /// The position of the invocation of an event's operation: the reader made it the number of the
-    /// request.
+    /// The position in the history of the invocation that belongs to `event`. The reader stores it
+    /// as the request's sequence number.
     const fn invocation(event: &HistoryEvent) -> usize {
         event.request.sequence as usize
     }
@@ -158,13 +163,15 @@ pub struct Recording {
     model: Workload,
     events: Events,
     origins: Vec<Origin>,
-    /// The remarks of the history. Its level and its initial value are kept only if it names this
-    /// model.
+    /// The history's remarks. Their level and initial value are kept only if they name this model.
     remarks: Remarks,
     /// The function of each operation that is not in `events`.
     left_out: Vec<Arc<str>>,
-    /// The entries, and the invocations among them, whose process is not a number.
-    ignored: (u64, u64),
+    /// The number of entries whose process is not a number.
+    ignored_entries: u64,
+    /// The number of invocations among the ignored entries.
+    ignored_invocations: u64,
+    /// The first line whose entry has no time.
     line_without_time: Option<u64>,
 }
 
@@ -181,19 +188,23 @@ impl Recording {
         &self.model
     }
 
-    /// The level that the history names, or else the first of its model. If that cannot judge the
-    /// history, or not in time, it is the level of runs.
+    /// The level that the history names, or else the model's first level. If the first level cannot
+    /// check this history, or would take too long, falls back to the level that runs use.
     #[must_use]
     pub fn default_level(&self) -> Level {
+        if let Some(declared) = self.remarks.level {
+            return declared;
+        }
+
         let first = (self.model.levels)()[0];
-        let fits = match &self.events {
+        let first_can_check = match &self.events {
             Events::Operations(history) => {
                 bank::is_searchable(history)
-                    && history.iter().all(|it| first.judges(&it.operation.function))
+                    && history.iter().all(|event| first.judges(&event.operation.function))
             }
             Events::Transactions(..) => true,
         };
-        self.remarks.level.or(self.model.default_level().filter(|_| !fits)).unwrap_or(first)
+        if first_can_check { first } else { self.model.default_level().unwrap_or(first) }
     }
 
     /// Checks the history at a level of its model, with at most `steps` search steps.
@@ -208,24 +219,28 @@ impl Recording {
     ) -> Result<CheckReport, RecordedError> {
         let initial = assumed.initial.clone().or_else(|| self.remarks.initial.clone());
         let assumed = Assumed { initial, ..*assumed };
+
         let mut report = self.check_once(level, &assumed, steps)?;
         if report.verdict == RunVerdict::Violation && !self.remarks.is_from_a_run {
             report.anomalies[0].evidence.extend(self.hints(level, &assumed, steps));
         }
-        if report.spent && self.model.name == BANK.name {
+        if report.is_out_of_budget && self.model.name == BANK.name {
             report
                 .unknown_because
                 .push(format!("the total alone is fast to check: say `--consistency {TOTAL}`"));
         }
+
         Ok(report)
     }
 
-    /// The other readings of a history under which its violation disappears.
+    /// Suggests the options under which the history has no violation.
     fn hints(&self, level: &Level, assumed: &Assumed, steps: u64) -> Vec<String> {
         let retry = |level: &Level, assumed: &Assumed| self.check_once(level, assumed, steps).ok();
         let is_ok = |report: CheckReport| report.verdict == RunVerdict::Ok;
         let mut hints = Vec::new();
-        if let Some(initial) = self.apparent_initial(level).filter(|_| assumed.initial.is_none())
+
+        if assumed.initial.is_none()
+            && let Some(initial) = self.apparent_initial(level)
             && retry(level, &Assumed { initial: Some(initial.clone()), ..*assumed })
                 .is_some_and(is_ok)
         {
@@ -234,19 +249,21 @@ impl Recording {
                  `--initial {initial}`"
             ));
         }
-        if matches!(
-            &self.events,
-            Events::Operations(history) if history.iter().any(operations::is_nil_read)
-        ) && !assumed.nil_is_unknown
-            && retry(level, &Assumed { nil_is_unknown: true, ..assumed.clone() })
-                .is_some_and(|report| report.anomalies.is_empty() && !report.spent)
+
+        if let Events::Operations(history) = &self.events
+            && history.iter().any(operations::is_nil_read)
+            && !assumed.nil_is_unknown
+            && let Some(report) = retry(level, &Assumed { nil_is_unknown: true, ..assumed.clone() })
+            && report.anomalies.is_empty()
+            && !report.is_out_of_budget
         {
             hints.push(
                 "Knossos takes a read of nil as \"not known\", and then there is no violation: say \
                  `--ignore-nil-reads` if your client records such reads"
-                    .to_owned(),
-            );
+.to_owned(),
+);
         }
+
         if self.model.name == BANK.name
             && level.name != TOTAL
             && retry(&constant_total(), assumed).is_some_and(is_ok)
@@ -269,42 +286,50 @@ impl Recording {
             history: self.file.clone(),
             model: self.model.name.to_owned(),
             consistency: level_name(level),
-            operations: self.count(Phase::Invoke) + self.left_out.len() as u64,
+            operations: self.count_events(Phase::Invoke) + self.left_out.len() as u64,
             ..CheckReport::default()
         };
+
         match &self.events {
             Events::Operations(history) => {
-                self.check_operations(&mut report, history, (level, steps), assumed)?;
+                self.check_operations(&mut report, history, level, assumed, steps)?;
             }
-            Events::Transactions(..) if assumed.nil_is_unknown => return Err(self.no_register()),
-            Events::Transactions(workload, history) => {
+            Events::Transactions(..) if assumed.nil_is_unknown => {
+                return Err(self.nil_reads_option_error());
+            }
+            Events::Transactions(data_type, history) => {
                 let initial = assumed.initial.as_ref();
-                let history = self.transactions_with_initial_as_nil(*workload, history, initial)?;
-                transactions::check_history(&mut report, *workload, &history, level)
+                let history =
+                    self.transactions_with_initial_as_nil(*data_type, history, initial)?;
+                transactions::check_history(&mut report, *data_type, &history, level)
                     .map_err(|error| self.malformed_error(&error))?;
             }
         }
-        report.not_checked.extend(operations::by_function(self.left_out.iter().map(|it| &**it)));
-        let (ignored, invocations) = self.ignored;
-        if invocations > 0 {
-            let invocations = count_of(invocations, "operation");
+
+        report
+            .not_checked
+            .extend(operations::counts_by_function(self.left_out.iter().map(Arc::as_ref)));
+        if self.ignored_invocations > 0 {
+            let invocations = count_of(self.ignored_invocations, "operation");
             report.not_checked.push(format!("{invocations} whose process is not a number"));
         }
-        (report.verdict, report.summary) =
-            match (&report.anomalies[..], &report.unknown_because[..]) {
-                ([first, ..], _) => {
-                    let keys =
-                        report.keys.map_or(String::new(), |keys| format!("{keys}; the first: "));
-                    (RunVerdict::Violation, keys + &first.message)
-                }
-                ([], [reason, ..]) => (RunVerdict::Unknown, reason.clone()),
-                ([], []) => (
-                    RunVerdict::Ok,
-                    level
-                        .about
-                        .replace("DURATION", &format!("{:?}", level.bound.unwrap_or_default())),
-                ),
+
+        if let Some(anomaly) = report.anomalies.first() {
+            report.verdict = RunVerdict::Violation;
+            report.summary = match report.keys {
+                Some(keys) => format!("{keys}; the first: {}", anomaly.message),
+                None => anomaly.message.clone(),
             };
+        } else if let Some(reason) = report.unknown_because.first() {
+            report.verdict = RunVerdict::Unknown;
+            report.summary = reason.clone();
+        } else {
+            let bound = format!("{:?}", level.bound.unwrap_or_default());
+            report.verdict = RunVerdict::Ok;
+            report.summary = level.about.replace("DURATION", &bound);
+        }
+
+        let ignored = self.ignored_entries;
         if report.verdict == RunVerdict::Unknown && ignored > 0 {
             let note =
                 format!("{ignored} entries were ignored because their process is not a number");
@@ -313,25 +338,27 @@ impl Recording {
         Ok(report)
     }
 
-    fn no_register(&self) -> RecordedError {
+    fn nil_reads_option_error(&self) -> RecordedError {
         let model = self.model.name;
         self.error_at(
-            0,
+            WHOLE_FILE,
             format!("`--ignore-nil-reads` is for single registers, not for {model}; leave it out"),
         )
     }
 
     fn malformed_error(&self, error: &Malformed) -> RecordedError {
         let position = self.origins.partition_point(|origin| origin.index < error.index);
-        let line = self.origins.get(position).map_or(0, |origin| origin.line);
+        let line = self.origins.get(position).map_or(WHOLE_FILE, |origin| origin.line);
         self.error_at(line, error.message.clone())
     }
 
-    fn count(&self, phase: Phase) -> u64 {
+    fn count_events(&self, phase: Phase) -> u64 {
         let count = match &self.events {
-            Events::Operations(history) => history.iter().filter(|it| it.phase == phase).count(),
+            Events::Operations(history) => {
+                history.iter().filter(|event| event.phase == phase).count()
+            }
             Events::Transactions(_, history) => {
-                history.iter().filter(|it| it.phase == phase).count()
+                history.iter().filter(|event| event.phase == phase).count()
             }
         };
         count as u64

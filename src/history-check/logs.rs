@@ -7,8 +7,8 @@
 //! | `poll` | Jepsen | `[[:poll]]` | `[[:poll {key [[offset event] ...]}]]` |
 //! | | elara | `[key, offset]` | `[key, [[offset, event], ...]]` |
 //!
-//! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from
-//! which offsets its consumers poll; [`with_offsets`] adds them.
+//! Operations on several logs have no key, and their values have the form that [`logs`] describes.
+//! Jepsen does not record from which offsets its consumers poll; [`with_offsets`] adds them.
 
 use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use elara_base::primitives::ids::RequestId;
@@ -19,45 +19,34 @@ use elara_workloads::messages::map_key;
 use crate::Origin;
 use crate::recorded::HistoryEntry;
 
-/// The key and the value of an invocation or an answer.
+/// Parses the key and the value of an invocation or a response, in either form.
 pub(super) fn key_and_value(
     function: &str,
     entry: &HistoryEntry,
 ) -> Result<(Value, Value), String> {
-    let is_answer = entry.phase == Phase::Ok;
+    let is_response = entry.phase == Phase::Ok;
     let found = match (function, entry.value.elements()) {
-        (functions::LIST_COMMITTED_OFFSETS, offsets) if is_answer => of_logs(offsets, is_offset),
-        (functions::COMMIT_OFFSETS, offsets) => of_logs(offsets, is_offset),
+        (functions::LIST_COMMITTED_OFFSETS, offsets) if is_response => {
+            parse_per_log(offsets, is_offset)
+        }
+        (functions::COMMIT_OFFSETS, offsets) => parse_per_log(offsets, is_offset),
         (ASSIGN | SUBSCRIBE | CRASH | functions::LIST_COMMITTED_OFFSETS, keys) => {
             Some((Value::Nil, Value::list(keys.iter().map(map_key))))
         }
+        // Jepsen's form: one micro-operation, which starts with the name of the function.
         (_, [Value::List(step)]) if step.first() == Some(&function.into()) => {
-            match (function, &step[1..]) {
-                (functions::SEND, [key, event]) if !is_answer => {
-                    Some((map_key(key), event.clone()))
-                }
-                (functions::SEND, [key, result]) => match result.elements() {
-                    [offset @ (Value::Int(_) | Value::Nil), _] => {
-                        Some((map_key(key), offset.clone()))
-                    }
-                    _ => None,
-                },
-                (functions::POLL, result) if !is_answer || result.is_empty() => {
-                    Some((Value::Nil, Value::Nil))
-                }
-                (functions::POLL, [Value::Nil]) => Some((Value::Nil, Value::list([]))),
-                (functions::POLL, [Value::List(logs)]) => of_logs(logs, is_events),
-                _ => None,
-            }
+            parse_micro_operation(function, &step[1..], entry.phase)
         }
+        // elara's form.
         (_, [key @ (Value::Int(_) | Value::Text(_)), value]) => Some((map_key(key), value.clone())),
         (functions::POLL, logs) if entry.value != Value::Nil => {
-            of_logs(logs, if is_answer { is_events } else { is_offset })
+            parse_per_log(logs, if is_response { is_event_list } else { is_offset })
         }
         _ => None,
     };
+
     found.ok_or_else(|| {
-        let expected = match (function, is_answer) {
+        let expected = match (function, is_response) {
             (functions::SEND, false) => "[[\"send\", key, event]] or [key, event]",
             (functions::SEND, true) => "[[\"send\", key, [offset, event]]] or [key, offset]",
             (functions::POLL, false) => "[[\"poll\"]] or [key, offset]",
@@ -70,9 +59,31 @@ pub(super) fn key_and_value(
     })
 }
 
-/// The key and the value of an operation on several logs, if each pair is `[key, value]` with a
-/// value that fits.
-fn of_logs(pairs: &[Value], fits: fn(&Value) -> bool) -> Option<(Value, Value)> {
+/// Parses the arguments of one of Jepsen's micro-operations into a key and a value.
+fn parse_micro_operation(
+    function: &str,
+    arguments: &[Value],
+    phase: Phase,
+) -> Option<(Value, Value)> {
+    let is_response = phase == Phase::Ok;
+    match (function, arguments) {
+        (functions::SEND, [key, event]) if !is_response => Some((map_key(key), event.clone())),
+        (functions::SEND, [key, result]) => match result.elements() {
+            [offset @ (Value::Int(_) | Value::Nil), _] => Some((map_key(key), offset.clone())),
+            _ => None,
+        },
+        (functions::POLL, result) if !is_response || result.is_empty() => {
+            Some((Value::Nil, Value::Nil))
+        }
+        (functions::POLL, [Value::Nil]) => Some((Value::Nil, Value::list([]))),
+        (functions::POLL, [Value::List(logs)]) => parse_per_log(logs, is_event_list),
+        _ => None,
+    }
+}
+
+/// Parses an operation on several logs, whose own key is nil. Returns `None` unless each pair is
+/// `[key, value]` with a value that `fits`.
+fn parse_per_log(pairs: &[Value], fits: fn(&Value) -> bool) -> Option<(Value, Value)> {
     let pairs = pairs.iter().map(|pair| match pair.elements() {
         [key, value] if fits(value) => Some(Value::list([map_key(key), value.clone()])),
         _ => None,
@@ -84,15 +95,15 @@ const fn is_offset(value: &Value) -> bool {
     value.as_int().is_some()
 }
 
-fn is_events(value: &Value) -> bool {
+fn is_event_list(value: &Value) -> bool {
     match value {
         Value::List(events) => logs::events(value).count() == events.len(),
         other => *other == Value::Nil,
     }
 }
 
-/// Whether an event is the answer to a poll, without its events. Maelstrom's `history.edn` has its
-/// final polls like this, though they returned events.
+/// Whether this is a poll's response that omits the polled events. Maelstrom's `history.edn`
+/// records its final polls like this, even though they returned events.
 fn lacks_result(event: &HistoryEvent) -> bool {
     event.phase == Phase::Ok
         && event.operation == Operation::new(functions::POLL, Value::Nil, Value::Nil)
@@ -105,33 +116,37 @@ fn lacks_result(event: &HistoryEvent) -> bool {
 /// subscription they are never known: the system may move them.
 pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<HistoryEvent> {
     let mut completed = history.to_vec();
-    // `None` for a subscriber.
+    // The next offset of each consumer in each log; `None` for a subscriber.
     let mut consumers: SortedMap<u64, Option<SortedMap<Value, i64>>> = SortedMap::new();
-    for (line, event) in
-        history.iter().enumerate().filter(|(_, event)| event.phase != Phase::Invoke)
-    {
+
+    for (position, event) in history.iter().enumerate() {
+        if event.phase == Phase::Invoke {
+            continue;
+        }
+        if lacks_result(event) {
+            completed[position].phase = Phase::Info;
+        }
+
+        let is_ok = event.phase == Phase::Ok && !lacks_result(event);
         let invoked = Origin::invocation(event);
         let Operation { function, key, value: argument } = &history[invoked].operation;
-        let known = consumers.entry(event.process).or_insert_with(|| Some(SortedMap::new()));
-        let is_ok = event.phase == Phase::Ok && !lacks_result(event);
-        if lacks_result(event) {
-            completed[line].phase = Phase::Info;
-        }
-        match (&**function, known) {
-            (SUBSCRIBE, known) => *known = None,
-            (ASSIGN, known) => {
-                let rewinds = is_ok && origins[invoked].marks.rewinds;
-                let keys = if rewinds { argument.elements() } else { &[] };
-                *known = Some(keys.iter().map(|key| (key.clone(), 0)).collect());
+        let offsets = consumers.entry(event.process).or_insert_with(|| Some(SortedMap::new()));
+
+        match (&**function, offsets) {
+            (SUBSCRIBE, offsets) => *offsets = None,
+            (ASSIGN, offsets) => {
+                let starts_at_zero = is_ok && origins[invoked].marks.seeks_to_beginning;
+                let keys = if starts_at_zero { argument.elements() } else { &[] };
+                *offsets = Some(keys.iter().map(|key| (key.clone(), 0)).collect());
             }
-            (functions::POLL | CRASH, Some(known)) if !is_ok => known.clear(),
-            (functions::POLL, Some(known)) if *key == Value::Nil && *argument == Value::Nil => {
-                if !known.is_empty() {
-                    completed[invoked].operation.value = logs::offset_list(known.iter());
+            (functions::POLL | CRASH, Some(offsets)) if !is_ok => offsets.clear(),
+            (functions::POLL, Some(offsets)) if *key == Value::Nil && *argument == Value::Nil => {
+                if !offsets.is_empty() {
+                    completed[invoked].operation.value = logs::offset_list(offsets.iter());
                 }
                 for (key, events) in logs::by_log(&event.operation) {
                     for (offset, _) in logs::events(events) {
-                        let next = known.entry(key.clone()).or_insert(offset);
+                        let next = offsets.entry(key.clone()).or_insert(offset);
                         *next = offset.saturating_add(1).max(*next);
                     }
                 }
@@ -144,16 +159,20 @@ pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<
 
 /// How many acknowledged events no poll has returned.
 pub(super) fn unpolled_events(history: &[HistoryEvent]) -> u64 {
-    let answers = |function: &'static str| {
-        let answers = history.iter().filter(|event| event.phase == Phase::Ok);
-        answers.map(|event| &event.operation).filter(move |it| it.function == function)
+    let successful = |function: &'static str| {
+        history
+            .iter()
+            .filter(move |event| event.phase == Phase::Ok && event.operation.function == function)
+            .map(|event| &event.operation)
     };
-    let polled: SortedSet<(&Value, i64)> = answers(functions::POLL)
+
+    let polled: SortedSet<(&Value, i64)> = successful(functions::POLL)
         .flat_map(logs::by_log)
         .flat_map(|(key, events)| logs::events(events).map(move |(offset, _)| (key, offset)))
         .collect();
+
     let is_polled = |send: &&Operation| logs::offsets(send).any(|sent| polled.contains(&sent));
-    answers(functions::SEND).filter(|send| !is_polled(send)).count() as u64
+    successful(functions::SEND).filter(|send| !is_polled(send)).count() as u64
 }
 
 /// The last poll, if its consumer has sought to the beginning and nothing was sent since. That is
@@ -164,10 +183,13 @@ pub(super) fn final_poll(history: &[HistoryEvent], origins: &[Origin]) -> Option
     if lacks_result(last) {
         return None;
     }
-    let latest = history.iter().zip(origins).rev();
-    let mut tail = latest.take_while(|(event, _)| {
-        event.phase != Phase::Invoke || event.operation.function != functions::SEND
-    });
-    tail.any(|(event, origin)| event.process == last.process && origin.marks.rewinds)
-        .then_some(last.request)
+
+    let is_send = |event: &HistoryEvent| {
+        event.phase == Phase::Invoke && event.operation.function == functions::SEND
+    };
+    let mut since_last_send =
+        history.iter().zip(origins).rev().take_while(|(event, _)| !is_send(event));
+    let has_rewound = since_last_send
+        .any(|(event, origin)| event.process == last.process && origin.marks.seeks_to_beginning);
+    has_rewound.then_some(last.request)
 }

@@ -22,7 +22,7 @@ pub fn model_named(name: &str, known: &[Workload]) -> Result<Workload, String> {
 }
 
 /// Finds a function by name. The name may be empty if the model has only one function.
-pub(crate) fn function(model: &Workload, name: &str) -> Option<&'static Function> {
+pub(crate) fn find_function(model: &Workload, name: &str) -> Option<&'static Function> {
     match (name, model.functions, model.further_functions) {
         ("", [(only, _)], []) => Some(only),
         _ => model.function(name),
@@ -31,15 +31,17 @@ pub(crate) fn function(model: &Workload, name: &str) -> Option<&'static Function
 
 /// The models that have all these functions, without their aliases.
 pub(crate) fn with_functions(names: &[&str], known: &[Workload]) -> Vec<Workload> {
-    let models =
-        known.iter().filter(|it| it.alias != Some(it.name) && it.default_level().is_some());
-    models
-        .filter(|model| names.iter().all(|name| function(model, name).is_some()))
+    known
+        .iter()
+        .filter(|workload| {
+            workload.alias != Some(workload.name) && workload.default_level().is_some()
+        })
+        .filter(|model| names.iter().all(|name| find_function(model, name).is_some()))
         .copied()
         .collect()
 }
 
-/// The model that the functions of these entries leave no doubt about.
+/// Finds the only model that fits the functions of these entries.
 ///
 /// # Errors
 /// Several models fit, or none. The message suggests those that do.
@@ -48,38 +50,46 @@ pub(crate) fn guess(entries: &[HistoryEntry], known: &[Workload]) -> Result<Work
     let functions: SortedSet<&str> = names.filter(|name| *name != functions::RECONFIGURE).collect();
     let functions: Vec<&str> = functions.into_iter().collect();
     let mut fitting = with_functions(&functions, known);
-    let is_drawn = |model: &Workload| {
-        model.drawn_functions().any(|it| functions.iter().any(|name| it.is_called(name)))
+
+    // Prefer models whose main functions occur: reads and writes without `acquire` are not a lock.
+    let is_exercised = |model: &Workload| {
+        model
+            .drawn_functions()
+            .any(|function| functions.iter().any(|name| function.is_called(name)))
     };
-    // Reads and writes without an `acquire` are not those of a lock.
-    if fitting.iter().any(is_drawn) {
-        fitting.retain(is_drawn);
+    if fitting.iter().any(is_exercised) {
+        fitting.retain(is_exercised);
     }
+
     // Registers agree on the functions that they share, and the smallest comes first.
     if fitting.iter().all(has_registers) {
         fitting.truncate(1);
     } else if functions == [functions::TRANSACTION] {
-        let found = transactions::workload(entries.iter().map(|entry| &entry.value));
-        fitting.retain(|model| data_type(model) == Some(found));
+        let guessed = transactions::guess_data_type(entries.iter().map(|entry| &entry.value));
+        fitting.retain(|model| data_type(model) == Some(guessed));
     }
+
+    if functions.is_empty() {
+        return Err(
+            "no model is named, and the history is empty; `elara list workloads` shows them".into(),
+        );
+    }
+
     let names: Vec<&str> = functions.iter().copied().filter(|name| !name.is_empty()).collect();
     let names = match names.as_slice() {
         [] => "one function, which need not be named".to_owned(),
         names => one_of(names).replace(" or ", " and "),
     };
-    Err(match (functions.is_empty(), fitting.as_slice()) {
-        (true, _) => {
-            "no model is named, and the history is empty; `elara list workloads` shows them".into()
-        }
-        (_, []) => format!(
+    match fitting.as_slice() {
+        [model] => Ok(*model),
+        [] => Err(format!(
             "no model is named, and none has all of {names}; `elara list workloads` shows them"
-        ),
-        (_, [one]) => return Ok(*one),
-        (_, several) => {
-            let several: Vec<String> =
+        )),
+        several => {
+            let options: Vec<String> =
                 several.iter().map(|model| format!("--model {}", model.name)).collect();
-            let several: Vec<&str> = several.iter().map(String::as_str).collect();
-            format!("no model is named; say {}, which have {names}", one_of(&several))
+            let options: Vec<&str> = options.iter().map(String::as_str).collect();
+            Err(format!("no model is named; say {}, which have {names}", one_of(&options)))
         }
-    })
+    }
 }

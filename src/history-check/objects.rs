@@ -18,39 +18,57 @@ use crate::{Objects, logs, models, transactions};
 pub(super) struct Operations<'a> {
     model: &'a Workload,
     objects: Objects,
-    /// The line that decided whether there are many objects; 0 if an option did.
-    decided_on_line: u64,
-    /// Operations in flight, each with its position and its prefilled result: see
-    /// [`Self::parse_invocation`].
-    in_flight: SortedMap<u64, (usize, Operation, Value)>,
+    /// The line that decided whether there are many objects; `None` if no line did.
+    decided_on_line: Option<u64>,
+    /// The pending operation of each process.
+    in_flight: SortedMap<u64, PendingOperation>,
+    /// The time of the latest event.
     at: Instant,
     pub history: Vec<HistoryEvent>,
+}
+
+/// An operation that was invoked and has not completed.
+struct PendingOperation {
+    /// The position of its invocation in the history.
+    position: usize,
+    operation: Operation,
+    /// The result that the invocation already holds, or nil: see [`Operations::parse_invocation`].
+    prefilled: Value,
 }
 
 impl<'a> Operations<'a> {
     pub fn new(model: &'a Workload, objects: Objects) -> Self {
         let objects = if model.has_many_objects { objects } else { Objects::One };
-        let (in_flight, history) = (SortedMap::new(), Vec::new());
-        Self { model, objects, decided_on_line: 0, in_flight, at: Instant::ZERO, history }
+        Self {
+            model,
+            objects,
+            decided_on_line: None,
+            in_flight: SortedMap::new(),
+            at: Instant::ZERO,
+            history: Vec::new(),
+        }
     }
 
     pub fn add(&mut self, entry: &HistoryEntry) -> Result<(), String> {
         let (position, operation) = if entry.phase == Phase::Invoke {
             let (operation, prefilled) = self.parse_invocation(entry)?;
-            self.in_flight
-                .insert(entry.process, (self.history.len(), operation.clone(), prefilled));
-            (self.history.len(), operation)
+            let position = self.history.len();
+            let pending = PendingOperation { position, operation: operation.clone(), prefilled };
+            self.in_flight.insert(entry.process, pending);
+            (position, operation)
         } else {
-            let (position, invoked, prefilled) =
+            let PendingOperation { position, operation: invoked, prefilled } =
                 self.in_flight.remove(&entry.process).expect("each completion has an invocation");
             match entry.phase {
                 Phase::Ok => (position, self.parse_completion(invoked, &prefilled, entry)?),
                 _ => (position, invoked),
             }
         };
+
         // Without times, only the order counts.
         let time = entry.time.unwrap_or_else(|| self.at.as_nanos().saturating_add(1));
         self.at = self.at.max(Instant::from_nanos(time));
+
         let ended_by =
             if entry.phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer };
         self.history.push(HistoryEvent {
@@ -71,11 +89,12 @@ impl<'a> Operations<'a> {
     /// Returns the operation, and its result or nil: some tools write a read's result into its
     /// invocation afterwards.
     fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
-        let function = FunctionName::from(self.function(entry)?);
-        if self.is_about_logs() {
+        let function = FunctionName::from(self.find_function(entry)?);
+        if self.is_kafka() {
             let (key, value) = logs::key_and_value(&function, entry)?;
             return Ok((Operation { function, key, value }, Value::Nil));
         }
+
         let &Function { argument: shape, result: result_shape, import, .. } = function.definition();
         if self.objects == Objects::Guess {
             // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that
@@ -83,18 +102,22 @@ impl<'a> Operations<'a> {
             let has_key = matches!(&entry.value, Value::List(pair) if pair.len() == 2
                 && shape.fits(&pair[1]));
             self.objects = if has_key { Objects::Many } else { Objects::One };
-            self.decided_on_line = entry.line;
+            self.decided_on_line = Some(entry.line);
         }
+
         let (key, value) = self.split_key(entry)?;
-        let value = import(&value, false);
+        let is_result = false;
+        let value = import(&value, is_result);
         if shape.fits(&value) {
             return Ok((Operation { function, key, value }, Value::Nil));
         }
+
+        // The value is not an argument. A function without arguments may hold its result here.
         if shape != ValueShape::Nil || !result_shape.fits(&value) {
             return Err(self.shape_error(entry, "invoked", shape));
         }
         let is_pair = matches!(&value, Value::List(pair) if pair.len() == 2);
-        if is_pair && self.decided_on_line > 0 {
+        if is_pair && self.decided_on_line.is_some() {
             return Err(format!(
                 "`{function}` is invoked with {value}; if that is a key, say `--objects many`, and \
                  if it is the answer, say `--objects one`"
@@ -112,11 +135,12 @@ impl<'a> Operations<'a> {
     ) -> Result<Operation, String> {
         let &Function { result: shape, import, .. } = invoked.function.definition();
         let (key, value) = match (&entry.value, self.objects) {
-            _ if self.is_about_logs() => logs::key_and_value(&invoked.function, entry)?,
+            _ if self.is_kafka() => logs::key_and_value(&invoked.function, entry)?,
             // An empty result still belongs to the key of the invocation.
             (Value::Nil, Objects::Many) => (invoked.key.clone(), Value::Nil),
             _ => self.split_key(entry)?,
         };
+
         if key != invoked.key {
             return Err(format!(
                 "`{}` was invoked on key {} and is answered on key {key}; an answer names the same \
@@ -124,7 +148,9 @@ impl<'a> Operations<'a> {
                 invoked.function, invoked.key
             ));
         }
-        let value = import(&value, true);
+
+        let is_result = true;
+        let value = import(&value, is_result);
         if !shape.fits(&value) {
             return Err(self.shape_error(entry, "answered", shape));
         }
@@ -138,21 +164,25 @@ impl<'a> Operations<'a> {
         Ok(Operation { value, ..invoked })
     }
 
-    fn is_about_logs(&self) -> bool {
+    fn is_kafka(&self) -> bool {
         *self.model == KAFKA
     }
 
-    fn function(&self, entry: &HistoryEntry) -> Result<&'static Function, String> {
-        let (name, known) = (&*entry.function, self.model.all_functions().map(|it| it.name));
-        let found = models::function(self.model, name);
-        if let Some(found) = found.or_else(|| self.model.function(transactions::function_of(entry)))
-        {
-            return Ok(found);
+    /// Looks up the entry's function in the model. The error suggests another name or model.
+    fn find_function(&self, entry: &HistoryEntry) -> Result<&'static Function, String> {
+        let name = &*entry.function;
+        let found = models::find_function(self.model, name)
+            .or_else(|| self.model.function(transactions::function_of(entry)));
+        if let Some(function) = found {
+            return Ok(function);
         }
+
+        let known = self.model.all_functions().map(|function| function.name);
         if name.is_empty() {
             let known: Vec<&str> = known.collect();
             return Err(format!("the entry has no `f`; expected {}", one_of(&known)));
         }
+
         let others = models::with_functions(&[name], &elara_workloads::known(&[]));
         let others: Vec<&str> = others.iter().map(|model| model.name).collect();
         let model = self.model.name;
@@ -166,6 +196,7 @@ impl<'a> Operations<'a> {
         })
     }
 
+    /// Splits the entry's value into key and value. With a single object, the key is nil.
     fn split_key(&self, entry: &HistoryEntry) -> Result<(Value, Value), String> {
         if self.objects != Objects::Many {
             return Ok((Value::Nil, entry.value.clone()));
@@ -189,6 +220,7 @@ impl<'a> Operations<'a> {
             Objects::Many => format!("[key, {expected}]"),
             _ => expected,
         };
+
         format!(
             "`{function}` is {verb} with {value}; expected {expected}{}",
             self.objects_hint(entry)
@@ -199,13 +231,15 @@ impl<'a> Operations<'a> {
     fn objects_hint(&self, entry: &HistoryEntry) -> String {
         match (self.objects, self.decided_on_line) {
             _ if !self.model.has_many_objects => String::new(),
-            (Objects::Many, 0) => ", as `--objects many` says".into(),
-            (_, 0) => ", as `--objects one` says".into(),
-            (Objects::Many, line) => {
+            (Objects::Many, None) => ", as `--objects many` says".into(),
+            (_, None) => ", as `--objects one` says".into(),
+            (Objects::Many, Some(line)) => {
                 format!(" as on line {line}; if there is only one object, say `--objects one`")
             }
-            (_, line) if line == entry.line => ", or [key, value] with several objects".into(),
-            (_, line) => format!(
+            (_, Some(line)) if line == entry.line => {
+                ", or [key, value] with several objects".into()
+            }
+            (_, Some(line)) => format!(
                 " without a key as on line {line}; if there are several objects, say `--objects \
                  many`"
             ),

@@ -1,4 +1,4 @@
-//! Checks a history of single operations: which keys fail, and what an ok leaves open.
+//! Checks a history of single operations: which keys fail, and what an `ok` does not cover.
 
 use std::borrow::Cow;
 
@@ -14,14 +14,14 @@ use elara_workloads::bank::{BANK, TOTAL, constant_total};
 use elara_workloads::key_value::has_registers;
 use elara_workloads::level::{Conditions, Level, Method};
 
-use crate::final_reads::{late_updates, observes};
-use crate::recorded::RecordedError;
+use crate::final_reads::{late_updates, observes_state};
+use crate::recorded::{RecordedError, WHOLE_FILE};
 use crate::{AnomalyReport, Assumed, CheckReport, KeyCounts, Origin, Recording, bank, logs};
 
 /// The verdicts of a level, each with the name of its property.
 type Verdicts = Vec<(&'static str, HistoryVerdict)>;
 
-/// The least budget with which a single key is checked again.
+/// The minimum number of search steps for checking a single key again.
 const KEY_STEPS_MIN: u64 = 1 << 12;
 
 impl Recording {
@@ -29,32 +29,38 @@ impl Recording {
         &self,
         report: &mut CheckReport,
         recorded: &[HistoryEvent],
-        (level, steps): (&Level, u64),
+        level: &Level,
         assumed: &Assumed,
+        steps: u64,
     ) -> Result<(), RecordedError> {
         self.validate(recorded, level, assumed)?;
+
         let initial = assumed.initial.as_ref();
         let mut history = self.initial_as_nil(recorded, level, initial)?;
         if assumed.nil_is_unknown {
-            history = without_nil_reads(recorded, history);
+            mark_nil_reads_unknown(history.to_mut(), recorded);
         }
-        let (patience, initial) = (self.patience(&history, level), initial.cloned());
-        let conditions =
-            Conditions { patience, initial, bound: level.bound, search: SearchOptions { steps } };
-        let verdicts = self.verdicts(report, history, level, &conditions);
-        for (name, verdict) in verdicts {
+
+        let conditions = Conditions {
+            patience: self.patience(&history, level),
+            initial: initial.cloned(),
+            bound: level.bound,
+            search: SearchOptions { steps },
+        };
+        for (name, verdict) in self.verdicts(report, history, level, &conditions) {
             match verdict {
                 HistoryVerdict::Ok => {}
                 HistoryVerdict::Vacuous(reason) => report.unknown_because.push(reason),
                 HistoryVerdict::Unknown(reason) => {
                     report.unknown_because.push(reason);
-                    report.spent = level.is_search();
+                    report.is_out_of_budget = level.is_search();
                 }
                 HistoryVerdict::Violation(found) => {
                     report.anomalies.push(self.anomaly(name, found, recorded));
                 }
             }
         }
+
         report.not_checked.extend(self.unchecked_properties(recorded, level, assumed));
         Ok(())
     }
@@ -68,49 +74,54 @@ impl Recording {
     ) -> Result<(), RecordedError> {
         let model = self.model.name;
         if assumed.nil_is_unknown && !has_registers(&self.model) {
-            return Err(self.no_register());
+            return Err(self.nil_reads_option_error());
         }
         if let Some(initial) = &assumed.initial
-            && level.model.and_then(|it| it.initial_from(initial)).is_none()
+            && level.model.and_then(|model| model.initial_from(initial)).is_none()
         {
-            return Err(self.error_at(0, format!("a {model} cannot start with {initial}")));
+            return Err(self.error_at(WHOLE_FILE, format!("a {model} cannot start with {initial}")));
         }
+
         // A level that only counts would mix up the objects.
-        let is_of_one =
+        let needs_single_object =
             matches!(level.method, Method::Observer(_)) && (self.model.levels)()[0].is_search();
         for (event, origin) in history.iter().zip(&self.origins) {
-            let is_other = is_of_one && event.operation.key != history[0].operation.key;
-            let other =
-                is_other.then(|| format!("the level `{}` can judge only one object", level.name));
-            if let Some(problem) =
-                other.or_else(|| why_level_cannot_judge(level, &event.operation.function))
+            let problem = if needs_single_object && event.operation.key != history[0].operation.key
             {
-                return Err(self.error_at(
-                    origin.line,
-                    format!("{problem}; `elara explain {model}` shows the other levels"),
-                ));
+                Some(format!("the level `{}` can judge only one object", level.name))
+            } else {
+                why_level_cannot_judge(level, &event.operation.function)
+            };
+            if let Some(problem) = problem {
+                let message = format!("{problem}; `elara explain {model}` shows the other levels");
+                return Err(self.error_at(origin.line, message));
             }
         }
-        if let (Some(_), Some(line)) = (level.bound, self.line_without_time) {
+
+        if level.bound.is_some()
+            && let Some(line) = self.line_without_time
+        {
             let message = format!(
                 "the entry has no `time`, which {} needs; add it in nanoseconds",
                 level.name.replace('-', " ")
             );
             return Err(self.error_at(line, message));
         }
-        match history.iter().position(bank::is_opaque_transfer) {
-            Some(position) if level.is_search() => Err(self.error_at(
-                self.origins[position].line,
-                format!(
-                    "`transfer` is invoked with {}; expected a map of `from`, `to` and `amount`, \
-                     or say `--consistency {TOTAL}`",
-                    history[position].operation.value,
-                ),
-            )),
-            _ => Ok(()),
+
+        if level.is_search()
+            && let Some(position) = history.iter().position(bank::is_opaque_transfer)
+        {
+            let message = format!(
+                "`transfer` is invoked with {}; expected a map of `from`, `to` and `amount`, or \
+                 say `--consistency {TOTAL}`",
+                history[position].operation.value,
+            );
+            return Err(self.error_at(self.origins[position].line, message));
         }
+        Ok(())
     }
 
+    /// Runs the level's checkers. Adds the key counts and the unchecked operations to `report`.
     fn verdicts(
         &self,
         report: &mut CheckReport,
@@ -125,50 +136,51 @@ impl Recording {
         {
             return total.into();
         }
-        let mut note = |count, noun, rest| {
-            report
-                .not_checked
-                .extend((count > 0).then(|| format!("{} {rest}", count_of(count, noun))));
+
+        let mut note_unchecked = |count, noun, reason| {
+            if count > 0 {
+                report.not_checked.push(format!("{} {reason}", count_of(count, noun)));
+            }
         };
         if matches!(level.method, Method::Offsets) {
             history = logs::with_offsets(&history, &self.origins).into();
-            note(logs::unpolled_events(&history), "acknowledged event", "that no poll returned");
+            let unpolled = logs::unpolled_events(&history);
+            note_unchecked(unpolled, "acknowledged event", "that no poll returned");
         } else if level.property.when == When::Eventually && self.model.reads_every_node {
-            note(
-                late_updates(&history, &conditions.patience),
-                "update",
-                "too late for the final reads",
-            );
+            let late = late_updates(&history, &conditions.patience);
+            note_unchecked(late, "update", "too late for the final reads");
         }
-        let check = |part: &[HistoryEvent], steps| {
-            level.check(part, &Conditions { search: SearchOptions { steps }, ..conditions.clone() })
-        };
+
         let mut verdicts = level.check(&history, conditions);
         if let Some(model) = level.model {
-            let is_tested = |event: &HistoryEvent| model.effect(&event.operation).is_some();
-            let skipped = history.iter().filter(|it| it.phase == Phase::Ok && !is_tested(it));
-            report.not_checked.extend(by_function(skipped.map(|it| &*it.operation.function)));
-            verdicts = self.vacuous_if_untested(
-                verdicts,
-                &history,
-                conditions.initial.as_ref(),
-                is_tested,
-            );
+            let is_checked = |event: &HistoryEvent| model.effect(&event.operation).is_some();
+            let skipped =
+                history.iter().filter(|event| event.phase == Phase::Ok && !is_checked(event));
+            report
+                .not_checked
+                .extend(counts_by_function(skipped.map(|event| &*event.operation.function)));
+
+            let initial = conditions.initial.as_ref();
+            verdicts = self.vacuous_if_untested(verdicts, &history, initial, is_checked);
         }
+
         let holds_by_key = match level.method {
             Method::Linearizable | Method::Bounded | Method::Session(_) => true,
             // The poll of a consumer belongs to no single key.
             Method::Offsets => history.iter().all(|event| event.operation.key != Value::Nil),
             _ => false,
         };
-        if holds_by_key {
-            first_key(report, &history, verdicts, conditions.search.steps, check)
-        } else {
-            verdicts
+        if !holds_by_key {
+            return verdicts;
         }
+
+        let check_key = |part: &[HistoryEvent], steps| {
+            level.check(part, &Conditions { search: SearchOptions { steps }, ..conditions.clone() })
+        };
+        first_failing_key(report, &history, verdicts, conditions.search.steps, check_key)
     }
 
-    /// An ok needs an answer that could have been wrong.
+    /// Turns `Ok` into `Vacuous` if the history has no response that could have been wrong.
     fn vacuous_if_untested(
         &self,
         mut verdicts: Verdicts,
@@ -176,52 +188,65 @@ impl Recording {
         initial: Option<&Value>,
         is_checked: impl Fn(&HistoryEvent) -> bool,
     ) -> Verdicts {
-        let answers = history.iter().filter(|event| event.phase == Phase::Ok && is_checked(event));
-        let needed = 1 + usize::from(self.model.compares_answers && initial.is_none());
-        let mut tests = answers.filter(|event| observes(event));
-        if tests.nth(needed - 1).is_none() {
-            let reason = if needed == 1 {
-                "no answer shows the state of an object, so none could be wrong"
-            } else {
-                "there are no two answers to compare, so none could be wrong"
-            };
-            for (_, verdict) in verdicts.iter_mut().filter(|(_, it)| *it == HistoryVerdict::Ok) {
+        let mut observations = history
+            .iter()
+            .filter(|event| event.phase == Phase::Ok && is_checked(event) && observes_state(event));
+        let needed = if self.model.compares_answers && initial.is_none() { 2 } else { 1 };
+        if observations.nth(needed - 1).is_some() {
+            return verdicts;
+        }
+
+        let reason = if needed == 1 {
+            "no answer shows the state of an object, so none could be wrong"
+        } else {
+            "there are no two answers to compare, so none could be wrong"
+        };
+        for (_, verdict) in &mut verdicts {
+            if *verdict == HistoryVerdict::Ok {
                 *verdict = HistoryVerdict::Vacuous(reason.to_owned());
             }
         }
         verdicts
     }
 
-    /// The properties that a reader might take for checked at this level, though they are not.
+    /// The properties that a user might expect this level to check, although it does not.
     fn unchecked_properties(
         &self,
         history: &[HistoryEvent],
         level: &Level,
         assumed: &Assumed,
     ) -> Vec<String> {
-        let mut open = Vec::new();
+        let mut unchecked = Vec::new();
         let nil_reads = history.iter().filter(|event| is_nil_read(event)).count() as u64;
         if assumed.nil_is_unknown && nil_reads > 0 {
-            open.push(format!("{} of nil", count_of(nil_reads, "read")));
+            unchecked.push(format!("{} of nil", count_of(nil_reads, "read")));
         }
+
         match level.method {
             Method::Session(None) => {
-                let each = session_guarantees::check(history).0.into_iter();
-                let idle = each.filter(|(_, it)| matches!(it, HistoryVerdict::Vacuous(_)));
-                open.extend(
-                    idle.map(|(it, _)| {
-                        format!("{}: no process has two such operations", it.name())
-                    }),
-                );
+                let (verdicts, ..) = session_guarantees::check(history);
+                for (guarantee, verdict) in verdicts {
+                    if matches!(verdict, HistoryVerdict::Vacuous(_)) {
+                        unchecked.push(format!(
+                            "{}: no process has two such operations",
+                            guarantee.name()
+                        ));
+                    }
+                }
             }
             _ if self.model == BANK => {
-                open.extend(bank::unchecked_properties(history, level, assumed.initial.as_ref()));
+                unchecked.extend(bank::unchecked_properties(
+                    history,
+                    level,
+                    assumed.initial.as_ref(),
+                ));
             }
             _ => {}
         }
-        open
+        unchecked
     }
 
+    /// Reports a counterexample, with the lines of its operations in the file.
     fn anomaly(
         &self,
         name: &str,
@@ -235,12 +260,12 @@ impl Recording {
         });
         let mut evidence: Vec<String> = facts.collect();
         if evidence.is_empty() {
-            let facts = found
-                .operations
-                .iter()
-                .map(|it| format!("line {}: {}", line(*it), describe_entry(history, *it)));
-            evidence.extend(facts);
+            for &position in &found.operations {
+                let operation = describe_operation(history, position);
+                evidence.push(format!("line {}: {operation}", line(position)));
+            }
         }
+
         if let Some(last) = found.prefix {
             let Origin { index, line, .. } = self.origins[last];
             let prefix = format!(
@@ -249,24 +274,31 @@ impl Recording {
             );
             evidence.insert(0, prefix);
         }
+
         AnomalyReport {
             name: name.to_owned(),
             message: found.violation.message.to_string(),
-            operations: found.operations.into_iter().map(|it| self.origins[it].index).collect(),
+            operations: found
+                .operations
+                .into_iter()
+                .map(|position| self.origins[position].index)
+                .collect(),
             evidence,
         }
     }
 }
 
 /// The operation that is invoked at this position, with its result.
-fn describe_entry(history: &[HistoryEvent], position: usize) -> String {
+fn describe_operation(history: &[HistoryEvent], position: usize) -> String {
     let invoked = &history[position];
-    let ended = history[position + 1..].iter().find(|event| event.process == invoked.process);
-    let what = match ended.filter(|ended| ended.phase == Phase::Ok) {
-        Some(ended) => with_result(&invoked.operation, &ended.operation.value),
-        None => noun(&invoked.operation),
+    let completion = history[position + 1..].iter().find(|event| event.process == invoked.process);
+    let operation = match completion {
+        Some(completion) if completion.phase == Phase::Ok => {
+            with_result(&invoked.operation, &completion.operation.value)
+        }
+        _ => noun(&invoked.operation),
     };
-    format!("{}'s {what}", invoked.actor())
+    format!("{}'s {operation}", invoked.actor())
 }
 
 pub(super) fn is_nil_read(event: &HistoryEvent) -> bool {
@@ -277,71 +309,79 @@ pub(super) fn is_nil_read(event: &HistoryEvent) -> bool {
 }
 
 /// Gives an unknown outcome to the reads that were recorded with nil.
-fn without_nil_reads<'a>(
-    recorded: &[HistoryEvent],
-    history: Cow<'a, [HistoryEvent]>,
-) -> Cow<'a, [HistoryEvent]> {
-    let mut history = history.into_owned();
-    for (event, _) in history.iter_mut().zip(recorded).filter(|(_, it)| is_nil_read(it)) {
-        event.phase = Phase::Info;
+fn mark_nil_reads_unknown(history: &mut [HistoryEvent], recorded: &[HistoryEvent]) {
+    for (event, as_recorded) in history.iter_mut().zip(recorded) {
+        if is_nil_read(as_recorded) {
+            event.phase = Phase::Info;
+        }
     }
-    Cow::Owned(history)
 }
 
-/// How many operations have each function.
-pub(super) fn by_function<'a>(functions: impl Iterator<Item = &'a str>) -> Vec<String> {
+/// One text for each function, such as "3 operations of `read`".
+pub(super) fn counts_by_function<'a>(functions: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut counts: SortedMap<&str, u64> = SortedMap::new();
-    functions.for_each(|function| *counts.entry(function).or_default() += 1);
-    let texts = counts.into_iter();
-    texts
+    for function in functions {
+        *counts.entry(function).or_default() += 1;
+    }
+
+    counts
+        .into_iter()
         .map(|(function, count)| format!("{} of `{function}`", count_of(count, "operation")))
         .collect()
 }
 
 /// If a history of several keys fails, checks each key alone, and counts those that fail. Returns
 /// the verdicts on the key that fails first.
-fn first_key(
+fn first_failing_key(
     report: &mut CheckReport,
     history: &[HistoryEvent],
     verdicts: Verdicts,
     steps: u64,
     check: impl Fn(&[HistoryEvent], u64) -> Verdicts,
 ) -> Verdicts {
-    // The position of an operation that proves a violation.
-    let proof = |verdicts: &Verdicts| {
-        verdicts.iter().find_map(|(_, verdict)| match verdict {
-            HistoryVerdict::Violation(found) => {
-                found.prefix.or(found.operations.iter().max().copied())
-            }
-            _ => None,
-        })
-    };
-    let Some(position) = proof(&verdicts) else { return verdicts };
-    let mut keys: SortedMap<&Value, Vec<usize>> = SortedMap::new();
+    let Some(mut first_position) = violation_position(&verdicts) else { return verdicts };
+
+    let mut positions_by_key: SortedMap<&Value, Vec<usize>> = SortedMap::new();
     for (position, event) in history.iter().enumerate() {
-        keys.entry(&event.operation.key).or_default().push(position);
+        positions_by_key.entry(&event.operation.key).or_default().push(position);
     }
-    if keys.remove(&history[position].operation.key).is_none() || keys.is_empty() {
+
+    // One key is already known to fail, so only the others need a check.
+    positions_by_key.remove(&history[first_position].operation.key);
+    if positions_by_key.is_empty() {
         return verdicts;
     }
-    let mut counts = KeyCounts { all: keys.len() as u64 + 1, failing: 1, undecided: 0 };
-    let steps = (steps / counts.all).max(KEY_STEPS_MIN);
-    let mut first = (position, verdicts);
-    for positions in keys.values() {
-        let part: Vec<HistoryEvent> = positions.iter().map(|it| history[*it].clone()).collect();
-        let verdicts = renumber(check(&part, steps), positions);
-        let Some(position) = proof(&verdicts) else {
-            counts.undecided +=
-                u64::from(verdicts.iter().any(|(_, it)| matches!(it, HistoryVerdict::Unknown(_))));
-            continue;
-        };
-        counts.failing += 1;
-        if position < first.0 {
-            first = (position, verdicts);
+
+    let mut counts = KeyCounts { all: positions_by_key.len() as u64 + 1, failing: 1, undecided: 0 };
+    let steps_per_key = (steps / counts.all).max(KEY_STEPS_MIN);
+    let mut first_verdicts = verdicts;
+    for positions in positions_by_key.values() {
+        let part: Vec<HistoryEvent> =
+            positions.iter().map(|&position| history[position].clone()).collect();
+        let verdicts = renumber(check(&part, steps_per_key), positions);
+
+        if let Some(position) = violation_position(&verdicts) {
+            counts.failing += 1;
+            if position < first_position {
+                first_position = position;
+                first_verdicts = verdicts;
+            }
+        } else if verdicts.iter().any(|(_, verdict)| matches!(verdict, HistoryVerdict::Unknown(_)))
+        {
+            counts.undecided += 1;
         }
     }
+
     report.keys = Some(counts);
-    first.1
+    first_verdicts
+}
+
+/// The position of an operation that proves a violation, if there is one.
+fn violation_position(verdicts: &Verdicts) -> Option<usize> {
+    verdicts.iter().find_map(|(_, verdict)| match verdict {
+        HistoryVerdict::Violation(found) => found.prefix.or(found.operations.iter().max().copied()),
+        _ => None,
+    })
 }
 
 /// Turns positions in a part of a history into positions in the whole.
@@ -349,7 +389,9 @@ fn renumber(mut verdicts: Verdicts, positions: &[usize]) -> Verdicts {
     for (_, verdict) in &mut verdicts {
         if let HistoryVerdict::Violation(Counterexample { operations, prefix, order, .. }) = verdict
         {
-            operations.iter_mut().chain(prefix).chain(order).for_each(|it| *it = positions[*it]);
+            for position in operations.iter_mut().chain(prefix).chain(order) {
+                *position = positions[*position];
+            }
             operations.dedup();
         }
     }

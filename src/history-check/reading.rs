@@ -10,7 +10,7 @@ use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use elara_workloads::transactions::data_type;
 
-use crate::recorded::{HistoryEntry, HistoryReader, RecordedError, Remark};
+use crate::recorded::{HistoryEntry, HistoryReader, RecordedError, Remark, WHOLE_FILE};
 use crate::remarks::Remarks;
 use crate::{
     AnomalyReport, CheckReport, Events, Objects, Origin, Recording, models, objects, transactions,
@@ -21,13 +21,13 @@ use crate::{
 pub enum History {
     /// It can be checked.
     Recording(Box<Recording>),
-    /// It is from a run, and reading it gave the result: no model fits its system, or an answer has
-    /// the wrong form.
+    /// The history is from a run, and reading it already gave the verdict: no model fits its
+    /// system, or a response is malformed.
     Decided(Box<CheckReport>),
 }
 
 /// The number of entries from which the model is guessed.
-const GUESSED_FROM: usize = 10_000;
+const ENTRIES_FOR_GUESS: usize = 10_000;
 
 /// Reads a history for a model. Without one, it takes the model that the history names, or the one
 /// that fits its functions.
@@ -42,67 +42,95 @@ pub fn read(
     known: &[Workload],
 ) -> Result<History, RecordedError> {
     let error_at = |line, message| RecordedError { file: file.to_owned(), line, message };
-    let parse = |remarks: &[Remark]| {
-        Remarks::parse(remarks, known).map_err(|(line, why)| error_at(line, why))
+    let parse_remarks = |remarks: &[Remark]| {
+        Remarks::parse(remarks, known).map_err(|(line, message)| error_at(line, message))
     };
+
+    // Read ahead: past the leading remarks, and far enough to guess the model if none is given.
     let mut reader = HistoryReader::new(file, input);
-    let first = if model.is_some() { 1 } else { GUESSED_FROM };
-    let first: Vec<HistoryEntry> = reader.by_ref().take(first).collect::<Result<_, _>>()?;
-    let declared = parse(reader.remarks())?;
+    let head_len = if model.is_some() { 1 } else { ENTRIES_FOR_GUESS };
+    let head: Vec<HistoryEntry> = reader.by_ref().take(head_len).collect::<Result<_, _>>()?;
+    let declared = parse_remarks(reader.remarks())?;
+
     let model = match model.or(declared.model) {
         Some(model) => model,
         None if declared.is_from_a_run => {
-            return decided(file, without_model(), first.into_iter().map(Ok).chain(reader));
+            return finish_report(file, no_model_report(), head.into_iter().map(Ok).chain(reader));
         }
-        None => models::guess(&first, known).map_err(|message| error_at(0, message))?,
+        None => models::guess(&head, known).map_err(|message| error_at(WHOLE_FILE, message))?,
     };
-    let is_declared = declared.model.is_some_and(|declared| declared.name == model.name);
+    let is_declared_model = declared.model.is_some_and(|declared| declared.name == model.name);
     let data_type = data_type(&model);
+
     let mut operations = objects::Operations::new(&model, objects);
-    let (mut transactions, mut origins, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+    let mut transactions = Vec::new();
+    let mut origins = Vec::new();
+    let mut left_out = Vec::new();
     let mut line_without_time = None;
     let mut invocations = 0;
-    let mut entries = first.into_iter().map(Ok).chain(reader.by_ref());
+
+    let mut entries = head.into_iter().map(Ok).chain(reader.by_ref());
     while let Some(entry) = entries.next().transpose()? {
-        invocations += u64::from(entry.phase == Phase::Invoke);
         let HistoryEntry { index, line, marks, ref function, .. } = entry;
-        // The checker of the run has skipped them too. In any other history they show that the
-        // model is wrong.
-        if (is_declared || **function == *functions::RECONFIGURE)
-            && models::function(&model, function).is_none()
-        {
-            left_out.extend((entry.phase == Phase::Invoke).then(|| Arc::clone(function)));
+        let is_invocation = entry.phase == Phase::Invoke;
+        invocations += u64::from(is_invocation);
+
+        // A run's checker skips the functions that its model lacks, so skip them here too. In any
+        // other history, such a function shows that the model is wrong.
+        let may_skip = is_declared_model || **function == *functions::RECONFIGURE;
+        if may_skip && models::find_function(&model, function).is_none() {
+            if is_invocation {
+                left_out.push(Arc::clone(function));
+            }
             continue;
         }
+
         let added = match data_type {
-            Some(_) => transactions::event(&entry).map(|event| transactions.push(event)),
+            Some(_) => transactions::parse_event(&entry).map(|event| transactions.push(event)),
             None => operations.add(&entry),
         };
         if let Err(problem) = added {
-            if !(is_declared && entry.phase == Phase::Ok) {
-                return Err(error_at(line, problem));
+            if is_declared_model && entry.phase == Phase::Ok {
+                let report = malformed_response_report(&model, declared.level, &entry, &problem);
+                return finish_report(
+                    file,
+                    CheckReport { operations: invocations, ..report },
+                    entries,
+                );
             }
-            let report = wrong_answer(&model, declared.level, &entry, &problem);
-            return decided(file, CheckReport { operations: invocations, ..report }, entries);
+            return Err(error_at(line, problem));
         }
+
         origins.push(Origin { index, line, marks });
-        line_without_time = line_without_time.or(entry.time.is_none().then_some(line));
+        if entry.time.is_none() && line_without_time.is_none() {
+            line_without_time = Some(line);
+        }
     }
-    let mut remarks = parse(reader.remarks())?;
-    if !is_declared {
-        (remarks.level, remarks.initial) = (None, None);
+
+    let mut remarks = parse_remarks(reader.remarks())?;
+    if !is_declared_model {
+        remarks.level = None;
+        remarks.initial = None;
     }
+
     let events = match data_type {
-        Some(workload) => Events::Transactions(workload, transactions),
+        Some(data_type) => Events::Transactions(data_type, transactions),
         None => Events::Operations(operations.history),
     };
-    let (file, ignored) = (file.to_owned(), (reader.ignored(), reader.ignored_invocations()));
-    let recording =
-        Recording { file, model, events, origins, remarks, left_out, ignored, line_without_time };
-    Ok(History::Recording(Box::new(recording)))
+    Ok(History::Recording(Box::new(Recording {
+        file: file.to_owned(),
+        model,
+        events,
+        origins,
+        remarks,
+        left_out,
+        ignored_entries: reader.ignored(),
+        ignored_invocations: reader.ignored_invocations(),
+        line_without_time,
+    })))
 }
 
-fn without_model() -> CheckReport {
+fn no_model_report() -> CheckReport {
     let reason = "no model checks what this system promises: the checkers of its run need more \
         than the history";
     CheckReport {
@@ -114,28 +142,33 @@ fn without_model() -> CheckReport {
     }
 }
 
-/// elara records an answer as it is. So in the history of a run, one of the wrong form is the fault
-/// of the system.
-fn wrong_answer(
+/// A run records each response unchanged, so a malformed one is a bug in the system under test.
+fn malformed_response_report(
     model: &Workload,
     level: Option<Level>,
     entry: &HistoryEntry,
     problem: &str,
 ) -> CheckReport {
     let message = format!("line {}: {problem}", entry.line);
-    let (name, operations) = ("malformed-answer".to_owned(), vec![entry.index]);
+    let anomaly = AnomalyReport {
+        name: "malformed-answer".to_owned(),
+        message: message.clone(),
+        operations: vec![entry.index],
+        evidence: Vec::new(),
+    };
+
     CheckReport {
         model: model.name.to_owned(),
         consistency: level_name(&level.unwrap_or_else(|| (model.levels)()[0])),
         verdict: RunVerdict::Violation,
-        summary: message.clone(),
-        anomalies: vec![AnomalyReport { name, message, operations, evidence: Vec::new() }],
+        summary: message,
+        anomalies: vec![anomaly],
         ..CheckReport::default()
     }
 }
 
-/// Completes a result with the name of the file, and counts the operations in the rest of it.
-fn decided(
+/// Adds the file name to `report`, and counts the operations in the rest of the file.
+fn finish_report(
     file: &str,
     mut report: CheckReport,
     rest: impl Iterator<Item = Result<HistoryEntry, RecordedError>>,

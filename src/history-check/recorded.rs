@@ -40,6 +40,9 @@ use crate::recorded::processes::Processes;
 /// The maximum nesting of lists.
 const DEPTH_MAX: usize = 64;
 
+/// The line of an error that is about the whole file.
+pub(crate) const WHOLE_FILE: u64 = 0;
+
 /// One line of a recorded history: a process invokes an operation, or the operation ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryEntry {
@@ -69,11 +72,11 @@ pub struct Marks {
     /// `final?`: a read at the end of a test, after the system had time to recover.
     pub is_final: bool,
     /// `seek-to-beginning?`: a consumer of logs polls them from their first offset again.
-    pub rewinds: bool,
+    pub seeks_to_beginning: bool,
 }
 
-/// An entry of the process [`Remark::PROCESS`]: no operation, but a statement about the history,
-/// such as its model.
+/// An entry of the process [`Remark::PROCESS`]. It is not an operation, but a statement about the
+/// history, such as its model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
     /// The line in the file on which it begins; 0 if it is not from a file.
@@ -114,7 +117,7 @@ pub struct RecordedError {
 impl fmt::Display for RecordedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
-            0 => write!(f, "{}: {}", self.file, self.message),
+            WHOLE_FILE => write!(f, "{}: {}", self.file, self.message),
             line => write!(f, "{}:{line}: {}", self.file, self.message),
         }
     }
@@ -208,15 +211,18 @@ impl<R: Read> HistoryReader<R> {
         if self.syntax.is_none() {
             self.syntax = Some(detect_syntax(self.bytes.head()?, &self.file));
         }
+
         while let Some(fields) = self.next_fields()? {
             if let Some(parsed) = fields.parse()? {
                 return self.processes.add(parsed).map(Some);
             }
+
             self.processes.ignore(&fields)?;
             if let Some(remark) = fields.remark()? {
                 self.remarks.push(remark);
                 continue;
             }
+
             self.ignored += 1;
             self.ignored_invocations += u64::from(fields.is_invocation());
         }
@@ -238,6 +244,7 @@ impl<R: Read> Iterator for HistoryReader<R> {
         if self.is_finished {
             return None;
         }
+
         let entry = self.next_entry();
         self.is_finished = !matches!(entry, Ok(Some(_)));
         entry.map_err(|error| self.error_at(error.line, error.message)).transpose()
@@ -248,10 +255,13 @@ impl<R: Read> Iterator for HistoryReader<R> {
 fn detect_syntax(head: &[u8], name: &str) -> Syntax {
     let is_blank = |byte: &u8| byte.is_ascii_whitespace() || *byte == b',';
     let mut non_blank = head.iter().copied().filter(|byte| !is_blank(byte));
+
+    // Both syntaxes may wrap their entries in brackets.
     let mut first = non_blank.next();
     if first == Some(b'[') {
         first = non_blank.next();
     }
+
     let is_edn = match (first, non_blank.next()) {
         // A JSON object begins with a key in quotes.
         (Some(b'{'), Some(second)) => second != b'"',

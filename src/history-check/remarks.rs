@@ -1,4 +1,4 @@
-//! The remarks in the history of a run, so that `elara check` asks of it what the run asked.
+//! The remarks in the history of a run, with which `elara check` checks what the run checked.
 //!
 //! ```text
 //! {:process :elara, :type :info, :f :model, :value "key-value"}
@@ -37,8 +37,11 @@ const RECOVERY: &str = "recovery";
 pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     let remark =
         |subject: &str, value, time| Remark { line: 0, subject: subject.into(), value, time };
-    let is_violated =
-        |level: &Level| run.violations.iter().any(|it| it.checker == level.property.name);
+    let is_violated = |level: &Level| {
+        run.violations.iter().any(|violation| violation.checker == level.property.name)
+    };
+
+    // Name the first violated level, or else the first level.
     let checked = match run.overview.workload {
         Some(workload) => run.overview.levels.iter().map(|level| (workload, *level)).collect(),
         None => promised_levels(run),
@@ -47,15 +50,18 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     else {
         return vec![remark(MODEL, Value::Nil, 0)];
     };
+
     let mut remarks = vec![
         remark(MODEL, model.name.into(), 0),
         remark(CONSISTENCY, level_name(&level).as_str().into(), 0),
     ];
+
     let values = run.recording.history.iter().map(|event| &event.operation.value);
     let operations: Vec<_> = values.filter_map(txn::parse_operations).flatten().collect();
     if level.property.name == ZERO_TOTAL || txn::registers_begin_with_zero(operations.iter()) {
         remarks.push(remark(INITIAL, 0.into(), 0));
     }
+
     let is_eventual = (model.levels)().iter().any(|level| level.property.when == When::Eventually);
     if is_eventual && let Some(since) = recovery_since(run) {
         let waited = run.overview.limit_passed.map(|limit| nanos(limit.since(since)) as i64);
@@ -64,40 +70,54 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     remarks
 }
 
-/// For a run that names no workload: the levels that ask what the checkers of its system have
-/// asked.
+/// For a run that names no workload: the levels that match the checkers of its system.
 fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
     let history = &run.recording.history;
+    let data_type =
+        transactions::guess_data_type(history.iter().map(|event| &event.operation.value));
     let has_run = |checker: &str| {
-        let violated = run.violations.iter().map(|found| &found.checker);
+        let violated = run.violations.iter().map(|violation| &violation.checker);
         violated.chain(&run.held).chain(run.nothing_to_check.keys()).any(|name| name == checker)
             || run.overview.undecided.contains(&checker)
     };
-    let data_type = transactions::workload(history.iter().map(|it| &it.operation.value));
+
+    // Try the key-value workloads last: if a system also has transactions, those matter more.
+    let mut workloads = STANDARD.to_vec();
+    workloads.rotate_left(1);
+    workloads.push(&REGISTER);
+
     let mut promised = Vec::new();
-    // Keys come last: a system that also has transactions is about those.
-    for &workload in STANDARD.into_iter().cycle().skip(1).take(STANDARD.len()).chain([&REGISTER]) {
-        let is_called = |it: &HistoryEvent| {
-            workload.all_functions().any(|own| it.operation.function == own.name)
+    for &workload in workloads {
+        let is_of_workload = |event: &HistoryEvent| {
+            workload.all_functions().any(|function| event.operation.function == function.name)
         };
-        let mut total = constant_total();
-        total.property.name = ZERO_TOTAL;
-        let mut levels = if workload == BANK { vec![total] } else { (workload.levels)() };
+
+        let mut levels = if workload == BANK {
+            let mut total = constant_total();
+            total.property.name = ZERO_TOTAL;
+            vec![total]
+        } else {
+            (workload.levels)()
+        };
         levels.retain(|level| {
             let fits = match level.method {
                 Method::Bounded => history.iter().any(is_bounded_answer),
-                Method::Isolation(own, _) => own == data_type,
-                // The checker of that name compares versions, which a history lacks.
+                Method::Isolation(level_type, _) => level_type == data_type,
+                // The run's checker of the same name compares versions, which a history lacks.
                 Method::Session(_) => false,
                 _ => workload.all_functions().all(|function| level.judges(function.name)),
             };
-            fits && has_run(level.property.name) && history.iter().any(is_called)
+            fits && has_run(level.property.name) && history.iter().any(is_of_workload)
         });
-        // Bounded staleness also judges the reads that linearizability leaves out.
+
+        // Bounded staleness comes first: it also checks the reads that linearizability leaves out.
         levels.sort_by_key(|level| level.bound.is_none());
-        let bounded =
-            |level: Level| Level { bound: level.bound.and(Some(run.overview.staleness)), ..level };
-        promised.extend(levels.into_iter().map(|level| (workload, bounded(level))));
+        for mut level in levels {
+            if level.bound.is_some() {
+                level.bound = Some(run.overview.staleness);
+            }
+            promised.push((workload, level));
+        }
     }
     promised
 }
@@ -106,15 +126,15 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
 /// if some never are.
 fn recovery_since(run: &RunReport) -> Option<Instant> {
     let health = &run.overview.health;
-    let downtimes = health.downtimes().iter().map(|downtime| downtime.to);
-    let cuts = health.cuts().map(|(period, _)| period.end);
-    Some(downtimes.chain(cuts).fold(health.recovery_since()?, Ord::max))
+    let downtime_ends = health.downtimes().iter().map(|downtime| downtime.to);
+    let partition_ends = health.cuts().map(|(period, _)| period.end);
+    Some(downtime_ends.chain(partition_ends).fold(health.recovery_since()?, Ord::max))
 }
 
 /// The content of the remarks of a history.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Remarks {
-    /// Whether they say which model fits, or that none does.
+    /// Whether there is a `model` remark, which every run writes, even if no model fits.
     pub is_from_a_run: bool,
     pub model: Option<Workload>,
     pub level: Option<Level>,
@@ -138,6 +158,7 @@ impl Remarks {
         known: &[Workload],
     ) -> Result<(), String> {
         self.is_from_a_run |= **subject == *MODEL;
+
         match (&**subject, value, &self.model) {
             (MODEL, Value::Nil, _) => self.model = None,
             (MODEL, Value::Text(name), _) => self.model = Some(model_named(name, known)?),

@@ -11,7 +11,7 @@ use crate::recorded::HistoryEntry;
 use crate::{AnomalyReport, CheckReport, Level};
 
 /// The function of an entry. A list of micro-operations is a transaction, whatever its `f` says:
-/// Jepsen calls those that only read `read`.
+/// Jepsen gives read-only transactions the function `read`.
 pub(super) fn function_of(entry: &HistoryEntry) -> &str {
     let argument = entry.invoked.as_ref().map_or(&entry.value, |invoked| &invoked.value);
     let has_steps = || txn::parse_operations(argument).is_some_and(|steps| !steps.is_empty());
@@ -22,7 +22,7 @@ pub(super) fn function_of(entry: &HistoryEntry) -> &str {
     }
 }
 
-pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
+pub(super) fn parse_event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
     let HistoryEntry { index, process, phase, ref value, .. } = *entry;
     let function = function_of(entry);
     if !function.is_empty() && function != functions::TRANSACTION {
@@ -31,24 +31,23 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
             functions::TRANSACTION
         ));
     }
+
     // Only a committed transaction has results. The others keep the operations of their invocation.
     let operations = match phase {
-        Phase::Invoke | Phase::Ok => operations(value)?,
+        Phase::Invoke | Phase::Ok => parse_operations(value)?,
         Phase::Fail | Phase::Info => Vec::new(),
     };
-    if let (Phase::Ok, Some(invoked)) = (phase, &entry.invoked) {
-        let invoked_operations = self::operations(&invoked.value)?;
-        let is_same_step = |one: &MicroOperation, other: &MicroOperation| {
-            one.function == other.function
-                && one.key == other.key
-                && (one.function == MicroFunction::Read || one.value == other.value)
-        };
-        let is_same = invoked_operations.len() == operations.len()
-            && invoked_operations
+
+    if phase == Phase::Ok
+        && let Some(invoked) = &entry.invoked
+    {
+        let requested = parse_operations(&invoked.value)?;
+        let matches_invocation = requested.len() == operations.len()
+            && requested
                 .iter()
                 .zip(&operations)
-                .all(|(one, other)| is_same_step(one, other));
-        if !is_same {
+                .all(|(request, result)| is_result_of(result, request));
+        if !matches_invocation {
             return Err(format!(
                 "the transaction ends as {value}, but was invoked as {} on line {}; only the \
                  results of reads may differ",
@@ -56,10 +55,18 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
             ));
         }
     }
+
     Ok(TransactionEvent { index, process, client: None, phase, operations })
 }
 
-fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
+/// Whether both are the same micro-operation, apart from the value that a read returns.
+fn is_result_of(result: &MicroOperation, request: &MicroOperation) -> bool {
+    request.function == result.function
+        && request.key == result.key
+        && (request.function == MicroFunction::Read || request.value == result.value)
+}
+
+fn parse_operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
     txn::parse_operations(value).ok_or_else(|| {
         format!(
             "the value is {value}; expected a list of [\"r\", key, value], [\"append\", key, \
@@ -68,8 +75,8 @@ fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
     })
 }
 
-/// The workload of these transactions: registers if one of them writes, otherwise lists.
-pub(super) fn workload<'a>(values: impl Iterator<Item = &'a Value>) -> DataType {
+/// The data type of these transactions: registers if one of them writes, otherwise lists.
+pub(super) fn guess_data_type<'a>(values: impl Iterator<Item = &'a Value>) -> DataType {
     let mut operations = values.filter_map(txn::parse_operations).flatten();
     let has_writes = operations.any(|operation| operation.function == MicroFunction::Write);
     if has_writes { DataType::RwRegister } else { DataType::ListAppend }
@@ -77,14 +84,15 @@ pub(super) fn workload<'a>(values: impl Iterator<Item = &'a Value>) -> DataType 
 
 pub(super) fn check_history(
     report: &mut CheckReport,
-    workload: DataType,
+    data_type: DataType,
     history: &[TransactionEvent],
     level: &Level,
 ) -> Result<(), Malformed> {
     let Method::Isolation(_, consistency) = level.method else {
         unreachable!("the levels of a model have one method");
     };
-    match check(history, workload, consistency)? {
+
+    match check(history, data_type, consistency)? {
         TransactionsVerdict::Ok => {}
         TransactionsVerdict::Vacuous(reason) | TransactionsVerdict::Unknown(reason) => {
             report.unknown_because.push(reason);
@@ -93,9 +101,10 @@ pub(super) fn check_history(
             for anomaly in examples {
                 let name = anomaly.name.to_owned();
                 let count = counts.get(anomaly.name).copied().unwrap_or(1);
+                let is_first_of_kind = !report.anomalies.iter().any(|known| known.name == name);
+
                 let mut evidence = anomaly.evidence;
-                let is_repeated = report.anomalies.iter().any(|known| known.name == name);
-                if count > 1 && !is_repeated {
+                if count > 1 && is_first_of_kind {
                     evidence.push(format!("{count} of this kind were found in all"));
                 }
                 report.anomalies.push(AnomalyReport {
@@ -110,6 +119,7 @@ pub(super) fn check_history(
     Ok(())
 }
 
+/// A transaction as text, such as `r 1: 5, w 1 6`.
 pub(super) fn label(operations: &[MicroOperation]) -> String {
     let describe = |operation: &MicroOperation| {
         let MicroOperation { function, key, value } = operation;

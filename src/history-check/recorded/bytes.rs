@@ -10,6 +10,7 @@ const BUFFER_BYTES: usize = 1 << 16;
 const HEAD_BYTES: usize = 1 << 12;
 /// The maximum length of a token.
 const TOKEN_MAX: usize = 1 << 24;
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The unread bytes of the input.
 pub(super) struct Bytes<R> {
@@ -52,9 +53,10 @@ impl<R: Read> Bytes<R> {
     /// The first bytes of the file. Call it before any other method.
     pub fn head(&mut self) -> Result<&[u8], LineError> {
         while self.end < HEAD_BYTES && self.fill()? > 0 {}
+
         // Some programs write a byte order mark, although UTF-8 needs none.
-        if self.buffer[..self.end].starts_with(b"\xef\xbb\xbf") {
-            self.position = 3;
+        if self.buffer[..self.end].starts_with(BYTE_ORDER_MARK) {
+            self.position = BYTE_ORDER_MARK.len();
         }
         Ok(&self.buffer[self.position..self.end])
     }
@@ -76,7 +78,8 @@ impl<R: Read> Bytes<R> {
     /// The next byte, without consuming it; `None` at the end.
     pub fn peek(&mut self) -> Result<Option<u8>, LineError> {
         if self.position == self.end {
-            (self.position, self.end) = (0, 0);
+            self.position = 0;
+            self.end = 0;
             self.fill()?;
         }
         Ok((self.position < self.end).then(|| self.buffer[self.position]))
@@ -84,16 +87,25 @@ impl<R: Read> Bytes<R> {
 
     pub fn next(&mut self) -> Result<Option<u8>, LineError> {
         let byte = self.peek()?;
-        self.position += usize::from(byte.is_some());
-        self.line += u64::from(byte == Some(b'\n'));
-        self.column = if byte == Some(b'\n') { 1 } else { self.column + 1 };
+        if byte.is_some() {
+            self.position += 1;
+        }
+
+        if byte == Some(b'\n') {
+            self.line += 1;
+            self.column = 1;
+        } else {
+            self.column += 1;
+        }
         Ok(byte)
     }
 
     /// Consumes bytes while `predicate` returns true.
     pub fn take_while(&mut self, predicate: impl Fn(u8) -> bool) -> Result<Vec<u8>, LineError> {
         let mut taken = Vec::new();
-        while let Some(byte) = self.peek()?.filter(|byte| predicate(*byte)) {
+        while let Some(byte) = self.peek()?
+            && predicate(byte)
+        {
             self.push(&mut taken, byte)?;
             self.next()?;
         }

@@ -25,6 +25,7 @@ pub(super) enum EdnParser {
     End,
 }
 
+/// The next syntactic unit of the input.
 enum Form {
     Value(Value),
     /// A closing bracket, consumed.
@@ -43,6 +44,7 @@ impl EdnParser {
                     )));
                 }
                 (None, _) => return Ok(None),
+                // `#_` discards the next value. Any other `#` starts a tag, which is skipped.
                 (Some(b'#'), _) => {
                     bytes.next()?;
                     match bytes.peek()? {
@@ -52,7 +54,7 @@ impl EdnParser {
                         }
                         Some(b'{') => return Err(bytes.expected("a map, not a set")),
                         _ => {
-                            bytes.take_while(is_symbol)?;
+                            bytes.take_while(is_symbol_byte)?;
                         }
                     }
                     continue;
@@ -72,12 +74,13 @@ impl EdnParser {
                 (Some(b'{'), _) => {}
                 (Some(_), _) => return Err(bytes.expected("a map: `{`")),
             }
+
             if matches!(self, Self::Start) {
                 *self = Self::Lines;
             }
             let read = |bytes: &mut Bytes<_>, fields: &mut Fields| {
                 bytes.next()?;
-                map(bytes, 1, |key, value| match key {
+                read_map(bytes, 1, |key, value| match key {
                     Value::Text(key) => fields.insert(&key, value),
                     _ => Ok(()),
                 })
@@ -101,58 +104,64 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
 }
 
 /// A byte of a symbol, a keyword, a number or a tag.
-const fn is_symbol(byte: u8) -> bool {
+const fn is_symbol_byte(byte: u8) -> bool {
     !byte.is_ascii_whitespace()
         && !matches!(byte, b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}')
 }
 
-/// Reads the next form. It consumes closing brackets.
-fn form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
+/// Reads the next value or closing bracket.
+fn read_form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
     if depth > DEPTH_MAX {
         return Err(
             bytes.error(format!("lists are nested more than {DEPTH_MAX} deep; flatten them"))
         );
     }
+
     let value = loop {
         let Some(byte) = skip_whitespace(bytes)? else { return Ok(Form::End) };
-        if is_symbol(byte) && !matches!(byte, b'\\' | b'#') {
-            break atom(bytes)?;
+        if is_symbol_byte(byte) && !matches!(byte, b'\\' | b'#') {
+            break read_atom(bytes)?;
         }
         if byte == b'"' {
-            break string(bytes)?;
+            break read_string(bytes)?;
         }
+
         bytes.next()?;
         match byte {
             b']' | b')' | b'}' => return Ok(Form::Close(byte)),
-            b'[' => break sequence(bytes, depth, b']').map(Vec::into)?,
-            b'(' => break sequence(bytes, depth, b')').map(Vec::into)?,
+            b'[' => break read_sequence(bytes, depth, b']').map(Vec::into)?,
+            b'(' => break read_sequence(bytes, depth, b')').map(Vec::into)?,
             b'{' => {
                 let mut pairs = Vec::new();
-                map(bytes, depth + 1, |key, value| {
+                read_map(bytes, depth + 1, |key, value| {
                     pairs.push(Value::list([key, value]));
                     Ok(())
                 })?;
                 break sorted_list(pairs);
             }
-            b'\\' => break character(bytes)?,
+            b'\\' => break read_character(bytes)?,
+            // Only `#` is left. The byte after it decides what follows.
             _ => match bytes.peek()? {
+                // A discarded value.
                 Some(b'_') => {
                     bytes.next()?;
                     expect_value(bytes, depth + 1)?;
                 }
+                // A set.
                 Some(b'{') => {
                     bytes.next()?;
-                    break sorted_list(sequence(bytes, depth, b'}')?);
+                    break sorted_list(read_sequence(bytes, depth, b'}')?);
                 }
                 // The text of a regular expression.
                 Some(b'"') => {}
                 // `##Inf`, `##NaN`.
                 Some(b'#') => {
-                    let token = bytes.take_while(is_symbol)?;
+                    let token = bytes.take_while(is_symbol_byte)?;
                     break Value::Text(format!("#{}", bytes.decode_utf8(token)?).into());
                 }
+                // A tagged value, whose tag is dropped.
                 _ => {
-                    bytes.take_while(is_symbol)?;
+                    bytes.take_while(is_symbol_byte)?;
                     break expect_value(bytes, depth + 1)?;
                 }
             },
@@ -163,7 +172,7 @@ fn form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
 
 /// Reads a value; anything else is an error.
 fn expect_value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError> {
-    match form(bytes, depth)? {
+    match read_form(bytes, depth)? {
         Form::Value(value) => Ok(value),
         Form::Close(byte) => {
             Err(bytes.error(format!("expected a value, found {}", describe_byte(Some(byte)))))
@@ -173,53 +182,56 @@ fn expect_value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, Lin
 }
 
 /// Reads values up to the closing bracket.
-fn sequence(
+fn read_sequence(
     bytes: &mut Bytes<impl Read>,
     depth: usize,
     close: u8,
 ) -> Result<Vec<Value>, LineError> {
     let mut values = Vec::new();
     loop {
-        match form(bytes, depth + 1)? {
+        match read_form(bytes, depth + 1)? {
             Form::Value(value) => values.push(value),
             Form::Close(byte) if byte == close => return Ok(values),
-            Form::Close(byte) => return Err(mismatch(bytes, close, byte)),
+            Form::Close(byte) => return Err(bracket_mismatch_error(bytes, close, byte)),
             Form::End => return Err(bytes.expected(&describe_byte(Some(close)))),
         }
     }
 }
 
 /// Reads the pairs of a map after its opening bracket.
-fn map(
+fn read_map(
     bytes: &mut Bytes<impl Read>,
     depth: usize,
     mut on_pair: impl FnMut(Value, Value) -> Result<(), LineError>,
 ) -> Result<(), LineError> {
     loop {
-        match form(bytes, depth)? {
+        match read_form(bytes, depth)? {
             Form::Value(key) => on_pair(key, expect_value(bytes, depth)?)?,
             Form::Close(b'}') => return Ok(()),
-            Form::Close(byte) => return Err(mismatch(bytes, b'}', byte)),
+            Form::Close(byte) => return Err(bracket_mismatch_error(bytes, b'}', byte)),
             Form::End => return Err(bytes.expected("`}`")),
         }
     }
 }
 
-fn mismatch(bytes: &Bytes<impl Read>, expected: u8, found: u8) -> LineError {
-    let (expected, found) = (describe_byte(Some(expected)), describe_byte(Some(found)));
+fn bracket_mismatch_error(bytes: &Bytes<impl Read>, expected: u8, found: u8) -> LineError {
+    let expected = describe_byte(Some(expected));
+    let found = describe_byte(Some(found));
     bytes.error(format!("expected {expected}, found {found}"))
 }
 
 /// A symbol, a keyword, a number, `nil`, `true` or `false`.
-fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
-    let token = bytes.take_while(is_symbol)?;
+fn read_atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
+    let token = bytes.take_while(is_symbol_byte)?;
     let token = bytes.decode_utf8(token)?;
+
     if let Some(keyword) = token.strip_prefix(':') {
         return Ok(Value::from(keyword));
     }
     if token == "nil" {
         return Ok(Value::Nil);
     }
+
     // The suffix `N` marks an arbitrary-precision integer.
     let whole = token.strip_suffix('N').unwrap_or(&token);
     let digits = whole.strip_prefix(['-', '+']).unwrap_or(whole);
@@ -231,41 +243,47 @@ fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
 
 /// Reads a string; the next byte is its opening quote. It is like a string in JSON, but may contain
 /// control characters.
-fn string(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
+fn read_string(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let line = bytes.line();
     bytes.next()?;
-    let (mut quoted, mut is_escaped) = (vec![b'"'], false);
+
+    // Copy the string with its control characters escaped, so that the JSON parser can decode it.
+    let mut quoted = vec![b'"'];
+    let mut is_escaped = false;
     loop {
         let Some(byte) = bytes.next()? else {
             return Err(bytes.expected("the quote that ends the text"));
         };
+
         if byte < b' ' && !is_escaped {
             format!("\\u{byte:04x}").bytes().try_for_each(|byte| bytes.push(&mut quoted, byte))?;
         } else {
             bytes.push(&mut quoted, byte)?;
         }
+
         if byte == b'"' && !is_escaped {
-            return json::string(&bytes.decode_utf8(quoted)?, line);
+            return json::parse_string(&bytes.decode_utf8(quoted)?, line);
         }
         is_escaped = byte == b'\\' && !is_escaped;
     }
 }
 
 /// Reads a character after its backslash, such as `\a`, `\newline` and `\u0041`.
-fn character(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
+fn read_character(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     // The first byte is part of the character, even if it is a bracket or a blank.
     let Some(first) = bytes.next()? else { return Err(bytes.expected("a character")) };
     let mut token = vec![first];
-    token.extend(bytes.take_while(is_symbol)?);
+    token.extend(bytes.take_while(is_symbol_byte)?);
     let name = bytes.decode_utf8(token)?;
+
     let text = match name.as_str() {
         "newline" => "\n".to_owned(),
         "return" => "\r".to_owned(),
         "space" => " ".to_owned(),
         "tab" => "\t".to_owned(),
         name => {
-            let code = name.strip_prefix('u').filter(|digits| digits.len() == 4);
-            let code = code.and_then(|digits| u32::from_str_radix(digits, 16).ok());
+            let hex_digits = name.strip_prefix('u').filter(|digits| digits.len() == 4);
+            let code = hex_digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
             code.and_then(char::from_u32).map_or_else(|| name.to_owned(), String::from)
         }
     };

@@ -39,7 +39,7 @@ const FUNCTION: usize = 3;
 const VALUE: usize = 4;
 const TIME: usize = 5;
 const FINAL: usize = 6;
-const REWINDS: usize = 7;
+const SEEK_TO_BEGINNING: usize = 7;
 
 impl Fields {
     /// Reads the entry that begins here.
@@ -77,6 +77,7 @@ impl Fields {
             Some(_) => return Ok(None),
             None => return Err(self.missing(PROCESS, "the number of the process")),
         };
+
         let expected = "`invoke`, `ok`, `fail` or `info`";
         let phase = match &self.values[TYPE] {
             Some(Value::Text(name)) => match &**name {
@@ -89,15 +90,21 @@ impl Fields {
             Some(_) => return Err(self.invalid(TYPE, expected)),
             None => return Err(self.missing(TYPE, expected)),
         };
+
         let function = match &self.values[FUNCTION] {
             Some(Value::Text(name)) => Arc::clone(name),
             Some(_) => return Err(self.invalid(FUNCTION, "the name of a function")),
             // A model with one function needs no names.
             None => Arc::from(""),
         };
+
         let value = self.values[VALUE].clone().unwrap_or_default();
-        let (index, time) = (self.index()?, self.time()?);
-        let marks = Marks { is_final: self.is(FINAL, "true"), rewinds: self.is(REWINDS, "true") };
+        let index = self.index()?;
+        let time = self.time()?;
+        let marks = Marks {
+            is_final: self.has_text(FINAL, "true"),
+            seeks_to_beginning: self.has_text(SEEK_TO_BEGINNING, "true"),
+        };
         Ok(Some(ParsedEntry {
             line: self.line,
             index,
@@ -112,9 +119,10 @@ impl Fields {
 
     /// The remark; `None` if the entry is of another process.
     pub fn remark(&self) -> Result<Option<Remark>, LineError> {
-        if !self.is(PROCESS, Remark::PROCESS) {
+        if !self.has_text(PROCESS, Remark::PROCESS) {
             return Ok(None);
         }
+
         let Some(Value::Text(subject)) = self.values[FUNCTION].clone() else {
             return Err(self.missing(FUNCTION, "what the remark is about, such as `model`"));
         };
@@ -123,10 +131,10 @@ impl Fields {
     }
 
     pub fn is_invocation(&self) -> bool {
-        self.is(TYPE, "invoke")
+        self.has_text(TYPE, "invoke")
     }
 
-    fn is(&self, field: usize, text: &str) -> bool {
+    fn has_text(&self, field: usize, text: &str) -> bool {
         matches!(&self.values[field], Some(Value::Text(found)) if **found == *text)
     }
 

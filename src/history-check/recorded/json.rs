@@ -40,6 +40,7 @@ impl JsonParser {
                 bytes.next()?;
             }
         }
+
         let mut byte = skip_whitespace(bytes)?;
         if let Self::Array { line, count } = self {
             if byte == Some(b']') {
@@ -59,9 +60,10 @@ impl JsonParser {
             }
             *count += 1;
         }
+
         match byte {
             None => Ok(None),
-            Some(b'{') => Fields::read(bytes, entry).map(Some),
+            Some(b'{') => Fields::read(bytes, read_entry).map(Some),
             Some(_) => Err(bytes.expected("an object: `{`")),
         }
     }
@@ -88,21 +90,27 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
 }
 
 /// Reads an entry; the next byte is its `{`.
-fn entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
-    let mut input = EntryInput { last: (bytes.line(), bytes.column()), size: 0, bytes };
+fn read_entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
+    let mut input = EntryInput { line: bytes.line(), column: bytes.column(), size: 0, bytes };
     let raw = Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut input));
     let raw = raw.map_err(|error| input.error(&error))?;
+
     let line = fields.line;
     let Pairs(pairs) = decode(raw.get(), line)?;
-    pairs.into_iter().try_for_each(|(key, raw)| fields.insert(&key, value(raw, 1, line)?))
+    for (key, raw) in pairs {
+        fields.insert(&key, parse_value(raw, 1, line)?)?;
+    }
+    Ok(())
 }
 
 /// Gives `serde_json` one byte at a time, so that it consumes nothing after the entry.
 struct EntryInput<'a, R> {
     bytes: &'a mut Bytes<R>,
-    /// The line and the column of the last byte that it asked for. It fails there, except that it
-    /// checks UTF-8 at the end.
-    last: (u64, u64),
+    /// The line of the last byte that `serde_json` asked for. All its errors are at that byte,
+    /// except for invalid UTF-8, which it finds at the end of the entry.
+    line: u64,
+    /// The column of that byte.
+    column: u64,
     /// The number of bytes so far.
     size: usize,
 }
@@ -110,7 +118,9 @@ struct EntryInput<'a, R> {
 impl<R: Read> Read for EntryInput<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let [first, ..] = buffer else { return Ok(0) };
-        self.last = (self.bytes.line(), self.bytes.column());
+
+        self.line = self.bytes.line();
+        self.column = self.bytes.column();
         self.size += 1;
         if self.size > ENTRY_MAX {
             let limit = ENTRY_MAX >> 20;
@@ -118,6 +128,7 @@ impl<R: Read> Read for EntryInput<'_, R> {
                 "an entry is longer than {limit} MiB; shorten it"
             )));
         }
+
         let byte = self.bytes.next().map_err(|error| io::Error::other(error.message))?;
         let Some(byte) = byte else { return Ok(0) };
         *first = byte;
@@ -127,7 +138,8 @@ impl<R: Read> Read for EntryInput<'_, R> {
 
 impl<R> EntryInput<'_, R> {
     fn error(&self, error: &serde_json::Error) -> LineError {
-        let ((line, column), problem) = (self.last, problem(error));
+        let &Self { line, column, .. } = self;
+        let problem = message_without_position(error);
         let fix = match problem.as_str() {
             "expected value" | "expected ident" | "key must be a string" => {
                 "put texts and keys in double quotes, and no comma after the last element"
@@ -139,6 +151,7 @@ impl<R> EntryInput<'_, R> {
             }
             _ => "complete or delete the entry",
         };
+
         let message = match error.classify() {
             Category::Io => problem,
             Category::Eof => {
@@ -155,14 +168,15 @@ impl<R> EntryInput<'_, R> {
     }
 }
 
-/// The message without its position, which counts from the start of the entry and not of the file.
-fn problem(error: &serde_json::Error) -> String {
+/// Drops the position from the message, because it counts from the start of the entry, not of the
+/// file.
+fn message_without_position(error: &serde_json::Error) -> String {
     let message = error.to_string();
     message.split(" at line ").next().unwrap_or(&message).to_owned()
 }
 
-/// The value of a text that is known to be JSON, in the entry on this line.
-fn value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
+/// Converts valid JSON to a value. `line` is the line of its entry.
+fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
     let text = raw.get();
     match text.as_bytes()[0] {
         b'[' | b'{' if depth == DEPTH_MAX => Err(LineError::new(
@@ -171,17 +185,17 @@ fn value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
         )),
         b'[' => {
             let items: Vec<&RawValue> = decode(text, line)?;
-            let items = items.into_iter().map(|item| value(item, depth + 1, line));
+            let items = items.into_iter().map(|item| parse_value(item, depth + 1, line));
             items.collect::<Result<_, _>>().map(Value::List)
         }
         b'{' => {
             let Pairs(pairs) = decode(text, line)?;
             let pairs = pairs.into_iter().map(|(key, raw)| {
-                Ok(Value::list([Value::Text(key.into()), value(raw, depth + 1, line)?]))
+                Ok(Value::list([Value::Text(key.into()), parse_value(raw, depth + 1, line)?]))
             });
             pairs.collect::<Result<_, _>>().map(sorted_list)
         }
-        b'"' => string(text, line),
+        b'"' => parse_string(text, line),
         b'n' => Ok(Value::Nil),
         b't' | b'f' => Ok(Value::from(text)),
         _ => Ok(number_value(text)),
@@ -189,7 +203,7 @@ fn value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
 }
 
 /// The value of a text in quotes, with JSON's escapes.
-pub(super) fn string(quoted: &str, line: u64) -> Result<Value, LineError> {
+pub(super) fn parse_string(quoted: &str, line: u64) -> Result<Value, LineError> {
     decode::<String>(quoted, line).map(|text| Value::Text(text.into()))
 }
 
@@ -198,7 +212,8 @@ fn decode<'a, T: Deserialize<'a>>(text: &'a str, line: u64) -> Result<T, LineErr
     serde_json::from_str(text).map_err(|error| {
         let fix = "after `\\`, write one of `\"\\/bfnrt`, or `u` and four hexadecimal digits; a \
             surrogate needs its second half";
-        LineError::new(line, format!("{} in a text of this entry; {fix}", problem(&error)))
+        let problem = message_without_position(&error);
+        LineError::new(line, format!("{problem} in a text of this entry; {fix}"))
     })
 }
 

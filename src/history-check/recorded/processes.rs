@@ -50,9 +50,11 @@ impl Processes {
         let ParsedEntry { line, index, process, phase, mut function, value, time, marks } = entry;
         self.check_time(line, index, time)?;
         let index = self.assign_index(line, index)?;
+
         let invoked = if phase == Phase::Invoke {
-            let (function, value) = (Arc::clone(&function), value.clone());
-            self.on_invoke(process, LastEvent::Invoked { line, function, value }, line)?;
+            let pending =
+                LastEvent::Invoked { line, function: Arc::clone(&function), value: value.clone() };
+            self.on_invoke(process, pending, line)?;
             None
         } else {
             Some(self.on_completion(process, phase, &mut function, line)?)
@@ -60,6 +62,7 @@ impl Processes {
         Ok(HistoryEntry { line, index, process, phase, function, value, time, invoked, marks })
     }
 
+    /// Returns the recorded index, or else the next one. Indices must increase.
     fn assign_index(&mut self, line: u64, index: Option<u64>) -> Result<u64, LineError> {
         let index = index.unwrap_or(self.next_index);
         if index < self.index_min {
@@ -68,6 +71,7 @@ impl Processes {
                 format!("index {index} comes after index {last}; sort the entries by index");
             return Err(LineError::new(line, message));
         }
+
         self.index_min = index.saturating_add(1);
         self.next_index = self.index_min;
         Ok(index)
@@ -89,6 +93,7 @@ impl Processes {
             );
             return Err(LineError::new(line, message));
         }
+
         self.time_max = self.time_max.max(time);
         Ok(())
     }
@@ -108,6 +113,8 @@ impl Processes {
         Err(LineError::new(line, message))
     }
 
+    /// Returns the invocation that the entry completes. If `function` is empty, fills it in from
+    /// the invocation.
     fn on_completion(
         &mut self,
         process: u64,

@@ -18,9 +18,9 @@ fn value(edn: &str) -> Value {
     entries(&text).remove(0).value
 }
 
-fn refused(text: &str, because: &str) {
+fn assert_refused(text: &str, expected_message: &str) {
     let error = read(text).expect_err(text).to_string();
-    assert!(error.contains(because), "{text}\n{error}");
+    assert!(error.contains(expected_message), "{text}\n{error}");
 }
 
 #[test]
@@ -35,16 +35,20 @@ fn all_file_formats_give_the_same_entries() {
         #_ {:process nobody} {:index 5 :process 1 :type :ok :f :cas :time 10 :error #error {:at \
         #inst \"2026\"}}";
     let array = format!("[{}]", lines.trim().replace('\n', ",\n"));
+
     let expected = entries(lines);
     assert_eq!(expected.len(), 2);
     assert_eq!((expected[0].index, expected[0].process, expected[0].time), (4, 1, Some(9)));
     assert_eq!(expected[0].value.to_string(), "[7, [1, \"x\"]]");
     assert_eq!(&*expected[1].function, "cas");
     assert_eq!(expected[1].invoked.as_ref().map(|invoked| invoked.line), Some(1));
+
     let without_lines = |mut entries: Vec<HistoryEntry>| {
         for entry in &mut entries {
             entry.line = 0;
-            entry.invoked.as_mut().into_iter().for_each(|invoked| invoked.line = 0);
+            if let Some(invoked) = &mut entry.invoked {
+                invoked.line = 0;
+            }
         }
         entries
     };
@@ -86,6 +90,7 @@ fn json_values_keep_their_precision() {
     let text = |value: &str| {
         format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":{value}}}")
     };
+
     for (written, expected) in [
         ("9007199254740993", "9007199254740993"),
         ("-9223372036854775808", "-9223372036854775808"),
@@ -99,6 +104,7 @@ fn json_values_keep_their_precision() {
     ] {
         assert_eq!(entries(&text(written))[0].value.to_string(), expected);
     }
+
     for wrong in
         ["01", "1.", ".5", "-", "1e", "+1", "NaN", "'a'", "\"\\x\"", "\"\\ud800\"", "\"a\nb\""]
     {
@@ -117,8 +123,9 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
         ("{\"f\":\"\\ud800\"}", "a surrogate needs its second half"),
         ("{\"f\":1,\"f\":2}", "h:2: the entry has two keys `f`; keep one"),
     ] {
-        refused(&after_an_entry(text), expected);
+        assert_refused(&after_an_entry(text), expected);
     }
+
     let error = HistoryReader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
     assert!(error.is_some_and(|error| {
         error.message.starts_with("the entry that ends here is not in UTF-8")
@@ -126,7 +133,7 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
 }
 
 #[test]
-fn a_text_without_an_end_does_not_fill_the_memory() {
+fn an_unterminated_string_does_not_fill_the_memory() {
     let endless = std::io::Read::chain(&b"{\"value\":\""[..], std::io::repeat(b'a'));
     let error = HistoryReader::new("h", endless).find_map(Result::err).expect("it is refused");
     assert!(error.to_string().contains("an entry is longer than 1 MiB"), "{error}");
@@ -136,6 +143,7 @@ fn a_text_without_an_end_does_not_fill_the_memory() {
 fn entries_of_the_nemesis_are_ignored_and_counted() {
     let text = "{:process :nemesis, :type :info, :f :start}\n{:process 0, :type :invoke, :f :read}";
     let mut reader = HistoryReader::new("h", text.as_bytes());
+
     let entry = reader.next().expect("there is an entry").expect("the entry is valid");
     assert_eq!((entry.line, entry.index), (2, 1), "the ignored entry has an index too");
     assert!(reader.next().is_none());
@@ -148,24 +156,32 @@ fn ignored_entries_need_no_index() {
     let invoke = |process: u32, index: &str| {
         format!("{{:process {process} :type :invoke :f :read {index}}}\n")
     };
+
     let text = [start, &invoke(0, ":index 0"), start, start, &invoke(1, ":index 1")].concat();
     let indices: Vec<u64> = entries(&text).iter().map(|entry| entry.index).collect();
     assert_eq!(indices, [0, 1]);
-    refused(&[&invoke(0, ":index 4"), start, &invoke(1, ":index 4")].concat(), "h:3: index 4");
-    refused(&(invoke(0, "") + &invoke(1, ":index 0")), "h:2: index 0 comes after index 0");
+
+    assert_refused(
+        &[&invoke(0, ":index 4"), start, &invoke(1, ":index 4")].concat(),
+        "h:3: index 4",
+    );
+    assert_refused(&(invoke(0, "") + &invoke(1, ":index 0")), "h:2: index 0 comes after index 0");
 }
 
 #[test]
 fn the_syntax_is_detected_from_the_first_bytes_or_the_name() {
     assert!(entries("").is_empty() && entries(" \n").is_empty() && entries("[]").is_empty());
     assert!(entries("\u{feff}[]").is_empty());
+
     let map = "{,:process 0 :type :invoke :f :read}";
     assert_eq!(entries(map).len(), 1);
+
     let empty = |name: &str| HistoryReader::new(name, "{}".as_bytes()).next();
     for name in ["a.edn", "a.json"] {
         let error = empty(name).expect("there is an entry").expect_err("it has no fields");
         assert!(error.message.contains("no `process`"), "{error}");
     }
+
     assert!(HistoryReader::new("a.EDN", "  ; nothing".as_bytes()).next().is_none());
 }
 
@@ -174,11 +190,18 @@ fn entries_out_of_order_are_refused() {
     let invoke = |process: u32, rest: &str| {
         format!("{{:process {process} :type :invoke :f :read {rest}}}\n")
     };
-    refused(&(invoke(0, ":index 3") + &invoke(1, ":index 3")), "h:2: index 3 comes after index 3");
+
+    assert_refused(
+        &(invoke(0, ":index 3") + &invoke(1, ":index 3")),
+        "h:2: index 3 comes after index 3",
+    );
+
     let back = invoke(0, ":time 20000000") + &invoke(1, ":time 8");
-    refused(&back, "h:2: time goes back from 20000000 to 8");
+    assert_refused(&back, "h:2: time goes back from 20000000 to 8");
+
     let slightly = invoke(0, ":time 9") + &invoke(1, ":time 8");
     assert_eq!(entries(&slightly).len(), 2, "clocks are read a little before entries are written");
+
     let late = invoke(0, ":index 0 :time 9") + &invoke(1, ":index 1 :time 8");
     assert_eq!(entries(&late).len(), 2, "the index decides");
 }
@@ -194,12 +217,13 @@ fn the_first_error_ends_the_iteration() {
 fn deep_nesting_is_refused_and_does_not_exhaust_the_stack() {
     for open in ["[", "(", "#{", "{1 ", "#a ", "#_", "{"] {
         let text = format!("{{:process 0 :value {}", open.repeat(100_000));
-        refused(&text, "nested");
+        assert_refused(&text, "nested");
     }
+
     for (open, close) in [("[", "]"), ("{\"a\":", "}")] {
         let text = format!("{{\"value\":{}1", open.repeat(20_000));
-        refused(&text, "cut off");
-        refused(&format!("{text}{}}}", close.repeat(20_000)), "nested");
+        assert_refused(&text, "cut off");
+        assert_refused(&format!("{text}{}}}", close.repeat(20_000)), "nested");
     }
 }
 
@@ -243,10 +267,12 @@ proptest! {
              :ok :f :write :value 1}\n",
         ] {
             let cut = &text[..at.min(text.len())];
-            let whole = ["}\n", "}"].iter().any(|end| cut.ends_with(end))
+            let ends_after_entry = ["}\n", "}"].iter().any(|end| cut.ends_with(end))
                 && cut.matches('{').count() == cut.matches('}').count();
-            let only_tag = cut.rsplit('\n').next().is_some_and(|line| "#op".starts_with(line));
-            prop_assert_eq!(read(cut).is_ok(), whole || only_tag || cut.is_empty(), "{}", cut);
+            let ends_in_tag = cut.rsplit('\n').next().is_some_and(|line| "#op".starts_with(line));
+
+            let is_valid = ends_after_entry || ends_in_tag || cut.is_empty();
+            prop_assert_eq!(read(cut).is_ok(), is_valid, "{}", cut);
         }
     }
 }
