@@ -20,7 +20,7 @@ use elara_scenario::{KnownName, Scenario, did_you_mean};
 use crate::arguments::sweep::parse_jobs;
 use crate::arguments::{Format, OUTPUT, Verbosity};
 use crate::program::Program;
-use crate::progress::SweepBar;
+use crate::progress::{RunOutcome, SweepBar};
 use crate::registry::{EntryKind, ListEntry, entries};
 use crate::terminal::Terminal;
 use crate::trust::CommandSource;
@@ -107,7 +107,7 @@ fn run_jobs(
             command: program.run_command(&job.name, &[], &arguments.set),
             stop: &interrupt::is_interrupted,
             // Violations are expected here, so the bar counts no run as failed.
-            ended: &|| bar.borrow_mut().record_run(runs, false),
+            ended: &|| bar.borrow_mut().record_run(runs, RunOutcome::Passed),
         };
         let mut job_rows = run_pairs(job.system, &job.scenario, &options)
             .map_err(|error| Failure::cannot_run(&job.name, &error))?;
@@ -159,8 +159,8 @@ fn select_jobs<'a>(
         let (mut scenario, system) = program.load_scenario(file, set)?;
         let is_search = scenario.ablations.is_empty();
         if is_search {
-            let all = scenario.system.description.ablations.iter();
-            scenario.ablations = all.map(PairedRun::for_pattern).collect();
+            let ablations = scenario.system.description.ablations;
+            scenario.ablations = ablations.iter().map(PairedRun::for_pattern).collect();
             // The baseline runs must have every pattern on.
             scenario.without.clear();
         }
@@ -204,7 +204,7 @@ fn shipped_jobs<'a>(
             scenario.ablations.retain(is_wanted);
         }
 
-        let system = program.admit(&shipped, &scenario, CommandSource::Own)?;
+        let system = program.admit(&shipped, &scenario, CommandSource::Trusted)?;
         jobs.push(Job { name: shipped, system, scenario, is_search: false });
     }
 
@@ -219,7 +219,7 @@ fn unknown_name_message(name: &str, program: &Program<'_>) -> String {
     let accepted_kinds = [EntryKind::Patterns, EntryKind::Systems, EntryKind::Scenarios];
     let known = entries.iter().filter(|entry| accepted_kinds.contains(&entry.kind));
     let known: Vec<KnownName<'_>> = known.map(ListEntry::known_name).collect();
-    if known.iter().any(|known| known.name == name) {
+    if known.iter().any(|entry| entry.name == name) {
         return format!("no shipped scenario has a paired run of `{name}`");
     }
 

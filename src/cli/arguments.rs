@@ -81,8 +81,7 @@ Examples:
   elara list                       every name
 ";
 
-// The headings that the help of several commands has. The most common options have none, and come
-// first.
+// Help headings that several commands share. The most common options have none, and come first.
 pub const OUTPUT: &str = "Output";
 const EXPORTS: &str = "Exports";
 const DEBUGGING: &str = "Debugging";

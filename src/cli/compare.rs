@@ -92,7 +92,7 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     }
 
     let text = files::read_scenario(&arguments.first, &program.shipped)?;
-    let pair = Pair::run(select_variants(arguments, text, program)?, program)?;
+    let pair = RunPair::run(select_variants(arguments, text, program)?, program)?;
     let comparison = pair.comparison();
 
     if let Some(path) = &arguments.report {
@@ -120,18 +120,24 @@ pub fn page_data(
         changes: ScenarioChanges { without: Vec::new(), set: set.to_vec() },
         ..CompareArguments::default()
     };
-    let pair = Pair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
+    let pair = RunPair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
     Ok(pair.with_page(&pair.comparison(), scene_of, |content| page::data(content)))
 }
 
-/// Both runs, after they were made.
-struct Pair {
+/// The scenario of a variant, and the report of its run.
+struct FinishedRun {
+    scenario: Scenario,
+    report: RunReport,
+}
+
+/// Both finished runs of a comparison.
+struct RunPair {
     variants: [Variant; 2],
-    runs: [(Scenario, RunReport); 2],
+    runs: [FinishedRun; 2],
     explanations: [Explanation; 2],
 }
 
-impl Pair {
+impl RunPair {
     fn run(variants: [Variant; 2], program: &Program<'_>) -> Result<Self, Failure> {
         let [first, second] = &variants;
         // Both are loaded first, so that neither runs unless the user trusts the commands of both.
@@ -143,37 +149,37 @@ impl Pair {
             run_variant(first, first_scenario, first_system, program)?,
             run_variant(second, second_scenario, second_system, program)?,
         ];
-        let explanations = side_by_side(runs.each_ref().map(|(scenario, run)| (scenario, run)));
+        let explanations = side_by_side(runs.each_ref().map(|run| (&run.scenario, &run.report)));
         Ok(Self { variants, runs, explanations })
     }
 
     fn comparison(&self) -> Comparison<'_> {
         Comparison::of([0, 1].map(|side| ComparedRun {
             label: &self.variants[side].label,
-            run: &self.runs[side].1,
+            run: &self.runs[side].report,
             explanation: &self.explanations[side],
         }))
     }
 
-    /// Passes the page of both runs to `then`. The page borrows its scenes, so it cannot be
+    /// Passes the page of both runs to `use_page`. The page borrows its scenes, so it cannot be
     /// returned.
     fn with_page<T>(
         &self,
         compare: &Comparison<'_>,
         scene_of: SceneOf,
-        then: impl Fn(&ComparePage<'_>) -> T,
+        use_page: impl Fn(&ComparePage<'_>) -> T,
     ) -> T {
-        let runs = self.runs.each_ref().map(|(_, run)| run);
+        let runs = self.runs.each_ref().map(|run| &run.report);
         let scenes = [0, 1].map(|side| Scene {
             title: self.variants[side].label.clone(),
             views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
             ..scene_of(runs[side], Some(&self.explanations[side]))
         });
 
-        let texts = self.runs.each_ref().map(|(scenario, _)| scenario.to_json());
+        let texts = self.runs.each_ref().map(|run| run.scenario.to_json());
         let page =
             |side: usize| RunPage { run: runs[side], scene: &scenes[side], scenario: &texts[side] };
-        then(&ComparePage { compare, runs: [page(0), page(1)] })
+        use_page(&ComparePage { compare, runs: [page(0), page(1)] })
     }
 }
 
@@ -199,7 +205,7 @@ fn select_variants(
     let mut other = Variant { seed: seeds.last().copied(), ..one.clone() };
 
     if let Some(second) = second {
-        // Standard input can be read once.
+        // Standard input can be read only once.
         if second != first {
             other.text = files::read_scenario(second, &program.shipped)?;
             program.parse_and_warn(second, &other.text, set)?;
@@ -259,7 +265,7 @@ fn run_variant(
     scenario: Scenario,
     system: &dyn System,
     program: &Program<'_>,
-) -> Result<(Scenario, RunReport), Failure> {
+) -> Result<FinishedRun, Failure> {
     let Variant { name, seed, without, set, .. } = variant;
     let options = RunOptions {
         seed: *seed,
@@ -281,5 +287,5 @@ fn run_variant(
 
     let seed = seed.unwrap_or(scenario.seed);
     let replay = format!("{} --seed {seed}", program.run_command(name, without, set));
-    Ok((scenario, RunReport { replay, ..report }))
+    Ok(FinishedRun { scenario, report: RunReport { replay, ..report } })
 }

@@ -80,7 +80,7 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
 
     let command = base_command(arguments, arguments.file_system, program);
     for group in report.groups.iter_mut().chain(&mut report.known) {
-        group.replay = format!("{command}{}", CaseArguments::text_of(&group.case));
+        group.replay = format!("{command}{}", CaseArguments::format_options(&group.case));
     }
     // Without the `--known` options, a replay may trace a new bug back to a known one.
     for group in &mut report.groups {
@@ -128,8 +128,7 @@ fn test_scenario(
         if let Some(failure) = &mut record.failure {
             failure.command = program.command_for("crash-test", &subject, without, set);
         }
-        // The result of a long test is worth more than its records, so a problem here is only a
-        // notice.
+        // A write error is only a notice, so that the result of a long test is not lost.
         if let Err(problem) = program.write_scenario(Path::new(&file), &record) {
             program.terminal.print_failure(&problem, program.name);
         }
@@ -177,7 +176,7 @@ fn test_commands(
     let mut report = engine::crash_test(commands, options).map_err(Failure::Other)?;
     let Some(folder) = &export else { return Ok((report, None)) };
 
-    // The result of a long test is worth more than its export, so a problem here is only a notice.
+    // An export error is only a notice, so that the result of a long test is not lost.
     let options = CrashOptions { stop: &|| false, shard: None, known: &[], ..*options };
     let first = report.groups.first().ok_or_else(|| "no state has failed".to_owned());
     match first.and_then(|group| engine::replay_case(commands, &options, &group.case, Some(folder)))
@@ -193,7 +192,7 @@ fn test_commands(
     }
 }
 
-/// Checks that `--export` can have a crash state to write, and that it would overwrite neither the
+/// Checks that `--export` has a crash state to write, and that it would overwrite neither the
 /// folder nor the file `FOLDER.stdout` beside it.
 fn check_export(folder: &Path, arguments: &CrashTestArguments) -> Result<(), Failure> {
     if arguments.check.is_none() && arguments.case.at.is_none() {
@@ -267,19 +266,20 @@ fn next_command(
         return Some(format!("{} --export {}", first.replay, folder.display()));
     }
 
-    let is_whole = arguments.check.is_some() && arguments.case.at.is_none();
-    if report.verdict() != RunVerdict::Ok || !is_whole || arguments.shard.is_some() {
+    let has_checked_all_states = arguments.check.is_some() && arguments.case.at.is_none();
+    if report.verdict() != RunVerdict::Ok || !has_checked_all_states || arguments.shard.is_some() {
         return None;
     }
 
     // Crashes of the recovery and disk errors come first, then the weaker promises of POSIX.
-    let file_system = match (arguments.crash_recovery && arguments.errors, report.file_system) {
-        (false, _) => arguments.file_system,
-        (true, FileSystem::Ext4) if arguments.faults() != CrashFaults::Kill => {
-            Some(FileSystem::Posix)
-        }
-        (true, _) => return None,
+    let file_system = if !arguments.crash_recovery || !arguments.errors {
+        arguments.file_system
+    } else if report.file_system == FileSystem::Ext4 && arguments.faults() != CrashFaults::Kill {
+        Some(FileSystem::Posix)
+    } else {
+        return None;
     };
+
     let command = base_command(arguments, file_system, program) + &known_options(arguments);
     let second_life = if arguments.second_life { " --second-life" } else { "" };
     Some(format!("{command}{second_life} --crash-recovery --errors"))
@@ -293,12 +293,15 @@ pub fn finish(
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
     let document = json::render_crash_test(report);
-    let page = output.report.as_ref().map_or(Ok(()), |path| {
+
+    // Print the report even if a file cannot be written, and fail afterwards.
+    let page_written = output.report.as_ref().map_or(Ok(()), |path| {
         let is_data = has_extension(path, "json");
         let page = if is_data { document.clone() } else { report::page::render(report) };
         files::write_atomically(path, &page)
     });
-    let file = output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &document));
+    let json_written =
+        output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &document));
 
     let style = program.terminal.style(output.verbosity.detail());
     Terminal::print(&match output.format {
@@ -306,9 +309,9 @@ pub fn finish(
         Format::Json => document,
         Format::Junit => junit::render_crash_test(report),
     })?;
-    page.and(file)?;
+    page_written.and(json_written)?;
 
-    // JSON and XML usually go to a file.
+    // JSON and XML usually go to a file, so show the main result on standard error too.
     if output.format != Format::Text {
         if let Some(first) = report.groups.first() {
             program.terminal.notice(&format!("{}\n  {}", first.finding.conclusion, first.replay));

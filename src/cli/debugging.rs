@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only
 /// files and addresses.
-pub fn name_functions(report: &mut RunReport) {
+pub fn symbolize_backtraces(report: &mut RunReport) {
     let threads = report.symptoms.iter_mut().flat_map(|node| &mut node.symptoms.threads);
     name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
 }
@@ -42,9 +42,9 @@ pub fn stop_for_debugger(
     }
     check_machine_name(name, scenario)?;
 
-    let detached = detach_at(system, scenario, name, time);
-    let Some(detached) = detached.map_err(|error| Failure::cannot_run(&scenario.name, &error))?
-    else {
+    let detached = detach_at(system, scenario, name, time)
+        .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
+    let Some(detached) = detached else {
         return Err(Failure::Other(format!(
             "{name} runs no program at {time}; if it is down or the run is over by then, choose an \
              earlier time"

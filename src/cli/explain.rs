@@ -121,8 +121,9 @@ pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure>
     let entries = entries(program);
     let mut found = find_entries(&names.join("-"), &entries);
     if found.is_empty() {
-        let each = names.iter().map(|name| require_entries(name, &entries));
-        found = each.collect::<Result<Vec<_>, _>>()?.concat();
+        for name in names {
+            found.extend(require_entries(name, &entries)?);
+        }
     }
 
     // Only patterns need the scenarios, and parsing them takes longer than all the rest.
@@ -176,14 +177,14 @@ fn render_entry(
         || entry.text.clone(),
         |pattern| patterns::terminal_text(pattern, program, scenarios),
     );
-    let words = match entry.synonyms {
+    let synonyms = match entry.synonyms {
         [] => String::new(),
-        words => format!("\n\nOther search terms: {}", words.join(", ")),
+        synonyms => format!("\n\nOther search terms: {}", synonyms.join(", ")),
     };
-    let details = (details + &words).trim_start().to_owned();
+    let details = (details + &synonyms).trim_start().to_owned();
 
-    let is_included = details.starts_with(&entry.about);
-    if !entry.about.is_empty() && !is_included {
+    let details_repeat_summary = details.starts_with(&entry.about);
+    if !entry.about.is_empty() && !details_repeat_summary {
         text += &format!("{}\n", wrapped(&entry.about, width).join("\n"));
     }
     if !details.is_empty() {

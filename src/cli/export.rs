@@ -14,7 +14,7 @@ use crate::terminal::Terminal;
 use crate::{Failure, files};
 
 /// The subfolder for the files at the end of the run.
-const END: &str = "at-end";
+const AT_END_FOLDER: &str = "at-end";
 
 fn cannot_export(folder: &Path, error: &std::io::Error) -> Failure {
     Failure::Other(format!("cannot export to {}: {error}", folder.display()))
@@ -26,8 +26,8 @@ pub fn check(folder: &Path) -> Result<(), Failure> {
     if folder.exists() { Ok(()) } else { files::check_writable(folder) }
 }
 
-/// Repeats a run, and writes a subfolder for each node that has lost power before the violation.
-/// [`END`] gets one for each node or client that has written any files.
+/// Repeats a run, and writes a subfolder for each node that lost power before the violation.
+/// [`AT_END_FOLDER`] gets one for each node or client that wrote any files.
 pub fn write_disks(
     system: &dyn System,
     scenario: &Scenario,
@@ -45,14 +45,16 @@ pub fn write_disks(
 
     for (disks, folder, what) in [
         (disks.after_power_failure, folder, "what the power failure has left"),
-        (at_end, &folder.join(END), "the files at the end of the run"),
+        (at_end, &folder.join(AT_END_FOLDER), "the files at the end of the run"),
     ] {
         let mut written = Vec::new();
         for (machine, mut disk) in disks {
             let to = folder.join(run.overview.endpoint_name(machine.into()));
             let exported =
                 export(&mut disk, None, &to).map_err(|error| cannot_export(&to, &error))?;
-            exported.notices().iter().for_each(|notice| terminal.notice(notice));
+            for notice in &exported.notices() {
+                terminal.notice(notice);
+            }
             written.push(to.display().to_string());
         }
         if !written.is_empty() {

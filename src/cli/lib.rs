@@ -74,10 +74,10 @@ pub fn main(systems: &[&dyn System]) -> ExitCode {
     main_with_scenarios(systems, &[], &[])
 }
 
-/// Like [`main`], for a program that contains scenarios: `scenarios` has the name and the text of
-/// each. Commands accept such a name in the place of a file. `server_files` has those that
-/// `new --server` writes, by paths such as `servers/redis/client.py`. The program `elara` calls it
-/// with the systems and the scenarios of the book.
+/// Like [`main`], for a program with built-in scenarios. `scenarios` has the name and the text of
+/// each, and commands accept such a name instead of a file. `server_files` has the files that
+/// `new --server` writes, by paths such as `servers/redis/client.py`. The program `elara` calls
+/// this with the systems and the scenarios of the book.
 ///
 /// # Panics
 /// As [`main`].
@@ -139,7 +139,7 @@ fn execute_and_report(mut command: Command, program: &Program<'_>) -> Exit {
 pub(crate) enum Failure {
     /// A scenario is invalid.
     Scenario(Box<ScenarioError>),
-    /// The command needs runs that repeat, and these do not.
+    /// The command needs deterministic runs, but two runs with the same seed differed.
     NotDeterministic(String),
     /// Anything else, with a message that says what to do.
     Other(String),
@@ -192,10 +192,10 @@ fn print_help(mut command: clap::Command) -> Exit {
 }
 
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
-    trust::check_options_are_typed()?;
+    trust::reject_options_from_globs()?;
     match command {
         Command::Playground(arguments) => playground::playground(&arguments, program),
-        // So visitors of the site do not download the other commands.
+        // This arm keeps the other commands out of the WebAssembly that the site's visitors load.
         _ if cfg!(target_family = "wasm") => {
             Err(Failure::Other("in WebAssembly, this program only answers the playground".into()))
         }

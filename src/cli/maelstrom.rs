@@ -46,7 +46,7 @@ pub enum NemesisKind {
 impl NemesisKind {
     /// The name of this kind in a scenario's list of random faults, `{ "swarm": [...] }`. `None`
     /// for `Swarm`, which is no fault itself.
-    const fn in_swarm(self) -> Option<&'static str> {
+    const fn name_in_swarm(self) -> Option<&'static str> {
         match self {
             Self::Partition => Some("partition"),
             Self::Crash => Some("crash"),
@@ -130,7 +130,7 @@ impl Test {
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
             "workload": self.workload_section(workload)?,
             "nemesis": self.nemesis(),
-            // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
+            // As in Maelstrom, all nodes recover in the end. A swarm would leave some stopped.
             "recovery-heals": "all",
             "limits": { "pace": self.pace() },
             "duration": duration_text(self.time_limit),
@@ -167,7 +167,8 @@ impl Test {
         match faults[..] {
             [NemesisKind::Swarm] => json!({ "swarm": MAELSTROM_KINDS }),
             [.., NemesisKind::Swarm] => {
-                let kinds: Value = faults.into_iter().filter_map(NemesisKind::in_swarm).collect();
+                let kinds: Value =
+                    faults.into_iter().filter_map(NemesisKind::name_in_swarm).collect();
                 json!({ "swarm": kinds })
             }
             _ => faults.iter().flat_map(|&kind| self.generators(kind)).collect(),
@@ -217,10 +218,10 @@ impl Test {
         }))
     }
 
-    /// The events per second above which the nodes flood each other. An event of a program takes
-    /// far longer than one of a node in Rust, so the usual limit would be reached only after many
-    /// minutes. This one allows that each node wakes five times in a millisecond, and that for each
-    /// operation each node exchanges two messages with each other one.
+    /// The limit of events per second, above which the nodes count as flooding each other. An event
+    /// of a program takes far longer than one of a Rust node, so reaching the usual limit would
+    /// take many minutes. This limit lets each node wake up five times per millisecond, and
+    /// exchange two messages with every other node per operation.
     fn pace(&self) -> u64 {
         let nodes = u64::from(self.nodes);
         let wakeups = 5_000 * nodes;
@@ -235,7 +236,7 @@ impl Test {
     fn generators(&self, kind: NemesisKind) -> Vec<Value> {
         let interval = self.fault_interval;
         let up_to = |longest| uniform(Duration::ZERO, longest);
-        let down = uniform(interval / 100, interval / 10);
+        let downtime = uniform(interval / 100, interval / 10);
         let in_turn = |every: Duration, mut fault: Value| {
             fault["every"] = up_to(every);
             fault["in-turn"] = json!(true);
@@ -251,11 +252,15 @@ impl Test {
                 )]
             }
             NemesisKind::Crash => {
-                vec![in_turn(interval, json!({ "crash": "any", "restart": down }))]
+                vec![in_turn(interval, json!({ "crash": "any", "restart": downtime }))]
             }
             NemesisKind::PowerFailure => vec![
-                in_turn(interval, json!({ "power-failure": "any", "restart": down })),
-                json!({ "power-failure": "all", "restart": down, "every": up_to(2 * interval) }),
+                in_turn(interval, json!({ "power-failure": "any", "restart": downtime })),
+                json!({
+                    "power-failure": "all",
+                    "restart": downtime,
+                    "every": up_to(2 * interval),
+                }),
             ],
             NemesisKind::Pause => {
                 vec![in_turn(interval, json!({ "pause": "any", "for": up_to(interval / 2) }))]

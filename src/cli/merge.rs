@@ -30,12 +30,13 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     let MergeArguments { output, metrics, .. } = arguments;
     let mut rows = sweep::open_outputs(output, metrics)?;
     let shard_rows: Vec<Vec<Vec<Value>>> = files.iter_mut().map(ShardFile::take_rows).collect();
-    let files: Vec<Vec<ShardReport>> =
+    let sweeps_by_file: Vec<Vec<ShardReport>> =
         files.into_iter().map(ShardFile::into_sweeps).collect::<Result<_, _>>()?;
 
-    let scenario_count = files[0].len();
-    if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
-        let [one, other] = [0, other].map(|index| arguments.files[index].display());
+    let scenario_count = sweeps_by_file[0].len();
+    if let Some(index) = sweeps_by_file.iter().position(|sweeps| sweeps.len() != scenario_count) {
+        let one = arguments.files[0].display();
+        let other = arguments.files[index].display();
         let message = format!(
             "{one} and {other} have different numbers of scenarios or settings; merge the shards \
              of one sweep"
@@ -45,12 +46,18 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
 
     let mut merged = Vec::new();
     for index in 0..scenario_count {
-        let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
+        let shards: Vec<ShardReport> =
+            sweeps_by_file.iter().map(|sweeps| sweeps[index].clone()).collect();
         let report = merge::merge(&shards).map_err(Failure::Other)?;
+
         for (ShardReport { file, report }, sweeps) in shards.iter().zip(&shard_rows) {
             let rows = &sweeps[index];
             if rows.len() as u64 != report.runs || !rows.iter().all(|row| row["seed"].is_u64()) {
-                return Err(invalid(file, SWEEP, &"`rows` does not have a row for each run"));
+                return Err(invalid_file_error(
+                    file,
+                    SWEEP,
+                    &"`rows` does not have a row for each run",
+                ));
             }
         }
         if let Some(notice) = merge::fingerprint_notice(&shards) {
@@ -92,12 +99,12 @@ fn merge_crash_tests(
     let mut reports = Vec::new();
     for ShardFile { name, documents } in files {
         for mut document in documents {
-            // The document has these two besides the report.
+            // These two keys belong to the document, not to the report.
             if let Some(members) = document.as_object_mut() {
                 members.retain(|key, _| key != "elara" && key != "verdict");
             }
             let report = serde_json::from_value(document);
-            reports.push(report.map_err(|error| invalid(&name, CRASH_TEST, &error))?);
+            reports.push(report.map_err(|error| invalid_file_error(&name, CRASH_TEST, &error))?);
         }
     }
 
@@ -115,12 +122,12 @@ impl ShardFile {
     fn read(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let value = serde_json::from_str(&files::read_text(path)?);
-        let documents = match value.map_err(|error| invalid(&name, SWEEP, &error))? {
+        let documents = match value.map_err(|error| invalid_file_error(&name, SWEEP, &error))? {
             Value::Array(documents) => documents,
             document => vec![document],
         };
         if documents.is_empty() {
-            return Err(invalid(&name, SWEEP, &"the list is empty"));
+            return Err(invalid_file_error(&name, SWEEP, &"the list is empty"));
         }
 
         // Another version may use the same names for other data.
@@ -149,14 +156,14 @@ impl ShardFile {
     fn into_sweeps(self) -> Result<Vec<ShardReport>, Failure> {
         let parse = |document| match serde_json::from_value(document) {
             Ok(report) => Ok(ShardReport { file: self.name.clone(), report }),
-            Err(error) => Err(invalid(&self.name, SWEEP, &error)),
+            Err(error) => Err(invalid_file_error(&self.name, SWEEP, &error)),
         };
         self.documents.into_iter().map(parse).collect()
     }
 }
 
 /// The error for a file that is not a result of this command.
-fn invalid(file: &str, command: &str, problem: &dyn Display) -> Failure {
+fn invalid_file_error(file: &str, command: &str, problem: &dyn Display) -> Failure {
     let noun = command.replace('-', " ");
     let hint = format!("name a file that `elara {command} --out FILE` wrote");
     Failure::Other(format!("{file} is not the result of a {noun}: {problem}; {hint}"))

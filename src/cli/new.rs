@@ -32,7 +32,7 @@ Examples:
 ";
 
 /// The template, with comments for the user.
-const STARTING_POINT: &str = include_str!("starting_point.json");
+const SCENARIO_TEMPLATE: &str = include_str!("starting_point.json");
 
 /// The schema beside a new scenario, for editors. Its name is hidden, so that `*.json` does not
 /// match it.
@@ -88,8 +88,9 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
 
     let run = program.run_command(&file, &[], &[]);
     let mut next = vec![run.clone(), format!("{run} --seed 7")];
-    let off = scenario.ablations.first().map(|pair| &pair.off);
-    next.extend(off.map(|off| program.run_command(&file, off, &[])));
+    if let Some(pair) = scenario.ablations.first() {
+        next.push(program.run_command(&file, &pair.off, &[]));
+    }
     next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
     let next = next.join("\n  ");
     Terminal::print(&format!(
@@ -116,8 +117,9 @@ fn with_schema(scenario: &str) -> String {
 /// The commented template if the program has its system, or else the default scenario of the
 /// program's first cluster.
 fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
-    if Scenario::parse_with(&program.descriptions(), "", STARTING_POINT.as_bytes(), &[]).is_ok() {
-        return Ok(STARTING_POINT.replacen("\"NAME\"", &Value::from(name).to_string(), 1));
+    if Scenario::parse_with(&program.descriptions(), "", SCENARIO_TEMPLATE.as_bytes(), &[]).is_ok()
+    {
+        return Ok(SCENARIO_TEMPLATE.replacen("\"NAME\"", &Value::from(name).to_string(), 1));
     }
 
     let Some(default) = program.shipped.first_default_scenario() else {
@@ -125,8 +127,8 @@ fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
         return Err(Failure::Other(format!("{problem}; use `--server` or `--node`")));
     };
     let mut scenario = Scenario { name: name.to_owned(), ..default? };
-    let safeguards = scenario.system.description.ablations;
-    scenario.ablations = safeguards.iter().map(PairedRun::for_pattern).collect();
+    let ablations = scenario.system.description.ablations;
+    scenario.ablations = ablations.iter().map(PairedRun::for_pattern).collect();
     Ok(scenario.to_json())
 }
 
@@ -135,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ending_may_be_left_out() {
+    fn the_json_extension_is_optional() {
         for name in ["a/first", "a/first.json"] {
             assert_eq!(with_json_extension(Path::new(name)), Path::new("a/first.json"));
         }

@@ -1,4 +1,4 @@
-//! The command that a reader of a run's report most likely wants next. It works when it is pasted.
+//! Suggests the next command after a run's report, ready to be pasted into a shell.
 
 use elara_base::command_line::quoted;
 use elara_explore::failure::file_name;

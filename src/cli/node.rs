@@ -87,7 +87,7 @@ const COMMON_FILES: [(&str, &str); 2] = [
 
 /// Writes the crate, and prints what to do next.
 pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> {
-    let StarterCrate { name: template, files, command, about, next } = *starter;
+    let StarterCrate { name: template_name, files, command, about, next } = *starter;
     let path_text = folder.display();
     let name = folder.file_name().unwrap_or_default();
     let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
@@ -104,8 +104,8 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
         let mut text = text
             .replace("{command}", command)
             .replace("{name}", name)
-            .replace(&format!("\"{template}\""), &format!("\"{name}\""))
-            .replace(&format!("{template}::"), &format!("{}::", name.replace('-', "_")));
+            .replace(&format!("\"{template_name}\""), &format!("\"{name}\""))
+            .replace(&format!("{template_name}::"), &format!("{}::", name.replace('-', "_")));
         for (package, folder) in DEPENDENCIES {
             let any_version = format!("{package} = {{ version = \"*\"");
             text = text
@@ -117,16 +117,19 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
         files::write_atomically(&path, &text)?;
     }
 
-    let mut ci = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
+    let mut ci_note = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
     if let Some(clone) = sources::clone_root() {
         sources::vendor(clone, folder)
             .map_err(|error| files::cannot_write(&folder.join(VENDOR), &error))?;
-        ci += &format!("Commit {VENDOR} too: with that copy, the crate builds on any machine.\n");
+        ci_note +=
+            &format!("Commit {VENDOR} too: with that copy, the crate builds on any machine.\n");
     }
 
     let folder = quoted(&path_text.to_string());
     let next = next.replace("{name}", name);
-    Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci}"))?;
+    Terminal::print(&format!(
+        "Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci_note}"
+    ))?;
     Ok(Exit::AsExpected)
 }
 

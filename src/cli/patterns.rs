@@ -76,10 +76,10 @@ pub fn title(pattern: &Pattern) -> String {
 }
 
 /// The text after a label such as `**Rule**: ` in the module comment of a pattern's file, to the
-/// end of its paragraph and on one line. It is empty if no paragraph has the label `word`.
-pub(super) fn part(pattern: &Pattern, word: &str) -> String {
+/// end of its paragraph and on one line. It is empty if no paragraph has this label.
+pub(super) fn part(pattern: &Pattern, label: &str) -> String {
     let header = header(pattern);
-    let beginning = format!("**{word}**: ");
+    let beginning = format!("**{label}**: ");
     let paragraph = header.split("\n\n").find_map(|paragraph| paragraph.strip_prefix(&beginning));
     paragraph.unwrap_or_default().replace('\n', " ")
 }
@@ -93,9 +93,9 @@ pub(super) fn file(pattern: &Pattern) -> Option<String> {
 /// The explanation of a pattern: the description of the scenario that was written for it; empty if
 /// there is none.
 pub(super) fn explanation<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
-    let is_off =
+    let switches_it_off =
         |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
-    let candidates = scenarios.iter().filter(|(_, scenario)| is_off(scenario));
+    let candidates = scenarios.iter().filter(|(_, scenario)| switches_it_off(scenario));
     // `false` sorts first, so a scenario in the folder of the patterns is preferred.
     let best = candidates.min_by_key(|(name, _)| !name.starts_with(PATTERN_SCENARIOS));
     best.map_or("", |(_, scenario)| &scenario.about)
@@ -137,12 +137,12 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
         facts.push(format!("- Systems: {}", systems.join(", ")));
     }
 
-    let is_off = |scenario: &Scenario| {
+    let switches_it_off = |scenario: &Scenario| {
         scenario.ablations.iter().any(|pair| pair.off.iter().any(|off| off == pattern.name))
     };
     let scenarios: Vec<String> = scenarios
         .iter()
-        .filter(|(_, scenario)| is_off(scenario))
+        .filter(|(_, scenario)| switches_it_off(scenario))
         .map(|(name, _)| format!("[`{name}`](../../scenarios/{name}.json)"))
         .collect();
     if !scenarios.is_empty() {
@@ -199,7 +199,9 @@ mod tests {
         let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../patterns");
         let files = std::fs::read_dir(folder).expect("the patterns");
         let files = files.map(|entry| entry.expect("a file").path());
-        let is_source = |path: &std::path::PathBuf| path.extension().is_some_and(|it| it == "rs");
+        let is_source =
+            |path: &std::path::PathBuf| path.extension().is_some_and(|extension| extension == "rs");
+
         for path in files.filter(|path| is_source(path) && !path.ends_with("lib.rs")) {
             let stem = path.file_stem().expect("a name").to_string_lossy().replace('_', "-");
             let listed = PATTERNS.iter().find(|pattern| pattern.name == stem);

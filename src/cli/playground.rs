@@ -1,7 +1,7 @@
 //! `elara playground`: serves the playground to the user's browser.
 //!
-//! The page sends a [`request`] for each run. A process of its own answers it: a child of the
-//! server, or, on the static site, this program as WebAssembly.
+//! The page sends a [`request`] for each run. A separate process answers it: a child of the server,
+//! or, on the static site, this program as WebAssembly.
 
 mod catalog;
 #[cfg(not(target_family = "wasm"))]
@@ -49,7 +49,7 @@ pub struct PlaygroundArguments {
 /// request of that page instead, and with `--wasm` it prints a page that needs no server.
 pub fn playground(arguments: &PlaygroundArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     if arguments.worker {
-        request::work(program).map_err(|error| Failure::Other(error.to_string()))?;
+        request::serve_as_worker(program).map_err(|error| Failure::Other(error.to_string()))?;
         return Ok(Exit::AsExpected);
     }
 

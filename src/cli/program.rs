@@ -3,9 +3,9 @@
 //! The program `elara` has the systems that come with elara, and your own program has yours. This
 //! is the only difference, so commands must take all names from here.
 //!
-//! A command gets the system that runs a scenario only from [`Program::admit`], so none can skip
-//! the question about the commands in a file. The playground has no question: it refuses all
-//! commands.
+//! A command can get the system that runs a scenario only from [`Program::admit`], so it cannot
+//! skip asking the user about the shell commands in a file. The playground never asks: it refuses
+//! all shell commands.
 
 use std::env;
 use std::path::Path;
@@ -50,8 +50,7 @@ pub struct Program<'a> {
     pub server_files: &'a [(&'a str, &'a str)],
     pub terminal: Terminal,
     pub trust: Trust,
-    /// Whether anybody may have written the scenarios and their overrides, so that no trust
-    /// applies.
+    /// Whether the scenarios and their overrides come from the playground, and so are untrusted.
     pub is_playground: bool,
 }
 
@@ -70,7 +69,7 @@ impl<'a> Program<'a> {
             .systems
             .iter()
             .flat_map(|system| system.properties())
-            .map(|own| own.name)
+            .map(|property| property.name)
             .collect();
         format!("{:#}\n", schema(&self.descriptions(), &custom))
     }
@@ -102,19 +101,19 @@ impl<'a> Program<'a> {
 
     /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command
     /// line alone. The user has typed its shell commands, so they run without a question.
-    pub fn parse_own_scenario(
+    pub fn parse_trusted_scenario(
         &self,
         name: &str,
         text: &[u8],
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
         let scenario = self.parse_and_warn(name, text, set)?;
-        let system = self.admit(name, &scenario, CommandSource::Own)?;
+        let system = self.admit(name, &scenario, CommandSource::Trusted)?;
         Ok((scenario, system))
     }
 
     /// Parses a scenario without printing warnings. Every command applies `--set` through this
-    /// function, so that a swarm keeps those values in all of them.
+    /// function, which marks those values as fixed, so that a swarm does not vary them.
     pub fn parse_quietly(
         &self,
         name: &str,
@@ -272,7 +271,7 @@ pub fn program_name() -> &'static str {
     String::leak(name.to_owned())
 }
 
-/// The words with which a shell starts this program again.
+/// The shell command that starts this program again.
 pub fn invocation() -> &'static str {
     let is_elara = program_name() == ELARA;
     let path = env::args_os().next().unwrap_or_default();
@@ -320,7 +319,7 @@ fn adapt_examples(command: Command, name: &str, unavailable: &[&str]) -> Command
     command.before_help(short).before_long_help(lines.join("\n"))
 }
 
-/// Leaves the options that have a heading to `--help`, so that `-h` fits one screen.
+/// Hides the options that have a heading from `-h`, so that it fits on one screen.
 fn with_short_help(command: Command) -> Command {
     command.mut_args(|option| {
         let is_rare = option.get_help_heading().is_some();
@@ -338,17 +337,21 @@ mod tests {
     fn your_own_program_only_shows_examples_that_it_can_run() {
         let shipped = Shipped { texts: &[], systems: vec![&DEFAULT_DESCRIPTION], clusters: &[] };
         let mut command = command("counters", &shipped);
-        let mut own = command.render_long_help().to_string();
-        own.extend(
-            command.get_subcommands().filter_map(|it| Some(it.get_before_long_help()?.to_string())),
-        );
+        let mut all_help = command.render_long_help().to_string();
+        for subcommand in command.get_subcommands() {
+            if let Some(examples) = subcommand.get_before_long_help() {
+                all_help += &examples.to_string();
+            }
+        }
+
         let help = command.try_get_matches_from(["counters", "help", "run"]).unwrap_err();
         assert!(help.to_string().contains("Usage: counters run "), "{help}");
-        assert!(own.contains("  counters run my.json --seed 7  "), "{own}");
-        let examples = own.lines().filter(|line| line.starts_with("  counters "));
-        for word in
-            examples.filter_map(|line| line.trim().split("  ").next()).flat_map(|it| it.split(' '))
-        {
+        assert!(all_help.contains("  counters run my.json --seed 7  "), "{all_help}");
+
+        // Two spaces separate the command of an example from its description.
+        let examples = all_help.lines().filter(|line| line.starts_with("  counters "));
+        let commands = examples.filter_map(|line| line.trim().split("  ").next());
+        for word in commands.flat_map(|command| command.split(' ')) {
             let file = format!("{}/../../scenarios/{word}.json", env!("CARGO_MANIFEST_DIR"));
             let is_pattern = PATTERNS.iter().any(|pattern| pattern.name == word);
             assert!(!is_pattern && !Path::new(&file).exists(), "add `{word}` to BOOK_NAMES");

@@ -63,6 +63,13 @@ fn new_bar(template: &str, length: Option<u64>) -> ProgressBar {
     length.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style)
 }
 
+/// Whether a run counts as failed in a [`SweepBar`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RunOutcome {
+    Passed,
+    Failed,
+}
+
 /// The progress of many runs: by their number or by the time limit, whichever is further.
 pub struct SweepBar {
     bar: ProgressBar,
@@ -82,9 +89,9 @@ impl SweepBar {
 
     /// Counts one of `total` runs as finished, and estimates the time left. The bar shows the share
     /// of the runs or of the time limit, whichever is greater.
-    pub fn record_run(&mut self, total: u64, failed: bool) {
+    pub fn record_run(&mut self, total: u64, outcome: RunOutcome) {
         self.runs += 1;
-        self.failures += u64::from(failed);
+        self.failures += u64::from(outcome == RunOutcome::Failed);
         if self.bar.is_hidden() {
             return;
         }
@@ -157,8 +164,8 @@ const BAR_LENGTH: u64 = 1_000_000;
 /// Scales `done / total` to the length of the bar. The result is at least 1, because the time
 /// estimate divides by it.
 fn position(done: u64, total: u64) -> u64 {
-    let parts = u128::from(done) * u128::from(BAR_LENGTH) / u128::from(total.max(1));
-    parts.clamp(1, BAR_LENGTH.into()) as u64
+    let scaled = u128::from(done) * u128::from(BAR_LENGTH) / u128::from(total.max(1));
+    scaled.clamp(1, BAR_LENGTH.into()) as u64
 }
 
 #[cfg(test)]
@@ -166,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn at_least_one_part_and_at_most_all_parts_are_done() {
+    fn the_position_is_between_one_and_the_length_of_the_bar() {
         assert_eq!(
             [position(1, 4), position(0, 4), position(9, 4), position(0, 0)],
             [250_000, 1, BAR_LENGTH, 1]

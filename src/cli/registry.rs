@@ -199,19 +199,23 @@ fn workload_entry(workload: &Workload, program: &Program<'_>) -> ListEntry {
 
 /// All checkers: elara's general ones, then those that only some systems or workloads have.
 fn checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
-    let mut own: SortedMap<&str, (Property, Vec<String>)> = SortedMap::new();
+    // Each specific checker, with the systems and workloads that use it.
+    let mut specific: SortedMap<&str, (Property, Vec<String>)> = SortedMap::new();
     let mut add = |property: Property, user: String| {
-        own.entry(property.name).or_insert((property, Vec::new())).1.push(user);
+        let (_, users) = specific.entry(property.name).or_insert((property, Vec::new()));
+        users.push(user);
     };
     for system in program.systems {
-        system.properties().into_iter().for_each(|own| add(own, system.description().name.into()));
+        for property in system.properties() {
+            add(property, system.description().name.into());
+        }
     }
     for workload in program.workloads() {
         for Level { name, about, property, .. } in (workload.levels)() {
             add(Property { about, ..property }, format!("{} at the level {name}", workload.name));
         }
     }
-    own.retain(|name, _| checkers::entry(name).is_none());
+    specific.retain(|name, _| checkers::entry(name).is_none());
 
     let general = checkers::checkers().map(|RegistryEntry { property, needs, source, .. }| {
         checker_entry(
@@ -219,10 +223,10 @@ fn checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
             &format!("It checks: {}.\n\nSource: {source}", needs.replace('`', "")),
         )
     });
-    let own = own.into_values().map(|(property, users)| {
+    let specific = specific.into_values().map(|(property, users)| {
         checker_entry(&property, &format!("Checks each run of {}.", users.join(", ")))
     });
-    general.chain(own).collect()
+    general.chain(specific).collect()
 }
 
 /// The entry of a checker for `elara list` and `elara explain`. `text` says what it checks, and
@@ -245,10 +249,12 @@ fn checker_entry(property: &Property, text: &str) -> ListEntry {
 /// The entry of a fault for `elara explain`: an example, and a table of its keys in `width`
 /// columns. Keys are indented by 2 spaces, and the forms of their values by 4.
 fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
+    const VALUE_INDENT: usize = 4;
+
     let mut text = format!("  {}\n\nKeys:\n", spec.example);
     for key in spec.keys() {
         text += &format_row(&format!("  {}", key.name), key.about, width);
-        text += &describe_value(&key.value_schema, 4, width);
+        text += &describe_value(&key.value_schema, VALUE_INDENT, width);
     }
     ListEntry::new(EntryKind::Faults, spec.name, spec.about).synonyms(spec.synonyms).with_text(text)
 }
@@ -327,6 +333,7 @@ mod tests {
                 assert!(listed, "list {} in src/patterns/lib.rs", ablation.name);
                 assert!(!ablation.violates.is_empty() && ablation.about.ends_with('.'));
             }
+
             let violated = ablations.iter().flat_map(|ablation| ablation.violates);
             let promised = system.promises.into_iter().flatten();
             for name in violated.chain(promised).chain(system.invariants) {
@@ -349,6 +356,7 @@ mod tests {
             trust,
             is_playground: false,
         };
+
         let mut all: Vec<_> =
             entries(&program).into_iter().map(|entry| (entry.kind, entry.name)).collect();
         let before = all.len();

@@ -55,20 +55,20 @@ struct Job<'a> {
 
 impl Job<'_> {
     /// Whether the user's code runs inside this process.
-    fn runs_own_code(&self) -> bool {
+    fn runs_user_code(&self) -> bool {
         !self.system.description().host.has_processes && !is_built_in(self.system.description())
     }
 
-    /// Whether to explain a violation from the first run, instead of running again. That is so in a
-    /// replay of the user's own code, where a second run would repeat their output and hit their
-    /// breakpoints again.
+    /// Whether to explain a violation from the first run, instead of running again. A replay of the
+    /// user's code does that, because a second run would repeat its output and hit its breakpoints
+    /// again.
     fn is_single_run(&self) -> bool {
-        self.is_replay && self.runs_own_code()
+        self.is_replay && self.runs_user_code()
     }
 }
 
 /// A run that has been reported.
-struct Reported {
+struct ReportedRun {
     run: RunReport,
     /// The explanation of the run's violation.
     explanation: Option<Explanation>,
@@ -106,7 +106,7 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
 fn run_each(
     jobs: &[Job<'_>],
     output: &OutputArguments,
-    run_one: impl Fn(&Job<'_>) -> Result<Reported, Failure>,
+    run_one: impl Fn(&Job<'_>) -> Result<ReportedRun, Failure>,
 ) -> Result<Exit, Failure> {
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
@@ -155,11 +155,12 @@ fn program_jobs<'a>(
     arguments: &RunArguments,
     program: &Program<'a>,
 ) -> Result<Vec<Job<'a>>, Failure> {
-    let RunArguments { program: options, scenarios: rest, changes, .. } = arguments;
+    let RunArguments { program: options, scenarios: bin_arguments, changes, .. } = arguments;
     let ScenarioChanges { without, set } = changes;
-    let test = options.test(rest).map_err(Failure::Other)?;
+    let test = options.test(bin_arguments).map_err(Failure::Other)?;
     let text = test.scenario(&program.workloads()).map_err(Failure::Other)?.to_string();
-    let (scenario, system) = program.parse_own_scenario(&test.workload, text.as_bytes(), set)?;
+    let (scenario, system) =
+        program.parse_trusted_scenario(&test.workload, text.as_bytes(), set)?;
 
     let command = program.command_for("run", &options.command_line(&test), without, set);
     let first_seed = arguments.seed.unwrap_or(scenario.seed);
@@ -171,7 +172,7 @@ fn program_jobs<'a>(
             new_job(&test.workload, origin, scenario.clone(), system, &command, seed, arguments);
         // A program that is tried for the first time may not be deterministic, so it runs twice.
         job.check_determinism |= arguments.seed.is_none() && index == 0;
-        job.options.keep_trace |= options.log.is_any();
+        job.options.keep_trace |= options.log.is_enabled();
         job
     };
     Ok((0..options.test_count).map(job).collect())
@@ -254,16 +255,16 @@ fn report_run(
     output: &OutputArguments,
     log: LogArguments,
     program: &Program<'_>,
-) -> Result<Reported, Failure> {
+) -> Result<ReportedRun, Failure> {
     // All repetitions come before the report, because any of them may find a violation.
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
     log.print(&report, &program.terminal);
     let explanation = build_explanation(job, &mut report, program);
-    move_states_to_focus(job, &mut report, explanation.as_ref(), output.at)?;
+    record_missing_states(job, &mut report, explanation.as_ref(), output.at)?;
 
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
-        debugging::name_functions(&mut report);
+        debugging::symbolize_backtraces(&mut report);
     }
     written = written.and(write_files(job, &report, explanation.as_ref(), output));
     if let Some(folder) = &output.export {
@@ -286,22 +287,23 @@ fn report_run(
     } else if is_identical {
         program.terminal.notice(&format!("2 runs, identical: digest {}", report.digest));
     } else if job.check_determinism {
-        // The second run was cut short, so determinism is neither shown nor refuted.
+        // The second run was cut short, so it is unknown whether the run is deterministic.
         exit = exit.more_severe(Exit::Unknown);
     }
-    Ok(Reported { run: report, explanation, exit: written.map(|()| exit) })
+    Ok(ReportedRun { run: report, explanation, exit: written.map(|()| exit) })
 }
 
 /// Runs a job with a progress bar, and measures the real time and the resources that it takes.
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.duration;
-    let run = if job.is_single_run() { run_explained } else { run_until };
+    let runner = if job.is_single_run() { run_explained } else { run_until };
     let run =
-        || measure_usage(|| run(job.system, &job.scenario, options, &interrupt::is_interrupted));
+        || measure_usage(|| runner(job.system, &job.scenario, options, &interrupt::is_interrupted));
 
-    // A bar would tear the lines of the system calls.
-    let (result, usage) = if options.tap.as_ref().is_some_and(|tap| tap.interest().calls) {
+    // A progress bar would garble the output of `--strace`.
+    let prints_system_calls = options.tap.as_ref().is_some_and(|tap| tap.interest().calls);
+    let (result, usage) = if prints_system_calls {
         run()
     } else {
         progress::with_bar(&job.scenario.name, length, &options.progress, run)
@@ -345,7 +347,7 @@ fn build_explanation(
     }
 
     let lacks_state =
-        !job.is_single_run() && job.options.states_from.is_none() && job.runs_own_code();
+        !job.is_single_run() && job.options.states_from.is_none() && job.runs_user_code();
     if report.recording.trace.is_empty() || lacks_state {
         let cannot_explain = |reason: &dyn Display| {
             program.terminal.notice(&format!("the violation cannot be explained: {reason}"));
@@ -357,8 +359,10 @@ fn build_explanation(
                 *report = RunReport { variations: report.variations.take(), ..traced }
             }
             Ok(Repetition::CutShort(traced)) => {
-                let full = traced.stopped.filter(|stop| stop.cause == StopCause::Trace);
-                return full.and_then(|stop| cannot_explain(&stop));
+                return match traced.stopped {
+                    Some(stop) if stop.cause == StopCause::Trace => cannot_explain(&stop),
+                    _ => None,
+                };
             }
             Ok(Repetition::Different) => return None,
             Err(failure) => return cannot_explain(&failure),
@@ -375,11 +379,11 @@ fn build_explanation(
 
     // A file that lists what a power failure loses usually comes from `shrink` or `crash-test`.
     // Such runs are short, so the full search for a missing fsync is affordable.
-    let is_reduced =
-        job.scenario.faults.iter().any(
-|scheduled| matches!(&scheduled.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
-        );
-    let effort = if is_reduced { Effort::Whole } else { Effort::Brief };
+    let lists_losses = job.scenario.faults.iter().any(|scheduled| match &scheduled.fault {
+        Fault::PowerFailure(failure) => !failure.loses.is_empty(),
+        _ => false,
+    });
+    let effort = if lists_losses { Effort::Whole } else { Effort::Brief };
     let diagnosed = add_diagnosis(
         job.system,
         &job.scenario,
@@ -388,7 +392,7 @@ fn build_explanation(
         effort,
         &interrupt::is_interrupted,
     );
-    // The violation is certain, so it is reported all the same.
+    // The violation is certain, so report it even if the diagnosis fails.
     if let Err(error) = diagnosed {
         program.terminal.notice(&format!("the search for a missing fsync has failed: {error}"));
     }
@@ -397,7 +401,7 @@ fn build_explanation(
 
 /// A run records only a limited number of node states. If those at the time `at` are missing, or
 /// without `at` those at a step of the explanation, this repeats the run to record them.
-fn move_states_to_focus(
+fn record_missing_states(
     job: &Job<'_>,
     run: &mut RunReport,
     explanation: Option<&Explanation>,

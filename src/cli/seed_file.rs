@@ -38,10 +38,10 @@ impl SeedFile {
         files::write_atomically(&self.path, &remembered::render(&all))
     }
 
-    /// A notice if a saved seed has failed with other installed programs or libraries than `now`
+    /// A notice if a saved seed failed with other installed programs or libraries than `current`
     /// describes. The same seed may then give another run.
-    pub fn mismatch(&self, now: &Fingerprint) -> Option<String> {
-        let names = self.read().ok()?.iter().find_map(|line| line.fingerprint.mismatch(now))?;
+    pub fn mismatch(&self, current: &Fingerprint) -> Option<String> {
+        let names = self.read().ok()?.iter().find_map(|line| line.fingerprint.mismatch(current))?;
         Some(format!(
             "{} has seeds from a machine that differs in {names}, so they may pass here by luck; \
              a failure that `--keep` has recorded survives such changes",

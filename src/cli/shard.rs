@@ -106,7 +106,7 @@ fn detect_shard(
         return Err(format!("--shard auto finds none of {names}; write --shard I/N"));
     };
 
-    let number = |name: &str| match variable(name) {
+    let read_number = |name: &str| match variable(name) {
         None => Ok(None),
         Some(text) => match text.parse::<u64>() {
             Ok(number) => Ok(Some(number)),
@@ -116,13 +116,19 @@ fn detect_shard(
         },
     };
 
-    let index = number(scheduler.index)?.expect("the scheduler was found by this variable");
+    let index = read_number(scheduler.index)?.expect("the scheduler was found by this variable");
     let first = match scheduler.first {
         FirstIndex::Number(first) => first,
-        FirstIndex::Variable(name) => number(name)?.unwrap_or(1),
+        FirstIndex::Variable(name) => read_number(name)?.unwrap_or(1),
     };
-    let step = scheduler.step.map(number).transpose()?.flatten().unwrap_or(1).max(1);
-    let count = scheduler.count.map(number).transpose()?.flatten().and_then(NonZeroU64::new);
+    let step = match scheduler.step {
+        Some(name) => read_number(name)?.unwrap_or(1).max(1),
+        None => 1,
+    };
+    let count = match scheduler.count {
+        Some(name) => read_number(name)?.and_then(NonZeroU64::new),
+        None => None,
+    };
 
     let name = scheduler.index;
     let total = match (total, count) {
@@ -162,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn each_scheduler_counts_in_its_own_way() {
+    fn the_task_index_of_each_scheduler_maps_to_a_shard() {
         let slurm = |id, min, step| {
             shard(
                 None,
@@ -178,21 +184,26 @@ mod tests {
         assert_eq!(slurm("4", "1", "1"), Ok((4, 4)));
         assert_eq!(slurm("16", "10", "2"), Ok((4, 4)));
         assert!(slurm("7", "1", "1").is_err(), "an array with gaps");
+
         assert_eq!(shard(None, &[("CI_NODE_INDEX", "2"), ("CI_NODE_TOTAL", "5")]), Ok((2, 5)));
         assert_eq!(shard(Some(3), &[("JOB_COMPLETION_INDEX", "2")]), Ok((3, 3)));
+
         let batch = [("AWS_BATCH_JOB_ARRAY_INDEX", "0"), ("AWS_BATCH_JOB_ARRAY_SIZE", "3")];
         assert_eq!(shard(None, &batch), Ok((1, 3)));
         assert_eq!(shard(Some(3), &batch[..1]), Ok((1, 3)));
     }
 
     #[test]
-    fn missing_information_is_requested() {
+    fn errors_say_which_shard_option_to_write() {
         assert!(shard(None, &[]).expect_err("nobody says").contains("write --shard I/N"));
+
         let kubernetes = [("JOB_COMPLETION_INDEX", "2")];
         assert!(shard(None, &kubernetes).expect_err("of how many?").contains("--shard auto/N"));
         assert!(shard(Some(2), &kubernetes).expect_err("too many").contains("is 2, which is not"));
+
         let gitlab = [("CI_NODE_INDEX", "2"), ("CI_NODE_TOTAL", "5")];
         assert!(shard(Some(4), &gitlab).expect_err("they differ").contains("is one of 5"));
+
         assert!(shard(None, &[("CI_NODE_INDEX", "x")]).expect_err("no number").contains("`x`"));
     }
 
@@ -202,6 +213,7 @@ mod tests {
         assert_eq!(ShardChoice::parse("2/4"), Ok(ShardChoice::Fixed(fixed)));
         assert_eq!(ShardChoice::parse("auto"), Ok(ShardChoice::Auto(None)));
         assert_eq!(ShardChoice::parse("auto/4"), Ok(ShardChoice::Auto(NonZeroU64::new(4))));
+
         for bad in ["auto/0", "auto/", "autos", "5/4", ""] {
             assert!(ShardChoice::parse(bad).is_err(), "{bad}");
         }

@@ -41,10 +41,12 @@ impl<'a> Shipped<'a> {
         self.clusters.iter().find(|system| system.description().name == name)?.default_scenario()
     }
 
-    /// The scenarios that are about the systems, with their names.
+    /// The built-in scenarios whose systems this program has, with their names.
     pub fn scenarios(&self) -> Vec<(String, Scenario)> {
-        let parsed = self.texts.iter().map(|(name, text)| (*name, self.parse(name, text)));
-        parsed.filter_map(|(name, scenario)| Some((name.to_owned(), scenario?))).collect()
+        self.texts
+            .iter()
+            .filter_map(|&(name, text)| Some((name.to_owned(), self.parse(name, text)?)))
+            .collect()
     }
 
     /// Parses a built-in scenario; `None` if this program lacks its system. Tests check that all of

@@ -146,7 +146,7 @@ fn timed_shrink(
     let start = WallClock::now();
     let bar = ShrinkBar::new(&scenario.name);
     let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
-    let saved = Mutex::new(SavedBest::default());
+    let saved = Mutex::new(Checkpoint::default());
 
     let options = ShrinkOptions {
         checker: arguments.checker.clone(),
@@ -173,16 +173,16 @@ fn timed_shrink(
     Ok((shrunk, start.elapsed()))
 }
 
-/// The best scenario so far, as it is in the output file. So the work is not lost if the process is
-/// killed.
+/// The best scenario so far. It is saved to the output file, so that killing the process does not
+/// lose the work.
 #[derive(Default)]
-struct SavedBest {
+struct Checkpoint {
     scenario: Option<Scenario>,
     /// No write begins before this time.
     next_write: Option<WallClock>,
 }
 
-impl SavedBest {
+impl Checkpoint {
     /// The pause after a write, as a multiple of the time that the write took. Runs of nodes in
     /// Rust may be quicker than a write.
     const PAUSE_FACTOR: u32 = 20;
@@ -193,7 +193,8 @@ impl SavedBest {
         let start = WallClock::now();
         let is_due = self.next_write.is_none_or(|next| next <= start);
         // A device such as /dev/stdout would show each version.
-        if !is_due || self.scenario.as_ref() == Some(best) || (file.exists() && !file.is_file()) {
+        let is_device = file.exists() && !file.is_file();
+        if !is_due || is_device || self.scenario.as_ref() == Some(best) {
             return;
         }
 

@@ -33,7 +33,7 @@ use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
 use crate::files::StreamedContent;
 use crate::program::Program;
-use crate::progress::SweepBar;
+use crate::progress::{RunOutcome, SweepBar};
 use crate::run::write_page;
 use crate::seed_file::SeedFile;
 use crate::shard::ShardChoice;
@@ -96,7 +96,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         // The remaining scenarios share the remaining time.
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
-        let (mut report, ran) = run_job(job, time, rows.as_mut(), program);
+        let (mut report, job_result) = run_job(job, time, rows.as_mut(), program);
 
         if let Some(seed_file) = &job.seed_file {
             if let Some(notice) = seed_file.mismatch(&report.fingerprint) {
@@ -110,7 +110,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         if output.report.is_some() {
             examples.push(trace_examples(job, &mut report, program));
         }
-        result = result.and(ran);
+        result = result.and(job_result);
         if output.format != Format::Text {
             print_notices(&report, program);
         }
@@ -139,24 +139,27 @@ fn trace_examples(
         let (scenario, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
             (shrunk.scenario, shrunk.report, Some(shrunk.explanation))
         } else {
-            let run = traced_again(job, report.examples[&seed].clone(), report, program);
-            let is_traced = !run.recording.trace.is_empty();
-            let explanation =
-                is_traced.then(|| Explanation::of_first(&job.scenario, &run)).flatten();
+            let run = rerun_with_trace(job, report.examples[&seed].clone(), report, program);
+            let explanation = if run.recording.trace.is_empty() {
+                None
+            } else {
+                Explanation::of_first(&job.scenario, &run)
+            };
             (job.scenario.clone(), run, explanation)
         };
         cause.replay().clone_into(&mut run.replay);
 
         let scene = Scene::of(&run, explanation.as_ref());
-        // The scene has what the page shows. The whole traces of many causes may not fit in memory.
+        // Keep only the scene, which the page needs. The traces of many causes may not fit in
+        // memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
         traced.push(TracedFailure { scenario_json: scenario.to_json(), run, scene });
     }
     traced
 }
 
-/// Repeats a failing run to record its events. If that does not succeed, returns the run without.
-fn traced_again(
+/// Repeats a failing run to record its events. If that fails, returns the original run.
+fn rerun_with_trace(
     job: &Job<'_>,
     mut run: RunReport,
     report: &mut SweepReport,
@@ -186,7 +189,7 @@ fn new_job<'a>(
     let set = [&arguments.changes.set, setting].concat();
     let (scenario, system) = program
         .parse_scenario(name, text, &set, printed_warnings)
-        .map_err(|failure| in_setting(failure, setting))?;
+        .map_err(|failure| add_setting_to_error(failure, setting))?;
 
     // With other options, other seeds may fail.
     let is_unchanged = arguments.changes.without.is_empty() && set.is_empty();
@@ -236,16 +239,16 @@ fn new_job<'a>(
 
 /// Adds to an error the values of `--vary` with which it occurred, each as `PATH=VALUE`. They are
 /// applied like `--set`, so an error that blames one of them as `--set` is reworded.
-fn in_setting(failure: Failure, setting: &[String]) -> Failure {
+fn add_setting_to_error(failure: Failure, setting: &[String]) -> Failure {
     if setting.is_empty() {
         return failure;
     }
 
     let text = failure.to_string();
-    let own = text
+    let about_setting = text
         .strip_prefix("--set ")
         .filter(|rest| setting.iter().any(|part| rest.starts_with(&format!("{part}: "))));
-    Failure::Other(match own {
+    Failure::Other(match about_setting {
         Some(rest) => format!("--vary {rest}"),
         None => format!("with {}: {text}", setting.join(" ")),
     })
@@ -261,7 +264,7 @@ fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
         ..RunOptions::default()
     };
     run_on(*system, scenario, &one_event)
-        .map_err(|error| in_setting(Failure::cannot_run(name, &error), &job.setting))?;
+        .map_err(|error| add_setting_to_error(Failure::cannot_run(name, &error), &job.setting))?;
     Ok(())
 }
 
@@ -281,14 +284,14 @@ pub fn open_outputs(
 /// Creates the folders of `--keep`, unless two jobs would overwrite each other's files.
 fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
     let keeping = jobs.iter().filter(|job| job.keeps_all);
-    let places = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
-    let places: SortedSet<(&Path, String)> = places.collect();
-    if !places.is_empty() && places.len() < jobs.len() {
+    let destinations = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
+    let destinations: SortedSet<(&Path, String)> = destinations.collect();
+    if !destinations.is_empty() && destinations.len() < jobs.len() {
         let message =
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
         return Err(Failure::Other(message.into()));
     }
-    places.iter().try_for_each(|(folder, _)| files::create_folder(folder))
+    destinations.iter().try_for_each(|(folder, _)| files::create_folder(folder))
 }
 
 /// Runs one scenario with all its seeds, for at most `time` of real time, and adds a row for each
@@ -309,12 +312,15 @@ fn run_job(
     let mut bar = SweepBar::new(&job.label, time);
     let mut write_errors = SortedSet::new();
     let mut usage = None;
-    let mut ended = |ended: EndedRun<'_>| {
+    let mut on_run_ended = |ended: EndedRun<'_>| {
         usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
         if let Some(rows) = &mut rows {
             rows.add_run(ended.run, &job.options);
         }
-        bar.record_run(ended.runs, ended.failure.is_some());
+
+        let outcome = if ended.failure.is_some() { RunOutcome::Failed } else { RunOutcome::Passed };
+        bar.record_run(ended.runs, outcome);
+
         if job.keeps_all
             && let Some(failure) = ended.failure
         {
@@ -325,7 +331,7 @@ fn run_job(
         }
     };
 
-    let mut observer = SweepObserver { stop: &stop, ended: &mut ended };
+    let mut observer = SweepObserver { stop: &stop, ended: &mut on_run_ended };
     let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
     bar.clear();
     if let Some(rows) = rows {
@@ -401,7 +407,7 @@ pub fn print_text(
     })
 }
 
-/// Prints the searches that were off and the worst causes as notices, because JSON and XML output
+/// Prints notices about the disabled searches and the worst causes, because JSON and XML output
 /// usually goes to a file.
 fn print_notices(report: &SweepReport, program: &Program<'_>) {
     let scenario = report.title();
@@ -443,7 +449,7 @@ pub fn finish(
     output: &SweepOutput,
     metrics: &MetricsOutput,
 ) -> Result<Exit, Failure> {
-    let page = output.report.as_ref().map_or(Ok(()), |path| {
+    let page_written = output.report.as_ref().map_or(Ok(()), |path| {
         let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
         write_page(path, &SweepPage::of(reports, &metrics.columns, pages.collect()))
     });
@@ -453,9 +459,10 @@ pub fn finish(
     let write = |path: &Option<PathBuf>, content: StreamedContent<'_>| {
         path.as_ref().map_or(Ok(()), |path| files::stream_atomically(path, content))
     };
-    let file = write(&output.out, json);
-    let csv = write(&metrics.csv, &|out| rows().write_csv(reports, out));
-    let plot = write(&metrics.plot, &|out| out.write_all(plot::of_sweeps(reports).as_bytes()));
+    let json_written = write(&output.out, json);
+    let csv_written = write(&metrics.csv, &|out| rows().write_csv(reports, out));
+    let plot_written =
+        write(&metrics.plot, &|out| out.write_all(plot::of_sweeps(reports).as_bytes()));
 
     let printed = match output.format {
         Format::Text => Ok(()),
@@ -463,7 +470,7 @@ pub fn finish(
         Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports)),
     };
 
-    page.and(file).and(csv).and(plot).and(printed)?;
+    page_written.and(json_written).and(csv_written).and(plot_written).and(printed)?;
     let exits = reports.iter().map(Exit::of_sweep);
     Ok(exits.fold(Exit::AsExpected, Exit::more_severe))
 }

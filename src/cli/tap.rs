@@ -35,7 +35,7 @@ impl LiveOutput {
         scenario: &Scenario,
         system: &dyn System,
     ) -> Result<Self, Failure> {
-        let needs_programs = |what: &str| {
+        let require_programs = |what: &str| {
             if system.description().host.has_processes {
                 return Ok(());
             }
@@ -47,13 +47,13 @@ impl LiveOutput {
         };
 
         if let Some(name) = &output.strace {
-            needs_programs("system calls for `--strace`")?;
+            require_programs("system calls for `--strace`")?;
             check_machine_name(name, scenario)?;
         }
 
         let mut capture = None;
         if let Some(TraceFile { path, format: TraceFormat::Packets }) = &output.trace {
-            needs_programs("packets for a .pcap file")?;
+            require_programs("packets for a .pcap file")?;
             capture = Some(Capture::create(path).map_err(|error| cannot_write(path, &error))?);
         }
         Ok(Self { strace: output.strace.clone(), capture })
@@ -95,7 +95,7 @@ impl Tap for LiveOutput {
     }
 }
 
-/// A capture has no buffer, so it can be read during the run, and after elara was killed.
+/// A `.pcap` file. It is unbuffered, so it can be read during the run, and after elara is killed.
 #[derive(Debug)]
 struct Capture {
     path: PathBuf,

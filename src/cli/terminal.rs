@@ -39,7 +39,7 @@ impl Terminal {
         // For standard output only. `terminal_size_of` would be clearer, but WebAssembly does not
         // have it.
         let size = if stdout().is_terminal() { terminal_size::terminal_size() } else { None };
-        let width = size.map_or(WIDTH, |(width, _)| usize::from(width.0));
+        let width = size.map_or(WIDTH, |(terminal_size::Width(columns), _)| usize::from(columns));
         Self {
             colors: colors(stdout().is_terminal()),
             width: width.clamp(WIDTH_MIN, WIDTH_MAX),
@@ -188,8 +188,10 @@ mod tests {
             let painted = ColorMode::Ansi.paint(color, "a\té\n");
             assert_eq!(printable(&painted), painted);
         }
+
         let hostile = "\x1b[8m\x1b[1;8m\x1b[2K\r\u{9b}\u{202e}\x1b[";
         assert_eq!(printable(hostile), r"\u001b[8m\u001b[1;8m\u001b[2K\u000d\u009b\u202e\u001b[");
+
         let document = serde_json::json!([hostile, "\\\u{202e}"]);
         assert_eq!(
             printable(&document.to_string()).parse::<serde_json::Value>().ok(),

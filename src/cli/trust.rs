@@ -25,7 +25,7 @@ const TRUST_VARIABLE: &str = "ELARA_TRUST";
 
 /// The maximal number of characters of a scenario's commands that are shown at once. More could
 /// scroll their beginning off the screen.
-const SHOWN_MAX: usize = 1000;
+const PAGE_SIZE: usize = 1000;
 
 /// The maximal number of spaces in a row that are shown as they are.
 const SPACES_MAX: usize = 3;
@@ -34,14 +34,14 @@ const SPACES_MAX: usize = 3;
 #[derive(Clone, Copy)]
 pub enum CommandSource<'a> {
     /// The command line, or the scenarios that are part of this program.
-    Own,
+    Trusted,
     /// The text of a file that anybody may have written, and the user's `--set` options.
     File { text: &'a [u8], set: &'a [String] },
 }
 
 impl CommandSource<'_> {
     /// Whether the command comes from the user or from this program, and not from a file.
-    fn is_own(self, command: &ShellCommand) -> bool {
+    fn is_trusted(self, command: &ShellCommand) -> bool {
         let Self::File { text, set } = self else { return true };
         let path = format!("system.options.{}", command.option);
         let found = Scenario::locate("", text, set, &[path], "");
@@ -53,25 +53,24 @@ impl CommandSource<'_> {
 #[derive(Debug, Default)]
 pub struct Trust {
     /// Whether the command line has `--trust`.
-    has_option: bool,
-    allowed: Mutex<Vec<Allowed>>,
+    has_trust_flag: bool,
+    allowed: Mutex<Vec<AllowedCommand>>,
 }
 
 #[derive(Debug)]
-struct Allowed {
+struct AllowedCommand {
     command: ShellCommand,
     /// Whether this process has passed it to the store, even if that failed.
     is_saved: bool,
 }
 
 impl Trust {
-    /// Begins with only the current directory and `PATH` allowed. `has_option` says whether the
-    /// command line has `--trust`.
-    pub fn new(has_option: bool) -> Self {
-        // A record that was made here chooses no other programs than the user's shell would.
-        let own = ShellCommand::of_inputs(&own_inputs());
-        let allowed = own.map(|command| Allowed { command, is_saved: false });
-        Self { has_option, allowed: Mutex::new(allowed.into()) }
+    /// At first, only the current directory and `PATH` are allowed.
+    pub fn new(has_trust_flag: bool) -> Self {
+        // With these inputs, a record runs the same programs as the user's shell would.
+        let inputs = ShellCommand::of_inputs(&own_inputs());
+        let allowed = inputs.map(|command| AllowedCommand { command, is_saved: false });
+        Self { has_trust_flag, allowed: Mutex::new(allowed.into()) }
     }
 
     /// Fails unless all shell commands of a scenario may run. The user's own always may; for new
@@ -88,14 +87,16 @@ impl Trust {
         commands.retain(|command| allowed.iter().all(|known| known.command != *command));
 
         let from_file: Vec<&ShellCommand> =
-            commands.iter().filter(|command| !source.is_own(command)).collect();
+            commands.iter().filter(|command| !source.is_trusted(command)).collect();
         if !from_file.is_empty() {
             // The commands and files of servers would fill the screen at each run.
             let is_brief = scenario.system.deployment.is_none();
             self.decide(name, &from_file, is_brief, terminal)?;
         }
 
-        allowed.extend(commands.into_iter().map(|command| Allowed { command, is_saved: false }));
+        allowed.extend(
+            commands.into_iter().map(|command| AllowedCommand { command, is_saved: false }),
+        );
         Ok(())
     }
 
@@ -123,18 +124,18 @@ impl Trust {
         terminal: &Terminal,
     ) -> Result<(), Failure> {
         let listing = listing(commands);
-        let list = first_page(&listing);
+        let preview = first_page(&listing);
         let name = visible(name);
         let (noun, pronoun) =
             if commands.len() == 1 { ("a command", "it") } else { ("commands", "them") };
 
         let has_variable = env::var_os(TRUST_VARIABLE).is_some_and(|value| value == "1");
         let are_stored = || commands.iter().copied().all(store::contains);
-        if self.has_option || has_variable || are_stored() {
-            if is_brief || (self.has_option && !are_stored()) {
-                terminal.notice(&format!("{name} runs {noun}:\n{list}"));
+        if self.has_trust_flag || has_variable || are_stored() {
+            if is_brief || (self.has_trust_flag && !are_stored()) {
+                terminal.notice(&format!("{name} runs {noun}:\n{preview}"));
             }
-            if self.has_option {
+            if self.has_trust_flag {
                 save(commands, terminal);
             }
             return Ok(());
@@ -153,9 +154,9 @@ impl Trust {
             Some(false) => format!("{name} was not run, because you did not answer `y`"),
             None => {
                 let rest =
-                    if listing.len() > SHOWN_MAX { "Read the rest in the file. " } else { "" };
+                    if listing.len() > PAGE_SIZE { "Read the rest in the file. " } else { "" };
                 format!(
-                    "{problem}\n{list}\n{rest}If you trust {pronoun}, add --trust, or set \
+                    "{problem}\n{preview}\n{rest}If you trust {pronoun}, add --trust, or set \
                      {TRUST_VARIABLE}=1"
                 )
             }
@@ -163,7 +164,7 @@ impl Trust {
         Err(Failure::Other(refusal))
     }
 
-    fn allowed(&self) -> MutexGuard<'_, Vec<Allowed>> {
+    fn allowed(&self) -> MutexGuard<'_, Vec<AllowedCommand>> {
         self.allowed.lock().expect("nothing panics while it has the lock")
     }
 }
@@ -180,7 +181,7 @@ fn save(commands: &[&ShellCommand], terminal: &Terminal) {
 }
 
 /// Shows the whole listing, page by page, and returns whether the user answers the question with
-/// yes; `None` if nobody is there. It uses `/dev/tty`, because standard input may be the scenario.
+/// yes; `None` without a terminal. It uses `/dev/tty`, because standard input may be the scenario.
 fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     // Some CI services give their jobs a terminal, on which a question would wait for ever.
     if !stderr().is_terminal() || is_ci() {
@@ -198,12 +199,12 @@ fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
         terminal.read_line(&mut answer).ok().map(|_| answer)
     };
 
-    while listing.len() > SHOWN_MAX {
+    while listing.len() > PAGE_SIZE {
         // Enter gives a newline, so an empty answer is the end of the input (Ctrl-D).
         if prompt(format!("{}; press Enter to see them ", first_page(listing)))?.is_empty() {
             return Some(false);
         }
-        listing = &listing[SHOWN_MAX..];
+        listing = &listing[PAGE_SIZE..];
     }
     let answer = prompt(format!("{listing}\n{question}"))?;
     Some(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
@@ -211,7 +212,7 @@ fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
 
 /// Rejects an option that is also the name of a file: in a folder from somebody else, `*` may
 /// expand to `--trust`, and `*.json` to a `--set` with a command.
-pub fn check_options_are_typed() -> Result<(), Failure> {
+pub fn reject_options_from_globs() -> Result<(), Failure> {
     let mut words = env::args_os().skip(1).take_while(|word| word != "--");
     let found = words.find(|word| {
         word.as_encoded_bytes().starts_with(b"--") && Path::new(word).symlink_metadata().is_ok()
@@ -234,7 +235,7 @@ fn listing(commands: &[&ShellCommand]) -> String {
 }
 
 fn first_page(listing: &str) -> String {
-    match listing.split_at_checked(SHOWN_MAX) {
+    match listing.split_at_checked(PAGE_SIZE) {
         Some((page, rest)) if !rest.is_empty() => {
             format!("{page}\n  ... and {} more characters", rest.len())
         }
@@ -248,10 +249,14 @@ fn visible(text: &str) -> String {
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match character {
-            ' ' => match 1 + iter::from_fn(|| characters.next_if_eq(&' ')).count() {
-                count @ ..=SPACES_MAX => shown += &" ".repeat(count),
-                count => shown += &format!(" <{count} spaces> "),
-            },
+            ' ' => {
+                let count = 1 + iter::from_fn(|| characters.next_if_eq(&' ')).count();
+                if count <= SPACES_MAX {
+                    shown += &" ".repeat(count);
+                } else {
+                    shown += &format!(" <{count} spaces> ");
+                }
+            }
             '\n' => shown += "<newline>",
             '!'..='~' => shown.push(character),
             _ => shown += &format!("<U+{:04X}>", u32::from(character)),

@@ -28,7 +28,8 @@ pub fn describe(workload: &Workload, program: &str, width: usize) -> String {
     }
     for (index, level) in levels.iter().enumerate() {
         let bound = if level.bound.is_some() { "=DURATION" } else { "" };
-        let default = match (Some(*level) == default_of_runs, index) {
+        let is_default_of_runs = Some(*level) == default_of_runs;
+        let default = match (is_default_of_runs, index) {
             (true, 0) => " (the default)",
             (true, _) => " (the default of runs)",
             (false, 0) => " (the default of recorded histories)",

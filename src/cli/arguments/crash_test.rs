@@ -125,8 +125,8 @@ pub struct CrashTestArguments {
     pub of_scenario: CrashScenarioArguments,
 }
 
-/// The options that only commands have.
-const ONLY_COMMANDS: [&str; 10] = [
+/// The options that apply only to commands, not to a scenario.
+const COMMAND_ONLY_OPTIONS: [&str; 10] = [
     "run",
     "setup",
     "environment",
@@ -144,7 +144,7 @@ const ONLY_COMMANDS: [&str; 10] = [
 pub struct CrashScenarioArguments {
     /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step
     /// of each node
-    #[arg(value_name = "SCENARIO", conflicts_with_all = ONLY_COMMANDS)]
+    #[arg(value_name = "SCENARIO", conflicts_with_all = COMMAND_ONLY_OPTIONS)]
     pub scenario: Option<String>,
     /// Test the steps up to this time of the run, such as 5s; default: the first 2,000 steps, or
     /// 100 of programs
@@ -190,9 +190,11 @@ pub struct CaseArguments {
 impl CrashTestArguments {
     /// The faults that `--faults` chooses. Naming both kinds is the same as naming none.
     pub fn faults(&self) -> CrashFaults {
-        match FAULTS.map(|name| self.faults.iter().any(|fault| fault == name)) {
-            [true, false] => CrashFaults::Kill,
-            [false, true] => CrashFaults::PowerFailure,
+        let [kill, power_failure] =
+            FAULTS.map(|name| self.faults.iter().any(|fault| fault == name));
+        match (kill, power_failure) {
+            (true, false) => CrashFaults::Kill,
+            (false, true) => CrashFaults::PowerFailure,
             _ => CrashFaults::All,
         }
     }
@@ -246,21 +248,33 @@ impl CaseArguments {
 
     /// The options that repeat this crash, such as `--at 3 --lose 'writes data'`. They are quoted
     /// for a shell, and each comes after a space.
-    pub fn text_of(case: &CrashCase) -> String {
+    pub fn format_options(case: &CrashCase) -> String {
         // `prefix` goes before the option's name and `command` before the step:
         // `--second-at check:3`.
-        let crash = |prefix: &str, command: &str, ChosenCrash { at, loses }: &ChosenCrash| {
-            let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
-            format!(" --{prefix}at {command}{at}{}", loses.iter().map(lose).collect::<String>())
+        let crash_options = |prefix: &str, command: &str, crash: &ChosenCrash| {
+            let mut text = format!(" --{prefix}at {command}{}", crash.at);
+            for loss in &crash.loses {
+                text += &format!(" --{prefix}lose {}", quoted(&loss.to_string()));
+            }
+            text
         };
 
-        let error = case.error.map(|error| format!(" --fail {error}"));
-        let second = case.second_crash.as_ref().map(|(start, second)| match start {
-            SecondStart::Check => crash("second-", "check:", second),
-            SecondStart::Run => crash("second-", "", second),
-            SecondStart::RunAfterKill => format!(" --killed{}", crash("second-", "", second)),
-        });
-        [error, Some(crash("", "", &case.crash)), second].into_iter().flatten().collect()
+        let mut text = String::new();
+        if let Some(error) = case.error {
+            text += &format!(" --fail {error}");
+        }
+        text += &crash_options("", "", &case.crash);
+
+        if let Some((start, second)) = &case.second_crash {
+            text += &match start {
+                SecondStart::Check => crash_options("second-", "check:", second),
+                SecondStart::Run => crash_options("second-", "", second),
+                SecondStart::RunAfterKill => {
+                    format!(" --killed{}", crash_options("second-", "", second))
+                }
+            };
+        }
+        text
     }
 }
 

@@ -96,13 +96,13 @@ pub struct LogArguments {
 
 impl LogArguments {
     /// Whether `--log-stderr` or `--log-net` is given.
-    pub const fn is_any(self) -> bool {
+    pub const fn is_enabled(self) -> bool {
         self.errors || self.messages
     }
 
     /// Prints the events of a run that these options ask for. The run must have its trace.
     pub fn print(self, run: &RunReport, terminal: &Terminal) {
-        if !self.is_any() {
+        if !self.is_enabled() {
             return;
         }
 
@@ -140,11 +140,11 @@ impl ProgramArguments {
         self.node.is_some() || self.bin.is_some()
     }
 
-    /// The test that the options describe. `rest` are the arguments of the executable file.
-    pub fn test(&self, rest: &[String]) -> Result<Test, String> {
+    /// The test that the options describe. `bin_arguments` go to the executable of `--bin`.
+    pub fn test(&self, bin_arguments: &[String]) -> Result<Test, String> {
         let command = match (&self.node, &self.bin) {
             (Some(command), _) => command.clone(),
-            (None, bin) => executable(bin.clone().unwrap_or_default(), rest)?,
+            (None, bin) => command_for_executable(bin.clone().unwrap_or_default(), bin_arguments)?,
         };
         let defaults = Test::new(&command, &self.workload);
         let nodes = self.node_count.unwrap_or(defaults.nodes);
@@ -199,7 +199,7 @@ fn name_of(value: &impl ValueEnum) -> String {
 }
 
 /// The command that runs a file. As in Maelstrom, the file is not looked for in `PATH`.
-fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
+fn command_for_executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
     let name = file.display().to_string();
     if !file.is_file() {
         return Err(format!(
@@ -215,8 +215,8 @@ fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
     }
 
     let mut path = if name.contains('/') { name } else { format!("./{name}") };
-    // A program runs in another folder. Only a word without quotes is later recognised as the name
-    // of a file.
+    // The program runs in another folder. Later, only an unquoted word is recognised as a file
+    // name, so a path that needs quotes must be absolute.
     if quoted(&path) != path {
         path = std::path::absolute(file)
             .map_err(|error| format!("--bin: {error}"))?
@@ -242,7 +242,7 @@ fn parse_concurrency(text: &str) -> Result<Concurrency, String> {
     concurrency.map_err(|expected| format!("{expected}, perhaps with `n`, as in `2n`"))
 }
 
-/// A number in this unit, or a time with its own unit, of at most a day.
+/// Parses a duration of at most a day. A number without a unit gets `unit`.
 fn parse_time(text: &str, unit: &str) -> Option<Duration> {
     let lacks_unit = text.ends_with(|last: char| last.is_ascii_digit());
     let time = if lacks_unit { parse_duration(&format!("{text}{unit}")) } else { None };

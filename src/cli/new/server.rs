@@ -126,9 +126,9 @@ pub fn new_server(
         files::write_atomically(&folder.join(name), &text)?;
     }
 
-    // These commands come with elara, so they are saved as accepted, and run without a question.
+    // These commands come with elara, so save them as accepted. They then run without a prompt.
     for (file, scenario) in &scenarios {
-        program.trust.require(file, scenario, CommandSource::Own, &program.terminal)?;
+        program.trust.require(file, scenario, CommandSource::Trusted, &program.terminal)?;
         program.trust.remember(scenario, &program.terminal);
     }
 
@@ -155,16 +155,18 @@ fn is_scenario(name: &str) -> bool {
 fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &str) -> String {
     let (_, first) = &scenarios[0];
     let install = first.system.deployment.as_ref().and_then(|servers| servers.install.as_ref());
-    let mut lines = vec![match server.failed_probe().zip(install) {
-        Some((probe, install)) => {
-            format!(
-                "Something is not installed, for `{probe}` fails. To install it:\n\n  {install}\n\n\
-                 Then try:\n"
-            )
-        }
-        None => "Try:\n".to_owned(),
-    }];
+    let heading = if let Some(probe) = server.failed_probe()
+        && let Some(install) = install
+    {
+        format!(
+            "Something is not installed, for `{probe}` fails. To install it:\n\n  {install}\n\n\
+             Then try:\n"
+        )
+    } else {
+        "Try:\n".to_owned()
+    };
 
+    let mut lines = vec![heading];
     for (file, scenario) in scenarios {
         let file = quoted(file);
         lines.push(format!("  {elara} run {file}"));

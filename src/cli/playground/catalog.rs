@@ -1,4 +1,4 @@
-//! All that the page knows before its first run: the lessons, the scenarios and the systems.
+//! The data that the page needs before its first run: the lessons, the scenarios and the systems.
 
 use std::iter::zip;
 use std::path::Path;
@@ -20,7 +20,7 @@ const LESSONS: &str = "lessons";
 /// The lessons before those of the book's patterns.
 const STORIES: [&str; 2] = ["west-coast", "power-failure"];
 /// The lessons after those of the book, in reading order.
-const FURTHER: [&str; 9] = [
+const FURTHER_LESSONS: [&str; 9] = [
     "durable-vote",
     "randomized-timeout",
     "election-restriction",
@@ -39,14 +39,14 @@ pub struct Catalog {
     first: String,
     own: Option<String>,
     prepared: Option<String>,
-    lessons: Vec<Entry>,
+    lessons: Vec<LessonEntry>,
     scenarios: Vec<Value>,
     systems: Vec<Value>,
 }
 
 /// A lesson in the table of contents, with the text around its animation.
 #[derive(Default, Serialize)]
-struct Entry {
+struct LessonEntry {
     name: String,
     part: &'static str,
     scenario: String,
@@ -85,7 +85,7 @@ impl Catalog {
             .iter()
             .map(|(name, scenario)| json!({ "name": name, "about": scenario.about }))
             .collect();
-        let systems = program.descriptions().into_iter().map(system).collect();
+        let systems = program.descriptions().into_iter().map(system_json).collect();
         Ok(Self { program: program.name, first, own, prepared: None, lessons, scenarios, systems })
     }
 
@@ -110,26 +110,26 @@ impl Catalog {
 /// own, that is inserted at the front of `lessons`.
 fn select(
     name: &str,
-    lessons: &mut Vec<Entry>,
+    lessons: &mut Vec<LessonEntry>,
     program: &Program<'_>,
 ) -> Result<(String, Option<String>), Failure> {
     let path = Path::new(name);
-    let is_own = name == files::STANDARD_INPUT || path.exists() && !path.is_dir();
+    let is_user_file = name == files::STANDARD_INPUT || path.exists() && !path.is_dir();
     let pattern = program.resolve_pattern(name);
     let lesson = lessons.iter().find(|lesson| lesson.name == name || lesson.scenario == name);
     let lesson = lesson.or_else(|| lessons.iter().find(|lesson| lesson.name == pattern));
-    if !is_own && let Some(lesson) = lesson {
+    if !is_user_file && let Some(lesson) = lesson {
         return Ok((lesson.name.clone(), None));
     }
 
     // A pattern without a lesson has a counterexample.
     let counterexample = format!("{WITHOUT}/{pattern}");
-    if !is_own && program.shipped.text(&counterexample).is_some() {
+    if !is_user_file && program.shipped.text(&counterexample).is_some() {
         return Ok((counterexample, None));
     }
 
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
-        let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
+        let is_unknown = !is_user_file && !path.exists() && !path.with_extension("json").exists();
         match similar_lessons(name, lessons) {
             Some(question) if is_unknown => {
                 Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
@@ -145,22 +145,22 @@ fn select(
     if !scenario.without.is_empty()
         && let Some(lesson) = &scenario.lesson
     {
-        let entry = Entry {
+        let entry = LessonEntry {
             name: name.clone(),
             part: "stories",
             scenario: name.clone(),
             title: if lesson.title.is_empty() { &scenario.name } else { &lesson.title }.clone(),
             subject: scenario.without.join(", "),
             about: scenario.about,
-            ..Entry::default()
+            ..LessonEntry::default()
         };
         lessons.insert(0, entry);
     }
-    Ok((name, is_own.then(|| String::from_utf8_lossy(&text).into_owned())))
+    Ok((name, is_user_file.then(|| String::from_utf8_lossy(&text).into_owned())))
 }
 
-/// "Did you mean ...?", by the lessons' names, their patterns' synonyms and their titles' words.
-fn similar_lessons(name: &str, lessons: &[Entry]) -> Option<String> {
+/// A "did you mean" hint, from the lessons' names, their patterns' synonyms and their titles.
+fn similar_lessons(name: &str, lessons: &[LessonEntry]) -> Option<String> {
     let titles: Vec<String> = lessons.iter().map(|lesson| lesson.title.to_lowercase()).collect();
     let synonyms: Vec<Vec<&str>> = zip(lessons, &titles)
         .map(|(lesson, title)| {
@@ -174,19 +174,19 @@ fn similar_lessons(name: &str, lessons: &[Entry]) -> Option<String> {
     did_you_mean(name, known.map(|(lesson, synonyms)| KnownName { name: &lesson.name, synonyms }))
 }
 
-fn system(system: &Description) -> Value {
+fn system_json(system: &Description) -> Value {
     let ablation = |off: &Ablation| json!({ "pattern": off.name, "about": off.about });
     let ablations: Value = system.ablations.iter().map(ablation).collect();
     json!({ "name": system.name, "ablations": ablations })
 }
 
 /// The lessons whose scenarios this program has, in the order of the contents.
-fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
+fn lessons(scenarios: &[(String, Scenario)]) -> Vec<LessonEntry> {
     let book =
         PATTERNS.iter().filter(|pattern| matches!(pattern.origin, PatternOrigin::Chapter(_)));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
         .chain(book.map(|pattern| (pattern.name, "book")))
-        .chain(FURTHER.map(|name| (name, "further")));
+        .chain(FURTHER_LESSONS.map(|name| (name, "further")));
     names.filter_map(|(name, part)| entry(name, part, scenarios)).collect()
 }
 
@@ -197,16 +197,16 @@ fn entry(
     name: &'static str,
     part: &'static str,
     scenarios: &[(String, Scenario)],
-) -> Option<Entry> {
+) -> Option<LessonEntry> {
     let wanted = format!("{LESSONS}/{name}");
     let (path, scenario) = scenarios.iter().find(|(path, _)| *path == wanted)?;
 
-    let namesake = PATTERNS.iter().find(|pattern| pattern.name == name);
+    let same_name = PATTERNS.iter().find(|pattern| pattern.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
-    let pattern = namesake.or_else(|| PATTERNS.iter().find(is_off))?;
+    let pattern = same_name.or_else(|| PATTERNS.iter().find(is_off))?;
     let ablations = scenario.system.description.ablations;
 
-    let (chapter, publication) = match namesake.map(|pattern| pattern.origin) {
+    let (chapter, publication) = match same_name.map(|pattern| pattern.origin) {
         Some(PatternOrigin::Chapter(chapter)) => (Some(chapter), None),
         Some(PatternOrigin::Publication(publication)) => (None, Some(publication)),
         None => (None, None),
@@ -216,13 +216,13 @@ fn entry(
         _ => patterns::title(pattern),
     };
 
-    Some(Entry {
+    Some(LessonEntry {
         name: name.to_owned(),
         part,
         scenario: path.clone(),
         title,
         subject: patterns::title(pattern),
-        about: namesake.map_or(&*scenario.about, |pattern| pattern.about).to_owned(),
+        about: same_name.map_or(&*scenario.about, |pattern| pattern.about).to_owned(),
         intro: scenario.about.clone(),
         naive: ablations.iter().find(|ablation| ablation.name == pattern.name)?.about,
         rule: patterns::part(pattern, "Rule"),

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use elara_scenario::SIZE_MAX;
 
-/// A browser sends the cookies of all servers on this machine, whatever their ports.
+/// This limit is large because a browser sends the cookies of all servers on this machine.
 const HEAD_BYTES_MAX: u64 = 64 << 10;
 const HEADERS_MAX: usize = 64;
 
@@ -43,7 +43,7 @@ pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
     match (request.method, request.path.and_then(|path| path.split('?').next())) {
         (Some("GET"), Some("/")) => Ok(HttpRequest::Page),
         (Some("POST"), Some("/run")) => {
-            let [length] = values(request.headers, "content-length")[..] else {
+            let [length] = header_values(request.headers, "content-length")[..] else {
                 return Err(MALFORMED);
             };
             let length: u64 = length.parse().map_err(|_| MALFORMED)?;
@@ -64,28 +64,34 @@ pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
 /// its own name at this machine (DNS rebinding), or send to our address; the browser's headers
 /// reveal both. Any port is accepted, because a tunnel may have another one.
 fn is_from_own_page(headers: &[httparse::Header<'_>]) -> bool {
-    let [host] = values(headers, "host")[..] else { return false };
+    let [host] = header_values(headers, "host")[..] else { return false };
     let (name, port) = host.split_once(':').unwrap_or((host, "80"));
-    matches!(name, "127.0.0.1" | "localhost")
-        && port.parse::<u16>().is_ok()
-        && values(headers, "origin")
-            .iter()
-            .all(|origin| origin.strip_prefix("http://") == Some(host))
-        && values(headers, "sec-fetch-site")
-            .iter()
-            .all(|site| matches!(*site, "same-origin" | "none"))
+    let is_local_host = matches!(name, "127.0.0.1" | "localhost") && port.parse::<u16>().is_ok();
+
+    let is_same_origin = header_values(headers, "origin")
+        .iter()
+        .all(|origin| origin.strip_prefix("http://") == Some(host));
+    let is_same_site = header_values(headers, "sec-fetch-site")
+        .iter()
+        .all(|site| matches!(*site, "same-origin" | "none"));
+    is_local_host && is_same_origin && is_same_site
 }
 
-fn values<'a>(headers: &[httparse::Header<'a>], name: &str) -> Vec<&'a str> {
+fn header_values<'a>(headers: &[httparse::Header<'a>], name: &str) -> Vec<&'a str> {
     let named = headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
     named.map(|header| str::from_utf8(header.value).unwrap_or_default()).collect()
 }
 
-/// Writes an HTTP response with a `status` such as `200 OK`. `kind` is the body's media type.
-pub fn respond(mut stream: impl Write, status: &str, kind: &str, body: &str) -> io::Result<()> {
+/// Writes an HTTP response with a `status` such as `200 OK`.
+pub fn respond(
+    mut stream: impl Write,
+    status: &str,
+    media_type: &str,
+    body: &str,
+) -> io::Result<()> {
     let response = format!(
         "HTTP/1.1 {status}\r\n\
-         Content-Type: {kind}; charset=utf-8\r\n\
+         Content-Type: {media_type}; charset=utf-8\r\n\
          Content-Length: {}\r\n\
          Content-Security-Policy: frame-ancestors 'none'\r\n\
          X-Content-Type-Options: nosniff\r\n\

@@ -1,7 +1,7 @@
-//! The one thing that the page can ask for: a run of simulated nodes.
+//! The only request that the page can make: a run of simulated nodes.
 //!
-//! Anybody may have written a request, because a link can contain a scenario. So its name is never
-//! a path, and no trust of the user applies to it.
+//! A request is untrusted, because a link can contain a scenario. So its name is never treated as a
+//! path, and the commands that the user has accepted do not apply to it.
 
 use std::io::{self, Write, stdin, stdout};
 
@@ -78,33 +78,33 @@ impl PageRequest {
                 let scenario = Scenario { without, failure, ..scenario };
                 let branched = branch(&scenario, &run, Instant::from_nanos(*ns), action)
                     .map_err(|reason| Failure::Other(format!("That is not possible: {reason}.")))?;
-                let taken = branched.branches.last().map(|at| at.as_nanos());
-                Ok(json!({ "text": branched.to_json(), "ns": taken }).to_string())
+                let branched_at = branched.branches.last().map(|at| at.as_nanos());
+                Ok(json!({ "text": branched.to_json(), "ns": branched_at }).to_string())
             }
         }
     }
 }
 
 /// The JSON answer that tells the page why its request has no result.
-pub fn refusal(message: &str) -> String {
+pub fn error_json(message: &str) -> String {
     json!({ "error": message }).to_string()
 }
 
 /// Reads a line with a request, and prints the answer as the last line: nodes may print too.
-pub fn work(program: &Program<'_>) -> io::Result<()> {
+pub fn serve_as_worker(program: &Program<'_>) -> io::Result<()> {
     let mut line = String::new();
     stdin().read_line(&mut line)?;
     let request: PageRequest = serde_json::from_str(&line)?;
 
-    // The input ends with the server, even if that is killed.
+    // Exit when the server ends. That closes our input, even if the server is killed.
     #[cfg(not(target_family = "wasm"))]
     std::thread::Builder::new().spawn(|| {
         let _ = io::copy(&mut stdin(), &mut io::sink());
         std::process::exit(elara_report::Exit::Unknown as i32)
     })?;
 
-    let answer = request
-        .answer(program)
-        .unwrap_or_else(|failure| refusal(&with_program_name(program.name, &failure.to_string())));
+    let answer = request.answer(program).unwrap_or_else(|failure| {
+        error_json(&with_program_name(program.name, &failure.to_string()))
+    });
     writeln!(stdout(), "\n{answer}")
 }

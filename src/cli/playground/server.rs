@@ -14,12 +14,12 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, thread};
 
 use crate::playground::http::{self, HttpRequest};
-use crate::playground::request::{PageRequest, refusal};
+use crate::playground::request::{PageRequest, error_json};
 use crate::terminal::Terminal;
 use crate::{Failure, browser, interrupt};
 
 const CONNECTIONS_MAX: usize = 64;
-/// One more run ends the oldest one, so that none has to wait.
+/// A run beyond this limit ends the oldest one, so that no request has to wait.
 const RUNS_MAX: usize = 4;
 const RUN_TIME_MAX: Duration = Duration::from_secs(300);
 const OUTPUT_BYTES_MAX: u64 = 256 << 20;
@@ -59,7 +59,7 @@ pub fn serve(page: String, port: u16, terminal: &Terminal) -> Result<(), Failure
 
 fn accept(listener: &TcpListener, server: &Arc<Server>) {
     loop {
-        // Each connection has a reference. Further ones wait in the listener's queue.
+        // Each connection holds one `Arc`. Connections beyond the limit wait in the backlog.
         let has_room = Arc::strong_count(server) <= CONNECTIONS_MAX;
         if has_room && let Ok((stream, _)) = listener.accept() {
             let server = Arc::clone(server);
@@ -75,7 +75,8 @@ impl Server {
     fn handle(&self, stream: &TcpStream) -> io::Result<()> {
         stream.set_read_timeout(Some(IDLE_MAX))?;
         stream.set_write_timeout(Some(IDLE_MAX))?;
-        // Browsers connect in advance, and would take a rejection for their next answer.
+        // Wait for the first byte. Browsers connect in advance, and would take an early rejection
+        // for the response to their next request.
         stream.peek(&mut [0])?;
 
         let response = http::read(stream).and_then(|request| match request {
@@ -83,14 +84,14 @@ impl Server {
             HttpRequest::Run(body) => {
                 let request = serde_json::from_slice(&body).map_err(|_| http::MALFORMED)?;
                 let answer = self.run(&request, stream).unwrap_or_else(|error| {
-                    refusal(&format!("The run has no result: {error}. Try it in a terminal."))
+                    error_json(&format!("The run has no result: {error}. Try it in a terminal."))
                 });
                 Ok(("application/json", answer))
             }
         });
 
         match response {
-            Ok((kind, body)) => http::respond(stream, "200 OK", kind, &body),
+            Ok((media_type, body)) => http::respond(stream, "200 OK", media_type, &body),
             Err((status, text)) => {
                 http::respond(stream, status, "text/plain", text)?;
                 // Closing with unread data resets the connection, which may lose the response.
@@ -154,9 +155,12 @@ impl Server {
         while !is_done() {
             // A client sends nothing after its request, so a read returns only when it has left.
             let read = client.read(&mut [0]).map_err(|error| error.kind());
-            let reason = if !matches!(read, Err(WouldBlock | TimedOut | Interrupted)) {
+            let is_connected = matches!(read, Err(WouldBlock | TimedOut | Interrupted));
+            let is_recent = self.workers().iter().rev().take(RUNS_MAX).any(|id| *id == worker);
+
+            let reason = if !is_connected {
                 "the connection is closed".to_owned()
-            } else if self.workers().iter().rev().take(RUNS_MAX).all(|id| *id != worker) {
+            } else if !is_recent {
                 format!("{RUNS_MAX} newer runs have taken its place")
             } else if start.elapsed() > RUN_TIME_MAX {
                 format!("it took more than {} s", RUN_TIME_MAX.as_secs())

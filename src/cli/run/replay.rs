@@ -1,6 +1,5 @@
 //! `elara replay`: repeats a failure, and after a change of the code tells whether it is fixed.
 
-use elara_base::book::lesson::Lesson;
 use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
 use elara_explore::testing::{FOLDER, record_files};
@@ -17,9 +16,10 @@ use crate::arguments::program::LogArguments;
 use crate::arguments::{Format, OutputArguments, ReplayArguments};
 use crate::next::ScenarioSource;
 use crate::program::Program;
-use crate::progress::SweepBar;
+use crate::progress::{RunOutcome, SweepBar};
 use crate::run::{
-    FirstRun, Job, Reported, check_writable, first_run, repeater, report_run, run_each, run_options,
+    FirstRun, Job, ReportedRun, check_writable, first_run, repeater, report_run, run_each,
+    run_options,
 };
 use crate::seed_file::SeedFile;
 use crate::terminal::Terminal;
@@ -58,12 +58,12 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         }
 
         let mut first = first_run(job, output, program)?;
-        let least_exit = compare_with_record(job, &mut first.report, program)?;
+        let minimum_exit = compare_with_record(job, &mut first.report, program)?;
         let mut reported = match vanished_failure(&job.scenario, &first.report) {
             Some(failure) => report_variations(job, failure, first, output, program)?,
             None => report_run(job, first, output, LogArguments::default(), program)?,
         };
-        reported.exit = reported.exit.map(|exit| exit.more_severe(least_exit));
+        reported.exit = reported.exit.map(|exit| exit.more_severe(minimum_exit));
         Ok(reported)
     })
 }
@@ -117,18 +117,21 @@ fn compare_with_record(
     })
 }
 
-/// Tells a fix from luck when a recorded failure no longer fails: runs variations of it, such as
-/// with other delays. If one fails, it is saved, and the report and all output files are about it.
+/// Checks whether a recorded failure that now passes is really fixed: runs variations of it, such
+/// as with other delays. If one fails, saves it, and makes it the subject of the report and files.
 fn report_variations(
     job: &Job<'_>,
     failure: &RecordedFailure,
     mut first: FirstRun,
     output: &OutputArguments,
     program: &Program<'_>,
-) -> Result<Reported, Failure> {
+) -> Result<ReportedRun, Failure> {
     let run = &mut first.report;
     let mut bar = SweepBar::new("variations", None);
-    let ended = &mut |has_failed| bar.record_run(VARIATIONS, has_failed);
+    let ended = &mut |has_failed| {
+        let outcome = if has_failed { RunOutcome::Failed } else { RunOutcome::Passed };
+        bar.record_run(VARIATIONS, outcome);
+    };
     let found = search(job.system, &job.scenario, failure, run, &interrupt::is_interrupted, ended);
     bar.clear();
     let Variations { report, failing } =
@@ -185,7 +188,9 @@ fn replay_job<'a>(
     let off = scenario.patterns_off_with(without);
     if seed != scenario.seed || off != scenario.without {
         scenario = Scenario { seed, without: off, failure: None, ..scenario };
-        scenario.lesson.iter_mut().for_each(Lesson::drop_captions);
+        if let Some(lesson) = &mut scenario.lesson {
+            lesson.drop_captions();
+        }
     }
 
     let command = program.command_for("replay", &quoted(name), without, set);

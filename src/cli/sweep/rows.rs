@@ -24,11 +24,11 @@ pub const ROWS_KEY: &str = "rows";
 /// The rows of some sweeps.
 pub struct RowFile {
     file: File,
-    /// The bytes of each sweep that has ended.
+    /// The byte range of each finished sweep.
     sweeps: Vec<Range<u64>>,
     length: u64,
-    /// The rows of remembered seeds, which have run out of turn.
-    early: SortedMap<u64, Value>,
+    /// The rows of remembered seeds, which run first and so out of order.
+    held_back: SortedMap<u64, Value>,
     /// The first failure to write. It is reported when the rows are read.
     written: io::Result<()>,
 }
@@ -44,7 +44,13 @@ impl RowFile {
                 files::cannot_write(&path, &error)
             ))
         })?;
-        Ok(Self { file, sweeps: Vec::new(), length: 0, early: SortedMap::new(), written: Ok(()) })
+        Ok(Self {
+            file,
+            sweeps: Vec::new(),
+            length: 0,
+            held_back: SortedMap::new(),
+            written: Ok(()),
+        })
     }
 
     /// Adds the row of a run, in the order of the seeds. Seeds that are remembered from earlier
@@ -52,16 +58,16 @@ impl RowFile {
     /// the sweep's range.
     pub fn add_run(&mut self, run: &RunReport, options: &SweepOptions) {
         if !options.remembered.contains(&run.seed) {
-            self.push_early(run.seed);
+            self.push_held_back(run.seed);
             self.push(&row(run));
         } else if options.seeds.contains(run.seed) {
-            self.early.insert(run.seed, row(run));
+            self.held_back.insert(run.seed, row(run));
         }
     }
 
-    /// Appends the rows that were held back because their seeds ran out of turn, up to `last_seed`.
-    fn push_early(&mut self, last_seed: u64) {
-        while let Some((_, row)) = self.early.pop_first_if(|seed| *seed <= last_seed) {
+    /// Appends the held-back rows of all seeds up to `last_seed`.
+    fn push_held_back(&mut self, last_seed: u64) {
+        while let Some((_, row)) = self.held_back.pop_first_if(|seed| *seed <= last_seed) {
             self.push(&row);
         }
     }
@@ -77,8 +83,9 @@ impl RowFile {
 
     /// Appends all rows that are still held back, and records which bytes belong to this sweep.
     pub fn end_sweep(&mut self) {
-        self.push_early(u64::MAX);
-        self.sweeps.push(self.sweeps.last().map_or(0, |earlier| earlier.end)..self.length);
+        self.push_held_back(u64::MAX);
+        let start = self.sweeps.last().map_or(0, |previous| previous.end);
+        self.sweeps.push(start..self.length);
     }
 
     /// Reads back the rows of the sweep with this index. An earlier write error is reported here.

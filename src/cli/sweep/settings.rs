@@ -28,7 +28,7 @@ impl Variable {
         }
 
         let mut choices = Vec::new();
-        for choice in &without_ranges(&split(values, ',')?)? {
+        for choice in &expand_ranges(&split(values, ',')?)? {
             let choice = choice.as_str();
             let values = if paths.len() == 1 { vec![choice] } else { split(choice, ':')? };
             if values.contains(&"") {
@@ -52,9 +52,8 @@ impl Variable {
     }
 }
 
-/// The values, with the numbers of each range in its place. As in `--seeds`, `3..7` lacks the 7 and
-/// `3..=7` has it.
-fn without_ranges(values: &[&str]) -> Result<Vec<String>, String> {
+/// Replaces each range by its numbers. As in `--seeds`, `3..7` excludes 7 and `3..=7` includes it.
+fn expand_ranges(values: &[&str]) -> Result<Vec<String>, String> {
     let range_of = |value: &str| {
         let (from, to) = value.split_once("..")?;
         let end = match to.strip_prefix('=') {
@@ -123,10 +122,10 @@ pub fn settings(variables: &[Variable]) -> Result<Vec<Vec<String>>, Failure> {
                 "--vary makes more than {SETTINGS_MAX} settings; list fewer values"
             )));
         }
-        let longer = settings
+        settings = settings
             .iter()
-            .flat_map(|start| choices.iter().map(move |choice| [&start[..], choice].concat()));
-        settings = longer.collect();
+            .flat_map(|setting| choices.iter().map(move |choice| [&setting[..], choice].concat()))
+            .collect();
     }
     Ok(settings)
 }
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_combined_and_the_paths_of_one_are_not() {
+    fn options_multiply_and_the_paths_of_one_option_vary_together() {
         let variables =
             ["a=1,2", r#"b:c=3:{"k":4},5:6"#].map(|text| Variable::parse(text).unwrap());
         let all: Vec<String> =

@@ -1,5 +1,5 @@
 //! The commands that the user has accepted: a file of JSON lines in the user's state directory,
-//! where no archive puts one.
+//! where unpacking an archive cannot plant one.
 //!
 //! Lines are only appended, each with a single write, so parallel processes need no lock. A damaged
 //! line matches no command.
@@ -17,7 +17,8 @@ use serde_json::json;
 
 /// Whether the user has accepted a command in the working directory.
 pub fn contains(command: &ShellCommand) -> bool {
-    let (Some(path), Ok(line)) = (path(), line(command)) else { return false };
+    let Some(path) = path() else { return false };
+    let Ok(line) = line(command) else { return false };
     File::open(path).and_then(|file| read(&file)).is_ok_and(|text| has_line(&text, &line))
 }
 
@@ -87,6 +88,6 @@ fn append(path: &Path, line: &str) -> io::Result<()> {
     }
 
     // An editor or a full disk may have left the last line unfinished.
-    let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-    file.write_all(format!("{start}{line}\n").as_bytes())
+    let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+    file.write_all(format!("{separator}{line}\n").as_bytes())
 }
