@@ -21,8 +21,15 @@ pub struct Journal {
     tail: LogTail,
     /// The last durable record.
     synced: LogIndex,
-    /// The background syncs that have not been reported, each with the last record that it covers.
-    syncing: VecDeque<(DiskTicket, LogIndex)>,
+    /// The background syncs whose results have not been reported yet.
+    syncing: VecDeque<PendingSync>,
+}
+
+/// A background sync.
+struct PendingSync {
+    ticket: DiskTicket,
+    /// The last record that the sync covers.
+    last: LogIndex,
 }
 
 /// Shows only what a power failure could lose, because a counterexample lists each change.
@@ -48,18 +55,23 @@ impl Journal {
             Err(DiskError::NotFound) => Vec::new(),
             read => read?,
         };
+
         let mut replay = Replay::new(&bytes, LogTail::default());
         let records = replay.by_ref().map(|record| record.payload.to_vec()).collect();
         if replay.end() == LogEnd::Damaged {
             return Err(DiskError::Lost);
         }
+
         let temporary = &format!("{name}.new");
         let file = disk.open(temporary, OpenMode::Any)?;
         disk.set_len(file, 0)?;
         disk.write(file, 0, &bytes[..replay.position()])?;
         disk.sync(file)?;
+
+        let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
         disk.rename(temporary, name)?;
-        disk.sync_directory(name.rsplit_once('/').map_or("", |(directory, _)| directory))?;
+        disk.sync_directory(directory)?;
+
         let tail = replay.tail();
         Ok((Self { file, tail, synced: tail.index, syncing: VecDeque::new() }, records))
     }
@@ -70,10 +82,11 @@ impl Journal {
     /// Disk errors. The node should stop, and open the journal again after a restart.
     #[track_caller]
     pub fn append(&mut self, disk: &mut Disk<'_>, payload: &[u8]) -> Result<(), DiskError> {
-        let (index, generation) = (self.tail.index.next(), Generation(0));
+        let index = self.tail.index.next();
         let lag = u8::try_from(self.tail.index.0 - self.synced.0).unwrap_or(LAG_UNKNOWN);
+        let record = RecordView { kind: 0, lag, generation: Generation(0), index, payload };
+
         let mut bytes = Vec::new();
-        let record = RecordView { kind: 0, lag, generation, index, payload };
         self.tail = append(&mut bytes, self.tail, &record);
         disk.append(self.file, &bytes).map(drop)
     }
@@ -85,9 +98,10 @@ impl Journal {
     #[track_caller]
     pub fn sync(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         // If a background sync fails, it drops the dirty pages, and this one would succeed.
-        for &(ticket, _) in &self.syncing {
-            disk.finish_sync(ticket)?;
+        for pending in &self.syncing {
+            disk.finish_sync(pending.ticket)?;
         }
+
         disk.sync(self.file)?;
         self.synced = self.tail.index;
         Ok(())
@@ -99,7 +113,7 @@ impl Journal {
     #[track_caller]
     pub fn start_sync(&mut self, disk: &mut Disk<'_>) -> DiskTicket {
         let ticket = disk.start_sync(self.file);
-        self.syncing.push_back((ticket, self.tail.index));
+        self.syncing.push_back(PendingSync { ticket, last: self.tail.index });
         ticket
     }
 
@@ -114,10 +128,11 @@ impl Journal {
         ticket: DiskTicket,
         result: Result<(), DiskError>,
     ) -> Result<(), DiskError> {
-        let position = self.syncing.iter().position(|(own, _)| *own == ticket);
-        if let Some((_, last)) = position.and_then(|position| self.syncing.remove(position)) {
+        if let Some(position) = self.syncing.iter().position(|pending| pending.ticket == ticket)
+            && let Some(finished) = self.syncing.remove(position)
+        {
             result?;
-            self.synced = self.synced.max(last);
+            self.synced = self.synced.max(finished.last);
         }
         Ok(())
     }
@@ -153,6 +168,7 @@ mod tests {
         let mut device = SimulatedDisk::new(DiskOptions::default(), stream(), stream());
         let effects = &mut Effects::default();
         let disk = &mut Disk::new(&mut device, effects);
+
         let (mut journal, _) = Journal::open(disk, NAME).expect("the disk works");
         for record in 1..=3 {
             journal.append(disk, &[record]).expect("the disk works");

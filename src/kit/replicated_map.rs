@@ -89,6 +89,7 @@ impl ReplicatedMap {
         if operation.function == functions::READ {
             return Reply::ok(object.clone());
         }
+
         let Some(update) = Update::parse(operation) else {
             return Reply::Fail("unknown-operation");
         };
@@ -122,7 +123,7 @@ fn encode(id: RequestId, operation: &Operation) -> std::io::Result<Vec<u8>> {
         serde_json::to_writer(&mut command, &operation.value)?;
     }
 
-    // The halves of a session are small numbers.
+    // Print the session as its two 32-bit halves, which are small numbers.
     write!(command, ") id={}.{}.{}", id.session >> 32, id.session as u32, id.sequence)?;
     Ok(command)
 }
@@ -173,8 +174,9 @@ mod tests {
         let values = [Value::Nil, (-1).into(), "(\") id=1".into(), Value::list([Value::Nil])];
         for key in &values {
             for value in &values {
-                let it = Operation { key: key.clone(), value: value.clone(), ..write.clone() };
-                assert_eq!(decode(&encode(id, &it).unwrap()), Some((id, it)));
+                let operation =
+                    Operation { key: key.clone(), value: value.clone(), ..write.clone() };
+                assert_eq!(decode(&encode(id, &operation).unwrap()), Some((id, operation)));
             }
         }
     }

@@ -44,7 +44,7 @@ const DEFAULT_FAULTS: [Fault; 6] = [
     Fault::SlowDisk,
 ];
 
-/// The facts about every service. The builder adds the rest, and the name.
+/// The part of the description that all services share. The builder adds the name and the rest.
 const SERVICE: Description = Description {
     about: "An async service, with the clients of its test.",
     file_system: FileSystem::Ext4,
@@ -115,7 +115,7 @@ pub struct Cluster<S = (), V = S> {
     state_type: PhantomData<fn() -> (S, V)>,
 }
 
-/// The facts about a function of the test that decide whether another process can repeat it.
+/// Identifies a function of the test, to decide whether another process can rebuild the same one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Closure {
     id: TypeId,
@@ -374,7 +374,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// The code of the extra hosts, such as proxies and test scripts, in the order of their ids.
     /// They execute no client operations, and show invariants no state.
     pub(crate) fn other_code(&self) -> Vec<HostCode> {
-        let HostCode { skips_destructors, .. } = self.service;
+        let skips_destructors = self.service.skips_destructors;
         let mains = self.other_hosts.iter().map(|(_, main)| Arc::clone(main));
         mains.map(|main| HostCode { main, execute: None, view: None, skips_destructors }).collect()
     }
@@ -420,10 +420,11 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             return;
         }
 
-        let mut all = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
-        let first_run =
-            Arc::clone(all.entry(self.closures.clone()).or_insert_with(|| Once::new().into()));
-        drop(all);
+        let mut first_runs = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
+        let first_run = Arc::clone(
+            first_runs.entry(self.closures.clone()).or_insert_with(|| Once::new().into()),
+        );
+        drop(first_runs);
         first_run.call_once_force(|_| run());
     }
 
@@ -434,7 +435,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             return run();
         }
 
-        // The self-test starts threads, which a node may not do.
+        // Run the self-test now, because it starts threads, which a node may not do.
         sandbox::is_available();
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
         let run = || dispatcher::with_default(log, run);
@@ -452,8 +453,13 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         if self.has_scripts() || !self.invariants().is_empty() {
             // The nodes of the service have the lowest ids, and the other hosts follow.
             let nodes = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
-            let scripts = (nodes..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
-            let scripts = scripts.map(|(id, _)| NodeId(id)).collect();
+            let mut scripts = Vec::new();
+            for (id, (host, _)) in (nodes..).zip(&self.other_hosts) {
+                if host.is_script {
+                    scripts.push(NodeId(id));
+                }
+            }
+
             let watched = if self.invariants().is_empty() { 0 } else { nodes };
             checkers.push(Box::new(MainReturns::new(scripts, watched)));
         }
@@ -523,6 +529,6 @@ pub(crate) fn context_and_code(
     others: &[HostCode],
 ) -> (HostContext, HostCode) {
     let nodes = (config.node_names().len() - others.len()) as u32;
-    let code = id.0.checked_sub(nodes).map_or(service, |other| &others[other as usize]);
+    let code = if id.0 < nodes { service } else { &others[(id.0 - nodes) as usize] };
     (HostContext { id, nodes, config: Arc::clone(config) }, code.clone())
 }

@@ -4,8 +4,8 @@
 //! disk begins empty, and its root is the working directory. A crash keeps what was written. A
 //! power failure may lose or tear whatever was not synced: see [`File::sync_all`].
 //!
-//! Other tasks run during the fsync of a file. All other operations hold up the node for as long as
-//! the disk takes. As on tokio's pool of threads, concurrent operations finish in any order.
+//! Other tasks run during the fsync of a file. All other operations block the node for as long as
+//! the disk takes. As on tokio's thread pool, concurrent operations finish in any order.
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
 
@@ -154,9 +154,10 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     // With the dot, an empty path succeeds, as it does in the standard library.
     let path = on_disk(Path::new(".").join(path))?;
     let job = process.submit(move |disk| {
-        for end in path.match_indices('/').map(|(end, _)| end).chain([path.len()]) {
-            if is_directory(disk, &path[..end]) == Err(DiskError::NotFound) {
-                disk.create_directory(&path[..end])?;
+        let parents = path.match_indices('/').map(|(end, _)| &path[..end]);
+        for directory in parents.chain([path.as_str()]) {
+            if is_directory(disk, directory) == Err(DiskError::NotFound) {
+                disk.create_directory(directory)?;
             }
         }
         require(is_directory(disk, &path)?, ErrorKind::AlreadyExists)
@@ -211,7 +212,7 @@ const fn require(condition: bool, otherwise: ErrorKind) -> Result<(), JobError> 
     if condition { Ok(()) } else { Err(JobError::Other(otherwise)) }
 }
 
-/// A path as the simulated disk writes it: from the root, without `.` and `..`.
+/// Normalises a path for the simulated disk: relative to the root, without `.` and `..`.
 fn on_disk(path: impl AsRef<Path>) -> io::Result<String> {
     if path.as_ref().as_os_str().is_empty() {
         return Err(ErrorKind::NotFound.into());

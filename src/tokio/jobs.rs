@@ -19,8 +19,8 @@ use tokio::sync::oneshot;
 use crate::process::JobError;
 
 /// The time in which the result of a job comes back from another thread.
-const HANDOVER_MIN: Duration = Duration::from_micros(5);
-const HANDOVER_MAX: Duration = Duration::from_micros(50);
+const RESULT_DELAY_MIN: Duration = Duration::from_micros(5);
+const RESULT_DELAY_MAX: Duration = Duration::from_micros(50);
 
 /// One job in this many is late, by up to `LATE_STEPS_MAX` steps.
 const LATE_ONE_IN: u64 = 8;
@@ -59,21 +59,25 @@ impl JobQueue {
         Self { submitted, is_fifo, waiting: VecDeque::new(), fsyncs: Fsyncs::new() }
     }
 
-    /// Runs the jobs of one step. If one is complete, returns when its task goes on.
+    /// Runs the jobs of one step. If one completes, returns the time at which its task resumes.
     pub fn run(&mut self, machine: &mut Machine<'_>) -> Option<LocalTime> {
         let submitted = self.take_submitted(machine);
         self.waiting.extend(submitted);
 
         let mut has_completed = self.run_ready(machine);
+        // A job is late only while others overtake it. If none did, run the late ones too.
         while !has_completed && !self.waiting.is_empty() {
-            self.waiting.iter_mut().for_each(|waiting| waiting.late_steps = 0);
+            for waiting in &mut self.waiting {
+                waiting.late_steps = 0;
+            }
             has_completed = self.run_ready(machine);
         }
 
         for waiting in &mut self.waiting {
             waiting.late_steps = waiting.late_steps.saturating_sub(1);
         }
-        has_completed.then(|| machine.now() + machine.random().duration(HANDOVER_MIN, HANDOVER_MAX))
+        has_completed
+            .then(|| machine.now() + machine.random().duration(RESULT_DELAY_MIN, RESULT_DELAY_MAX))
     }
 
     /// Passes the result of a background fsync to the task that awaits it.
@@ -84,7 +88,7 @@ impl JobQueue {
         }
     }
 
-    /// Runs the jobs that are not late. Returns whether one is complete, as all but fsyncs are.
+    /// Runs the jobs that are not late. Returns whether any completed; an fsync only starts here.
     fn run_ready(&mut self, machine: &mut Machine<'_>) -> bool {
         let mut has_completed = false;
         while let Some(job) = self.take_next(machine) {
@@ -92,7 +96,7 @@ impl JobQueue {
             (job.work)(&mut machine.disk(), &mut self.fsyncs);
             has_completed |= self.fsyncs.len() == fsyncs_before;
 
-            // A job may submit its own second part, which is next in the plain order.
+            // A job may submit a follow-up job. In FIFO order, that one runs next.
             for part in self.take_submitted(machine).into_iter().rev() {
                 self.waiting.push_front(part);
             }
@@ -113,7 +117,7 @@ impl JobQueue {
         jobs
     }
 
-    /// Takes a job that is not late, and that follows no other one of its sequence.
+    /// Takes a job that is not late, and that is the first of its sequence.
     fn take_next(&mut self, machine: &mut Machine<'_>) -> Option<Job> {
         if self.is_fifo {
             return self.waiting.pop_front().map(|waiting| waiting.job);

@@ -12,23 +12,23 @@ use tracing_core::span::{Attributes, Id, Record};
 use tracing_core::{Dispatch, Event, Field, Interest, LevelFilter, Metadata, Subscriber};
 
 thread_local! {
-    /// Whether a node is running whose log somebody reads. Other runs format no line.
-    static IS_READ: Cell<bool> = const { Cell::new(false) };
+/// Whether the running node's log is recorded. If not, no line is formatted.
+    static IS_LOG_READ: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs code whose claims and log lines go to this machine. It must not panic.
 pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> R {
-    IS_READ.set(machine.is_log_read());
-    elara_sdk::RECEIVER.set(Some(pass_on));
+    IS_LOG_READ.set(machine.is_log_read());
+    elara_sdk::RECEIVER.set(Some(forward_claim));
     let result = machine.enter(run);
     elara_sdk::RECEIVER.set(None);
-    IS_READ.set(false);
+    IS_LOG_READ.set(false);
     result
 }
 
 /// Passes a service's report about itself, made through `elara_sdk`, to the checkers, in the name
 /// of the node that is running.
-fn pass_on(claim: ServiceClaim<'_>) {
+fn forward_claim(claim: ServiceClaim<'_>) {
     Machine::current(|machine| match claim {
         ServiceClaim::Role { term, leads } => {
             machine.claim_role(Generation(term), if leads { Role::Leader } else { Role::Follower });
@@ -47,7 +47,7 @@ fn pass_on(claim: ServiceClaim<'_>) {
     });
 }
 
-/// Writes one line for each event. It has no time, because the trace knows that. Spans are ignored.
+/// Writes one line for each event, without a time, because the trace has that. Spans are ignored.
 pub(crate) struct NodeLog {
     pub level: LevelFilter,
     pub is_read: fn() -> bool,
@@ -59,7 +59,7 @@ impl NodeLog {
     /// that is running. It formats nothing unless that log is read.
     pub fn simulated(level: LevelFilter) -> Dispatch {
         let write = |line: &str| Machine::current(|machine| machine.log(line));
-        Dispatch::new(Self { level, is_read: || IS_READ.get(), write })
+        Dispatch::new(Self { level, is_read: || IS_LOG_READ.get(), write })
     }
 
     fn wants(&self, metadata: &Metadata<'_>) -> bool {

@@ -1,4 +1,4 @@
-//! The sockets of a simulated node, on the TCP that elara's kernel also uses.
+//! The sockets of a simulated node. They use the same TCP implementation as elara's kernel.
 //!
 //! Packets within the node arrive at once. Those for other nodes are made at the end of the step,
 //! so that the writes of a step and the acknowledgement share one segment.
@@ -20,7 +20,7 @@ use elara_tcp::packet::{IpPayload, Packet};
 
 use self::connections::{Connections, Listener};
 use self::ports::Ports;
-use self::udp::Mailbox;
+use self::udp::UdpReceiver;
 
 /// The network stack of one node.
 pub(crate) struct Network {
@@ -31,7 +31,7 @@ pub(crate) struct Network {
     counter: u64,
     connections: Connections,
     listeners: Ports<Listener>,
-    mailboxes: Ports<Mailbox>,
+    udp_sockets: Ports<UdpReceiver>,
     /// The packets that the node has sent to itself, until `deliver_local` takes them.
     loopback: VecDeque<IpPayload>,
     /// The packets for other nodes, until the step ends.
@@ -46,7 +46,7 @@ impl Network {
             counter: 0,
             connections: Connections::default(),
             listeners: Ports::default(),
-            mailboxes: Ports::default(),
+            udp_sockets: Ports::default(),
             loopback: VecDeque::new(),
             output: Vec::new(),
         }
@@ -113,8 +113,7 @@ impl Waiters {
     /// finds them ready must still yield now and then.
     fn poll(&mut self, is_ready: bool, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if is_ready {
-            ready!(tokio::task::coop::poll_proceed(context)).made_progress();
-            return Poll::Ready(Ok(()));
+            return Self::poll_always_ready(context);
         }
 
         if !self.0.iter().any(|waker| waker.will_wake(context.waker())) {
@@ -123,20 +122,27 @@ impl Waiters {
         Poll::Pending
     }
 
+    /// Like [`poll`](Self::poll), for a socket that is always ready.
+    fn poll_always_ready(context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(tokio::task::coop::poll_proceed(context)).made_progress();
+        Poll::Ready(Ok(()))
+    }
+
     fn wake(&mut self) {
         self.0.drain(..).for_each(Waker::wake);
     }
 }
 
 /// An IPv6 socket sees IPv4 addresses in their mapped form, such as `::ffff:10.0.0.1`.
-fn shown(address: SocketAddr, is_ipv6: bool) -> SocketAddr {
+fn to_socket_family(address: SocketAddr, is_ipv6: bool) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if is_ipv6 => (ip.to_ipv6_mapped(), address.port()).into(),
         _ => address,
     }
 }
 
-/// Turns a mapped address such as `::ffff:10.0.0.1` back into IPv4, which reverses [`shown`].
+/// Turns a mapped address such as `::ffff:10.0.0.1` back into IPv4. This reverses
+/// [`to_socket_family`].
 fn canonical(address: SocketAddr) -> SocketAddr {
     (address.ip().to_canonical(), address.port()).into()
 }

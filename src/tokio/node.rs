@@ -41,7 +41,7 @@ use crate::runtime::SteppedRuntime;
 use crate::view::View;
 use crate::{log, panics, sandbox, script};
 
-/// Time must pass between two steps, also if a deadline is due already.
+/// Time must pass between two steps, even if a deadline is already due.
 const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// The functions of the test that run on one host.
@@ -81,8 +81,8 @@ pub(crate) struct Wake;
 
 impl AsyncNode {
     pub fn new(host: HostContext, code: HostCode) -> Self {
-        let place = IpHost { node: host.id, nodes: host.config.node_names().len() as u32 };
-        let (process, jobs) = Process::new(host, Network::new(place));
+        let ip_host = IpHost { node: host.id, nodes: host.config.node_names().len() as u32 };
+        let (process, jobs) = Process::new(host, Network::new(ip_host));
         Self {
             code,
             view: None,
@@ -174,8 +174,8 @@ impl AsyncNode {
             next
         };
 
-        let ending = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
-        let mut next = match ending {
+        let outcome = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
+        let mut next = match outcome {
             // An escape also fails its call, so a panic or an error may only be its consequence.
             (_, Some(escape)) => return process.fail(escape, ctx.machine()),
             (Err(panic), None) => panic::resume_unwind(Box::new(panic)),
@@ -344,7 +344,7 @@ fn run_code<R>(
     let result = match (panics::take(), result) {
         (Some(message), _) => Err(message),
         (None, Err(panic)) => Err(panic_text(&*panic).to_owned()),
-        (None, Ok(_)) if sandbox::has_unwound() => Err(panics::HIDDEN.to_owned()),
+        (None, Ok(_)) if sandbox::has_unwound() => Err(panics::HIDDEN_MESSAGE.to_owned()),
         (None, Ok(result)) => Ok(Some(result)),
     };
     (result, escape)

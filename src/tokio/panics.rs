@@ -15,8 +15,8 @@ use crate::process::Process;
 use crate::sandbox;
 
 /// The text that stands in for the message of a panic that our hook has not seen.
-pub(crate) const HIDDEN: &str = "the service's own panic hook has taken the message; see its \
-    output, or set that hook only in `main`";
+pub(crate) const HIDDEN_MESSAGE: &str = "the service's own panic hook has taken the message; \
+    see its output, or set that hook only in `main`";
 
 /// The message with which Rust aborts if a destructor panics while the stack unwinds.
 const DOUBLE_PANIC: &str = "panic in a destructor during cleanup";
@@ -32,14 +32,14 @@ const SIGNALS: &str = "use `elara_tokio::signal::ctrl_c` and `elara_tokio::net`,
 
 thread_local! {
     /// The message of the first panic in this step.
-    static FIRST: Cell<Option<String>> = const { Cell::new(None) };
-    /// The message and the place of the latest one, even of a process that has ended.
-    static LATEST: Cell<String> = const { Cell::new(String::new()) };
+    static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
+/// The message and the location of the latest panic, even of a process that has ended.
+    static LATEST_PANIC: Cell<String> = const { Cell::new(String::new()) };
 }
 
 /// The message of the first panic since the last call.
 pub(crate) fn take() -> Option<String> {
-    FIRST.take()
+    FIRST_PANIC.take()
 }
 
 /// Advice for the user, if this panic message is tokio's complaint about something that the
@@ -65,12 +65,12 @@ pub(crate) fn install_hook() {
     if IS_INSTALLED.load(Ordering::Acquire) {
         return;
     }
-    let _turn = INSTALLING.lock();
+    let _lock = INSTALLING.lock();
     if IS_INSTALLED.load(Ordering::Acquire) {
         return;
     }
 
-    // The hook of the simulation is installed by now. It records the place.
+    // The simulation's hook is installed by now. It records the panic's location.
     let previous = panic::take_hook();
     let installed = Installed;
     panic::set_hook(Box::new(move |panic| {
@@ -86,10 +86,10 @@ pub(crate) fn install_hook() {
 /// Records the message of a node's panic. Returns whether this is the panic that fails the run.
 fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
     let message = panic_text(panic.payload());
-    let latest = LATEST.replace(panic.to_string().replace('\n', " "));
+    let latest = LATEST_PANIC.replace(panic.to_string().replace('\n', " "));
     if message == DOUBLE_PANIC {
         let name = process.host.name();
-        sandbox::give_up(&match FIRST.take() {
+        sandbox::abort_tests(&match FIRST_PANIC.take() {
             Some(first) => format!("{name} panicked ({first}), and then a destructor {latest}"),
             None => format!(
                 "two destructors of {name} panic when it stops; the second {latest}. A real crash \
@@ -102,12 +102,12 @@ fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
         return false;
     }
 
-    if let Some(earlier) = FIRST.take() {
-        FIRST.set(Some(earlier));
+    if let Some(earlier) = FIRST_PANIC.take() {
+        FIRST_PANIC.set(Some(earlier));
         return false;
     }
 
-    FIRST.set(Some(match remedy(message) {
+    FIRST_PANIC.set(Some(match remedy(message) {
         Some(remedy) => format!("{message} (under elara, {remedy})"),
         None => message.to_owned(),
     }));

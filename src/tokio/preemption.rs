@@ -2,8 +2,8 @@
 //!
 //! A single thread runs ready tasks first in, first out, and each until it must wait. So it hides
 //! the races that several threads have. But tokio gives each turn of a task a *budget* of
-//! operations on locks, channels, timers and sockets. When that is spent, the next operation
-//! yields, and the task goes on after all others that are ready.
+//! operations on locks, channels, timers and sockets. When that is used up, the next operation
+//! yields, and the task resumes after all others that are ready.
 //!
 //! We spend most of that budget before some turns. tokio could do the same to any busy task, so
 //! each order is a legal one. Code without such an operation cannot be preempted.

@@ -85,7 +85,7 @@ impl Process {
 
     /// The process whose code is running; `None` outside a simulated node.
     pub fn current() -> Option<Arc<Self>> {
-        // The panic hook also asks while a thread ends.
+        // The panic hook may call this while the thread's locals are being destroyed.
         CURRENT.try_with(|current| current.borrow().clone()).ok()?
     }
 
@@ -111,7 +111,7 @@ impl Process {
         self.submit_in(None, work)
     }
 
-    /// The same, but the job runs after the earlier ones of its sequence.
+    /// Like [`submit`](Self::submit), but the job runs after the earlier ones of its sequence.
     pub fn submit_in<T: Send + 'static>(
         &self,
         sequence: Option<Sequence>,
@@ -192,7 +192,7 @@ impl<T> Future for Completion<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         Pin::new(&mut self.0).poll(context).map(|received| match received {
             Ok(Ok(result)) => Ok(result),
-            Ok(Err(JobError::Disk(error))) => Err(report(error)),
+            Ok(Err(JobError::Disk(error))) => Err(record_disk_error(error)),
             Ok(Err(JobError::Other(kind))) => Err(kind.into()),
             Err(_) => Err(io::Error::other("the process that opened this file has ended")),
         })
@@ -201,7 +201,7 @@ impl<T> Future for Completion<T> {
 
 /// Converts an error of the simulated disk to an `io::Error`. It also records a failure of the
 /// device, because after one the process may exit without failing the test.
-fn report(error: DiskError) -> io::Error {
+fn record_disk_error(error: DiskError) -> io::Error {
     if error.is_fault()
         && let Some(process) = Process::current()
     {

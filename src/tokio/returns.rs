@@ -1,7 +1,7 @@
-//! The checker that the main functions of hosts return, where the test depends on it.
+//! Checks that the main functions of hosts return, where the test depends on it.
 //!
 //! A script that hangs has not made its assertions. And invariants cannot see a node whose service
-//! hangs in its start, so they would hold without it.
+//! hangs during start-up, so they would hold without checking that node.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(crate) struct MainReturns {
     starting: BTreeSet<NodeId>,
     /// The faults of scripts that are in effect.
     active_faults: BTreeSet<u32>,
-    /// Whether the run has had all its time.
+    /// Whether the run has reached its time limit, instead of ending early.
     is_complete: bool,
 }
 
@@ -36,7 +36,7 @@ impl MainReturns {
 
 /// The violation for a test script that still uses faults in the recovery phase, which heals all
 /// faults. `script` is its host.
-fn overrun(at: Instant, script: NodeId) -> Violation {
+fn late_fault_violation(at: Instant, script: NodeId) -> Violation {
     let problem = format!("the recovery phase ends all faults, but {script} is not done with them");
     Violation::new(at, format!("{problem}: its script hangs, or it needs a longer `duration`"))
 }
@@ -67,10 +67,12 @@ impl Checker for MainReturns {
             (Fact::FaultEnded { index, .. }, _) => _ = self.active_faults.remove(index),
             (Fact::PhaseBegan(Stage::Recovery), _) if !self.active_faults.is_empty() => {
                 if let Some(&script) = self.scripts.first() {
-                    return Err(overrun(event.at, script));
+                    return Err(late_fault_violation(event.at, script));
                 }
             }
-            (Fact::Covered(LATE_FAULT), Some(script)) => return Err(overrun(event.at, script)),
+            (Fact::Covered(LATE_FAULT), Some(script)) => {
+                return Err(late_fault_violation(event.at, script));
+            }
             (Fact::Started { .. }, Some(node)) if node.0 < self.watched => {
                 self.starting.insert(node);
             }

@@ -1,10 +1,10 @@
 //! The tokio runtime of a node, driven in steps. A step runs its tasks until all of them wait.
 //!
 //! In the [`sandbox`], tokio reads the node's clock as it would read a real one. A step ends when
-//! tokio tries to sleep, and the length of that sleep tells when the next step is due.
+//! tokio tries to sleep, and the length of that sleep gives the time of the next step.
 //!
-//! Without the sandbox, tokio's clock is paused and each step advances it. Then nothing tells the
-//! next deadline, so there is a step at each tick of tokio's timers. They fire at the same virtual
+//! Without the sandbox, tokio's clock is paused and each step advances it. The next deadline is
+//! then unknown, so there is a step at each tick of tokio's timers. They fire at the same virtual
 //! times in both cases.
 
 use std::cell::Cell;
@@ -33,8 +33,8 @@ thread_local! {
     static IDLE_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
-/// Whether tokio has run out of work and is about to sleep. That tells its sleep from a blocking
-/// call in a task.
+/// Whether tokio has run out of work and is about to sleep. That distinguishes its sleep from a
+/// blocking call in a task.
 pub(crate) fn is_parking() -> bool {
     IS_PARKING.get()
 }
@@ -88,25 +88,28 @@ impl SteppedRuntime {
     /// Calls `input`, which may wake or spawn tasks, and runs the tasks until all of them wait.
     /// Returns the time before which no timer of tokio fires.
     pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
-        let passed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
+        let elapsed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
 
         IDLE_FOR.set(None);
         let idle_for = self.runtime.block_on(async {
-            if let Some(passed) = passed {
-                tokio::time::advance(passed).await;
+            if let Some(elapsed) = elapsed {
+                tokio::time::advance(elapsed).await;
             }
             input();
             // This stays pending until tokio runs out of work, and `end_step` wakes it.
             poll_fn(|context| {
-                let idle_for = IDLE_FOR.take();
-                STEP.set(idle_for.is_none().then(|| context.waker().clone()));
-                idle_for.map_or(Poll::Pending, Poll::Ready)
+                if let Some(idle_for) = IDLE_FOR.take() {
+                    STEP.set(None);
+                    return Poll::Ready(idle_for);
+                }
+                STEP.set(Some(context.waker().clone()));
+                Poll::Pending
             })
             .await
         });
 
-        // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past
-        // them.
+        // Timers fire at ticks. Before version 1.55, tokio sleeps for a whole number of ticks, and
+        // so may oversleep one. Round down to the last tick, unless that is not in the future.
         let wakes_at = now + idle_for;
         let ticks = wakes_at.since(self.started_at).as_millis() as u64;
         let last_tick = self.started_at + Duration::from_millis(ticks);

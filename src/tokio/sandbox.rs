@@ -132,7 +132,7 @@ pub(crate) fn enclose(
 /// the same seed (0 is as good as any) see the same hash keys and the same time.
 pub(crate) fn is_available() -> bool {
     static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
-        let [one, other] = [(); 2].map(|()| {
+        let observe = || {
             let mut seen = None;
             enclose(0, &[], STEP_TIME_MAX, || {
                 let hash = std::hash::BuildHasher::hash_one(&RandomState::new(), 0);
@@ -141,8 +141,10 @@ pub(crate) fn is_available() -> bool {
                 seen = Some((hash, time));
             });
             seen
-        });
-        one == other
+        };
+        let first = observe();
+        let second = observe();
+        first == second
     });
     *HAS_PASSED
 }
@@ -163,8 +165,8 @@ pub(crate) fn is_active() -> bool {
     ENTROPY.with_borrow(Option::is_some) && is_available()
 }
 
-/// Runs code of a node, whose clocks stand at these times. Also returns how the code has tried to
-/// leave the simulation, if it has: a clause, with the remedy.
+/// Runs code of a node, with its clocks set to these times. If the code tried to leave the
+/// simulation, also returns a description of that attempt, with the remedy.
 pub(crate) fn enter<R>(
     now: LocalTime,
     wall: WallTime,
@@ -175,7 +177,8 @@ pub(crate) fn enter<R>(
         wall: Duration::from_nanos((EPOCH + wall.as_nanos()).max(0) as u64),
         readings: 0,
     };
-    CLOCKS.set(ENTROPY.with_borrow(Option::is_some).then_some(clocks));
+    let is_simulation_thread = ENTROPY.with_borrow(Option::is_some);
+    CLOCKS.set(is_simulation_thread.then_some(clocks));
     HAS_UNWOUND.set(false);
 
     let result = watchdog::step(run);
@@ -183,8 +186,8 @@ pub(crate) fn enter<R>(
     (result, ESCAPE.take())
 }
 
-/// Runs an invariant; `None` if it reads a clock. Each node has its own, and the real one would
-/// make nonsense of the times in their states.
+/// Runs an invariant; `None` if it reads a clock. Each node has its own clock, and the real one
+/// cannot be compared with the times in their states.
 pub(crate) fn without_clock<R>(invariant: impl FnOnce() -> R) -> Option<R> {
     let ((result, clocks), _) = enter(LocalTime::ZERO, WallTime::ZERO, || {
         (catch_unwind(AssertUnwindSafe(invariant)), CLOCKS.get())
@@ -202,7 +205,7 @@ pub(crate) fn has_escaped() -> bool {
     ESCAPE.get().is_some()
 }
 
-/// Whether the code of the last [`enter`] has panicked, whoever has caught that.
+/// Whether the code of the last [`enter`] panicked, even if the panic was caught.
 pub(crate) fn has_unwound() -> bool {
     HAS_UNWOUND.get()
 }
@@ -266,7 +269,7 @@ fn forbid(reason: &'static str) -> bool {
 }
 
 /// Fails the whole program, because the running node has made a call that cannot return.
-pub(crate) fn give_up(reason: &str) -> ! {
+pub(crate) fn abort_tests(reason: &str) -> ! {
     CLOCKS.set(None);
     watchdog::abort(SEED.get(), reason)
 }

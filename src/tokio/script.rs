@@ -125,17 +125,17 @@ impl<S: 'static> ScriptContext<S> {
 
     /// Kills the processes of hosts. Their unsynced data survives. Healing restarts them.
     pub async fn crash(&self, hosts: impl Hosts) -> ActiveFault {
-        self.begin(ScriptFault::Crash(self.victims(hosts))).await
+        self.begin(ScriptFault::Crash(self.hosts_to_stop(hosts))).await
     }
 
     /// Cuts the power of hosts, which may lose their unsynced data. Healing restarts them.
     pub async fn cut_power(&self, hosts: impl Hosts) -> ActiveFault {
-        self.begin(ScriptFault::PowerFailure(self.victims(hosts))).await
+        self.begin(ScriptFault::PowerFailure(self.hosts_to_stop(hosts))).await
     }
 
     /// Stops the processes of hosts, as SIGSTOP does. Healing lets them continue.
     pub async fn pause(&self, hosts: impl Hosts) -> ActiveFault {
-        self.begin(ScriptFault::Pause(self.victims(hosts))).await
+        self.begin(ScriptFault::Pause(self.hosts_to_stop(hosts))).await
     }
 
     /// Starts those of these hosts that are down.
@@ -153,7 +153,7 @@ impl<S: 'static> ScriptContext<S> {
         let number = self.faults_begun.get();
         self.faults_begun.set(number + 1);
 
-        carry_out(ScriptOrder::Begin(number, fault)).await;
+        execute_order(ScriptOrder::Begin(number, fault)).await;
         ActiveFault(number)
     }
 
@@ -166,10 +166,10 @@ impl<S: 'static> ScriptContext<S> {
     }
 
     /// The ids of hosts that are to be crashed, switched off or paused.
-    fn victims(&self, hosts: impl Hosts) -> Vec<NodeId> {
-        let victims = self.ids(hosts);
-        assert!(!victims.contains(&self.host.id), "a script cannot stop its own host");
-        victims
+    fn hosts_to_stop(&self, hosts: impl Hosts) -> Vec<NodeId> {
+        let ids = self.ids(hosts);
+        assert!(!ids.contains(&self.host.id), "a script cannot stop its own host");
+        ids
     }
 
     fn sides(&self, one: impl Hosts, other: impl Hosts) -> [Vec<NodeId>; 2] {
@@ -196,13 +196,13 @@ pub struct ActiveFault(u32);
 impl ActiveFault {
     /// Ends this fault and no other. Does nothing if it has ended.
     pub async fn heal(self) {
-        carry_out(ScriptOrder::End(self.0)).await;
+        execute_order(ScriptOrder::End(self.0)).await;
     }
 }
 
 /// Asks the simulation to begin or end a fault, and waits until it has. It does so once all tasks
 /// of this host wait.
-async fn carry_out(order: ScriptOrder) {
+async fn execute_order(order: ScriptOrder) {
     let Some(process) = Process::current() else {
         // A traced node reaches the simulation through its standard output, as claims do.
         println!("\n{ORDER_LINE}{}", serde_json::to_string(&order).expect("it is plain data"));

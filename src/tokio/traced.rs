@@ -42,8 +42,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     pub fn traced(mut self) -> Self {
         let name = self.definition.statements().name;
         let command = format!("{NODE}={} {}", quoted(name), command_of_this_test());
-        if let Some(obstacle) = self.obstacle(&command) {
-            panic!("this cluster cannot be traced: {obstacle}");
+        if let Some(reason) = self.why_not_traceable(&command) {
+            panic!("this cluster cannot be traced: {reason}");
         }
 
         // The variable is set only in a node's process. For this cluster's, `guest::run` never
@@ -54,7 +54,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         }
         let options = json!({ PROGRAM: command });
 
-        // A record names the program that has found it, which may be an older build of this one.
+        // Run this program, not the one in a recorded failure's options, which may be an older
+        // build.
         let decode_view = self.service.view.as_ref().map(|view| view.decode);
         let host = Box::new(move |config| {
             ProgramSettings { decode_view, ..ProgramSettings::of_service(&command, &config) }.host()
@@ -70,7 +71,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// The reason why the nodes cannot run as separate processes, if there is one. Each would
     /// rebuild the cluster by running the test again with `command`, and must get the same
     /// definition.
-    fn obstacle(&self, command: &str) -> Option<&'static str> {
+    fn why_not_traceable(&self, command: &str) -> Option<&'static str> {
         static DEFINED: Mutex<BTreeMap<String, Vec<Closure>>> = Mutex::new(BTreeMap::new());
         let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);
         let description = self.description();

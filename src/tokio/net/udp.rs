@@ -65,8 +65,7 @@ impl UdpSocket {
         either!(&self.0, socket => socket.try_send(bytes))
     }
 
-    /// Waits for a datagram, and returns its length and its sender. A rest that does not fit is
-    /// lost.
+    /// Waits for a datagram, and returns its length and its sender. Bytes that do not fit are lost.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         either!(&self.0, socket => socket.recv_from(buffer).await)
     }
@@ -92,12 +91,14 @@ impl UdpSocket {
 
     /// As [`recv_from`](Self::recv_from), without the sender.
     pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        Ok(self.recv_from(buffer).await?.0)
+        let (length, _) = self.recv_from(buffer).await?;
+        Ok(length)
     }
 
     /// As [`try_recv_from`](Self::try_recv_from), without the sender.
     pub fn try_recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        Ok(self.try_recv_from(buffer)?.0)
+        let (length, _) = self.try_recv_from(buffer)?;
+        Ok(length)
     }
 
     /// Waits until a read may succeed.

@@ -1,4 +1,4 @@
-//! The table of a node's TCP connections, and the way of segments to and from them.
+//! The table of a node's TCP connections, and the routing of segments to and from them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
@@ -16,7 +16,7 @@ use slab::Slab;
 use super::ports::ephemeral;
 use super::{Network, Waiters};
 
-/// The time in which Linux sends seven requests (`tcp_syn_retries`).
+/// The time in which Linux sends seven SYNs (`tcp_syn_retries`).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(127);
 
 #[derive(Default)]
@@ -71,7 +71,7 @@ impl Socket {
 
     /// Whether closing sends a FIN. Otherwise a reset tells the peer that data was lost, or that
     /// nobody has accepted the connection.
-    fn closes_in_order(&self) -> bool {
+    fn closes_gracefully(&self) -> bool {
         let Connection { phase, receiver, .. } = &self.connection;
         *phase == Phase::Open && receiver.unread() == 0 && self.owner != Owner::Listener
     }
@@ -84,7 +84,7 @@ impl Network {
         let number = self.next_number();
 
         let Connections { sockets, routes, .. } = &self.connections;
-        // A connection in TIME-WAIT makes way, as with `tcp_tw_reuse`.
+        // The port of a connection in TIME-WAIT can be reused, as with `tcp_tw_reuse`.
         let is_free = |route: &Route| {
             route.from != route.to
                 && routes.get(route).is_none_or(|&key| sockets[key].connection.has_ended())
@@ -123,15 +123,15 @@ impl Network {
             let connection = &mut self.connections.sockets[earlier].connection;
             assert!(connection.phase == Phase::TimeWait, "a route has one connection");
             connection.forget();
-            self.settle(earlier);
+            self.after_change(earlier);
         }
-        self.settle(key);
+        self.after_change(key);
         key
     }
 
     /// Call this after each change of a socket. It wakes the waiting tasks, and then plans the next
     /// segments, or releases a closed connection.
-    pub(super) fn settle(&mut self, key: usize) {
+    pub(super) fn after_change(&mut self, key: usize) {
         let Connections { sockets, routes, timers, changed } = &mut self.connections;
         let socket = &mut sockets[key];
         if socket.is_readable() {
@@ -207,7 +207,7 @@ impl Network {
             let socket = &mut self.connections.sockets[key];
             socket.timer = None;
             socket.connection.on_timeout(self.now);
-            self.settle(key);
+            self.after_change(key);
         }
     }
 
@@ -222,13 +222,14 @@ impl Network {
         let connection = &mut self.connections.sockets[key].connection;
         match (connection.phase, &segment.content) {
             _ if connection.owns(&segment) => self.receive_known(key, segment),
-            // The peer may have restarted. If so, its reset makes way for its next request.
+            // The peer may have restarted. If so, it resets this connection, and its next SYN
+            // succeeds.
             (Phase::Opening | Phase::HalfOpen | Phase::Open, Content::Open) => {
                 connection.challenge();
             }
             _ => return self.receive_unknown(&segment),
         }
-        self.settle(key);
+        self.after_change(key);
     }
 
     /// Handles a segment that belongs to the connection of the socket `key`.
@@ -263,7 +264,7 @@ impl Network {
         }
     }
 
-    /// Ends a connection with a reset. The caller settles the socket.
+    /// Ends a connection with a reset. The caller must then call `after_change`.
     fn abort(&mut self, key: usize) {
         for segment in self.connections.sockets[key].connection.abort(self.now) {
             self.send_segment(segment);
@@ -280,7 +281,7 @@ impl Network {
             if is_open && !self.host.owns(to.ip()) {
                 self.abort(key);
                 self.connections.sockets[key].connection.error = Some(ErrorKind::ConnectionReset);
-                self.settle(key);
+                self.after_change(key);
                 count += 1;
             }
         }
@@ -290,16 +291,16 @@ impl Network {
     /// Closes a socket whose stream or listener is dropped.
     pub(super) fn close(&mut self, key: usize) {
         let socket = &mut self.connections.sockets[key];
-        let is_in_order = socket.closes_in_order();
+        let is_graceful = socket.closes_gracefully();
         socket.owner = Owner::Nobody;
         socket.connection.is_orphan = true;
 
-        if is_in_order {
+        if is_graceful {
             socket.connection.close();
         } else if !socket.connection.has_ended() {
             self.abort(key);
         }
-        self.settle(key);
+        self.after_change(key);
     }
 
     /// Closes all connections, as the end of a process does. Returns those to other nodes.
@@ -313,7 +314,8 @@ impl Network {
                 continue;
             }
 
-            let closing = if socket.closes_in_order() { Closing::InOrder } else { Closing::Reset };
+            let closing =
+                if socket.closes_gracefully() { Closing::InOrder } else { Closing::Reset };
             orphans.push(OrphanedConnection::new(&mut socket.connection, peer, closing, self.now));
         }
         orphans

@@ -64,7 +64,8 @@ impl<T: Default> Ports<T> {
 
     pub fn release(&mut self, address: SocketAddr) -> T {
         let index = self.0.iter().position(|(bound, _)| *bound == address);
-        self.0.remove(index.expect("a socket is dropped once")).1
+        let (_, socket) = self.0.remove(index.expect("a socket is dropped once"));
+        socket
     }
 }
 

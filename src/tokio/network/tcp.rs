@@ -1,4 +1,4 @@
-//! The handles of simulated TCP sockets. Their methods are named and typed as those of tokio's.
+//! The handles of simulated TCP sockets. Their methods have the same names and types as tokio's.
 
 #![expect(clippy::unnecessary_wraps, reason = "`either!` calls them as it calls tokio's")]
 
@@ -14,7 +14,7 @@ use elara_tcp::connection::{Connection, Phase, SEND_BUFFER};
 use tokio::io::ReadBuf;
 
 use super::connections::Owner;
-use super::{canonical, shown};
+use super::{canonical, to_socket_family};
 use crate::process::Process;
 
 #[derive(Debug)]
@@ -79,7 +79,8 @@ impl SimulatedStream {
         socket.owner = Owner::Stream;
 
         let Route { from, to } = socket.connection.route;
-        let route = Route { from: shown(from, is_ipv6), to: shown(to, is_ipv6) };
+        let route =
+            Route { from: to_socket_family(from, is_ipv6), to: to_socket_family(to, is_ipv6) };
         Self { process: Arc::clone(process), key, route, nodelay: false.into() }
     }
 
@@ -97,7 +98,7 @@ impl SimulatedStream {
     fn change<R>(&self, change: impl FnOnce(&mut Connection) -> R) -> R {
         let mut network = self.process.network();
         let result = change(&mut network.connections.sockets[self.key].connection);
-        network.settle(self.key);
+        network.after_change(self.key);
         network.deliver_local();
         result
     }

@@ -1,4 +1,4 @@
-//! Simulated UDP sockets. Their methods are named and typed as those of tokio's. Source: udp(7).
+//! Simulated UDP sockets. Their methods have the same names and types as tokio's. Source: udp(7).
 
 #![expect(clippy::unnecessary_wraps, reason = "`either!` calls them as it calls tokio's")]
 
@@ -13,7 +13,7 @@ use elara_tcp::address::Route;
 use elara_tcp::packet::{Datagram, Header, IpPayload};
 use tokio::io::ReadBuf;
 
-use super::{Network, Waiters, canonical, shown};
+use super::{Network, Waiters, canonical, to_socket_family};
 use crate::process::Process;
 
 /// The payload of the largest packet of IPv4, in bytes.
@@ -27,7 +27,7 @@ const HOP_LIMIT: u8 = 64;
 
 /// The receiving side of a bound UDP socket.
 #[derive(Default)]
-pub(super) struct Mailbox {
+pub(super) struct UdpReceiver {
     queue: VecDeque<Datagram>,
     /// The route to the only peer, if the socket is connected.
     connected: Option<Route>,
@@ -36,7 +36,7 @@ pub(super) struct Mailbox {
     waiters: Waiters,
 }
 
-impl Mailbox {
+impl UdpReceiver {
     fn take_error(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.is_refused) {
             return Err(ErrorKind::ConnectionRefused.into());
@@ -50,11 +50,13 @@ impl Network {
     /// the sender gets an ICMP "port unreachable".
     pub(super) fn receive_datagram(&mut self, datagram: Datagram) {
         let route = datagram.route;
-        let mailbox = self.mailboxes.find(route.to);
-        match mailbox.filter(|mailbox| mailbox.connected.is_none_or(|own| own.to == route.from)) {
-            Some(mailbox) if mailbox.queue.len() < QUEUE_MAX => {
-                mailbox.queue.push_back(datagram);
-                mailbox.waiters.wake();
+        let accepts_sender = |receiver: &&mut UdpReceiver| {
+            receiver.connected.is_none_or(|connected| connected.to == route.from)
+        };
+        match self.udp_sockets.find(route.to).filter(accepts_sender) {
+            Some(receiver) if receiver.queue.len() < QUEUE_MAX => {
+                receiver.queue.push_back(datagram);
+                receiver.waiters.wake();
             }
             Some(_) => {}
             None => self.transmit(route.from, IpPayload::Unreachable(Box::new(route))),
@@ -64,10 +66,11 @@ impl Network {
     /// Handles an ICMP "port unreachable" for a datagram that this node has sent on `route`. As on
     /// Linux, only a connected socket learns of it.
     pub(super) fn on_unreachable(&mut self, route: Route) {
-        let mailbox = self.mailboxes.find(route.from);
-        if let Some(mailbox) = mailbox.filter(|mailbox| mailbox.connected == Some(route)) {
-            mailbox.is_refused = true;
-            mailbox.waiters.wake();
+        if let Some(receiver) = self.udp_sockets.find(route.from)
+            && receiver.connected == Some(route)
+        {
+            receiver.is_refused = true;
+            receiver.waiters.wake();
         }
     }
 }
@@ -83,35 +86,36 @@ impl SimulatedUdp {
         let mut network = process.network();
         let host = network.host;
         let number = network.next_number();
-        let address = network.mailboxes.bind(host, address, number)?;
+        let address = network.udp_sockets.bind(host, address, number)?;
         Ok(Self { process: Arc::clone(process), address })
     }
 
-    fn mailbox<R>(&self, access: impl FnOnce(&mut Mailbox) -> R) -> R {
-        access(self.process.network().mailboxes.bound(self.address))
+    fn with_receiver<R>(&self, access: impl FnOnce(&mut UdpReceiver) -> R) -> R {
+        access(self.process.network().udp_sockets.bound(self.address))
     }
 
     pub fn connect(&self, peer: SocketAddr) -> io::Result<()> {
         let route = self.process.network().host.route(self.address, canonical(peer))?;
-        self.mailbox(|mailbox| mailbox.connected = Some(route));
+        self.with_receiver(|receiver| receiver.connected = Some(route));
         Ok(())
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        let route = self.mailbox(|mailbox| mailbox.connected);
-        Ok(route.map_or(self.address, |route| shown(route.from, self.address.is_ipv6())))
+        let route = self.with_receiver(|receiver| receiver.connected);
+        Ok(route.map_or(self.address, |route| to_socket_family(route.from, self.address.is_ipv6())))
     }
 
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        let route = self.mailbox(|mailbox| mailbox.connected).ok_or(ErrorKind::NotConnected)?;
-        Ok(shown(route.to, self.address.is_ipv6()))
+        let route =
+            self.with_receiver(|receiver| receiver.connected).ok_or(ErrorKind::NotConnected)?;
+        Ok(to_socket_family(route.to, self.address.is_ipv6()))
     }
 
     pub fn try_send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
         if bytes.len() > DATAGRAM_BYTES_MAX {
             return Err(io::Error::other("message too long"));
         }
-        self.mailbox(Mailbox::take_error)?;
+        self.with_receiver(UdpReceiver::take_error)?;
 
         let mut network = self.process.network();
         let route = network.host.route(self.address, canonical(to))?;
@@ -128,8 +132,8 @@ impl SimulatedUdp {
         bytes: &[u8],
         to: SocketAddr,
     ) -> Poll<io::Result<usize>> {
-        // The socket is always ready (`true`). The poll only makes a busy task yield now and then.
-        ready!(self.mailbox(|mailbox| mailbox.waiters.poll(true, context)))?;
+        // The socket is always ready. The poll only makes a busy task yield now and then.
+        ready!(Waiters::poll_always_ready(context))?;
         Poll::Ready(self.try_send_to(bytes, to))
     }
 
@@ -148,12 +152,12 @@ impl SimulatedUdp {
     /// A simulated UDP socket is always writable, so this only makes a busy task yield now and
     /// then.
     pub async fn writable(&self) -> io::Result<()> {
-        poll_fn(|context| self.mailbox(|mailbox| mailbox.waiters.poll(true, context))).await
+        poll_fn(Waiters::poll_always_ready).await
     }
 
     pub fn poll_recv_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.mailbox(|mailbox| {
-            mailbox.waiters.poll(mailbox.is_refused || !mailbox.queue.is_empty(), context)
+        self.with_receiver(|receiver| {
+            receiver.waiters.poll(receiver.is_refused || !receiver.queue.is_empty(), context)
         })
     }
 
@@ -164,19 +168,19 @@ impl SimulatedUdp {
     /// Copies as much of the next datagram as fits, and leaves it in the queue. Returns the number
     /// of bytes copied, and the sender.
     pub fn try_peek_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.mailbox(|mailbox| {
-            mailbox.take_error()?;
+        self.with_receiver(|receiver| {
+            receiver.take_error()?;
             let Datagram { route, bytes, .. } =
-                mailbox.queue.front().ok_or(ErrorKind::WouldBlock)?;
+                receiver.queue.front().ok_or(ErrorKind::WouldBlock)?;
             let count = bytes.len().min(buffer.len());
             buffer[..count].copy_from_slice(&bytes[..count]);
-            Ok((count, shown(route.from, self.address.is_ipv6())))
+            Ok((count, to_socket_family(route.from, self.address.is_ipv6())))
         })
     }
 
     pub fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let received = self.try_peek_from(buffer)?;
-        self.mailbox(|mailbox| mailbox.queue.pop_front());
+        self.with_receiver(|receiver| receiver.queue.pop_front());
         Ok(received)
     }
 
@@ -204,6 +208,6 @@ impl SimulatedUdp {
 
 impl Drop for SimulatedUdp {
     fn drop(&mut self) {
-        self.process.network().mailboxes.release(self.address);
+        self.process.network().udp_sockets.release(self.address);
     }
 }

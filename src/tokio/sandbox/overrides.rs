@@ -22,7 +22,7 @@ use libc::{c_char, c_int, c_long, c_uint, c_void, timespec};
 
 use super::real_files::may_read;
 use super::{
-    BLOCKS, HAS_UNWOUND, PROCESS_ID, PROCESSORS, forbid, give_up, is_in_node, on_timed_wait,
+    BLOCKS, HAS_UNWOUND, PROCESS_ID, PROCESSORS, abort_tests, forbid, is_in_node, on_timed_wait,
     random_byte, read_clocks,
 };
 
@@ -120,7 +120,7 @@ overrides! {
     }
 
     fn socket(domain: c_int, style: c_int, protocol: c_int) -> c_int {
-        forbid(SOCKET).then(|| fail(libc::EACCES))
+        forbid(SOCKET).then(|| fail_with_errno(libc::EACCES))
     }
 
     fn getaddrinfo(
@@ -131,39 +131,39 @@ overrides! {
 
     fn open64(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(libc::AT_FDCWD, path, flags) }
+        unsafe { deny_open(libc::AT_FDCWD, path, flags) }
     }
 
     fn open(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(libc::AT_FDCWD, path, flags) }
+        unsafe { deny_open(libc::AT_FDCWD, path, flags) }
     }
 
     fn openat(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(directory, path, flags) }
+        unsafe { deny_open(directory, path, flags) }
     }
 
     fn openat64(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(directory, path, flags) }
+        unsafe { deny_open(directory, path, flags) }
     }
 
     fn statx(
         directory: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut c_void
     ) -> c_int {
         // SAFETY: the caller provides a path, or null to ask whether the function exists.
-        unsafe { refuse(directory, path, libc::O_RDONLY) }
+        unsafe { deny_open(directory, path, libc::O_RDONLY) }
     }
 
     fn access(path: *const c_char, mode: c_int) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(libc::AT_FDCWD, path, libc::O_RDONLY) }
+        unsafe { deny_open(libc::AT_FDCWD, path, libc::O_RDONLY) }
     }
 
     fn opendir(path: *const c_char) -> *mut c_void {
         // SAFETY: the caller provides a path.
-        unsafe { refuse(libc::AT_FDCWD, path, libc::O_RDONLY) }.map(|_| ptr::null_mut())
+        unsafe { deny_open(libc::AT_FDCWD, path, libc::O_RDONLY) }.map(|_| ptr::null_mut())
     }
 
     fn sched_getaffinity(process: c_int, bytes: usize, mask: *mut u8) -> c_int {
@@ -183,7 +183,7 @@ overrides! {
     }
 
     fn fork() -> c_int {
-        forbid(CHILD).then(|| fail(libc::EPERM))
+        forbid(CHILD).then(|| fail_with_errno(libc::EPERM))
     }
 
     fn posix_spawnp(
@@ -194,7 +194,7 @@ overrides! {
     }
 
     fn exit(code: c_int) -> () {
-        is_in_node().then(|| give_up(EXIT))
+        is_in_node().then(|| abort_tests(EXIT))
     }
 
     fn mkdir(path: *const c_char, mode: c_uint) -> c_int {
@@ -265,7 +265,7 @@ unsafe fn futex(operation: c_int, timeout: *const timespec) -> Option<c_long> {
     let now = read_clocks()?.monotonic;
     let time = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
     on_timed_wait(if is_deadline { time.saturating_sub(now) } else { time });
-    Some(fail(libc::ETIMEDOUT).into())
+    Some(fail_with_errno(libc::ETIMEDOUT).into())
 }
 
 /// Fails a node's call that may not open this file; `None` if it may, or outside a node. A relative
@@ -273,7 +273,7 @@ unsafe fn futex(operation: c_int, timeout: *const timespec) -> Option<c_long> {
 ///
 /// # Safety
 /// `path` must be null, or end with a zero.
-unsafe fn refuse(directory: c_int, path: *const c_char, flags: c_int) -> Option<c_int> {
+unsafe fn deny_open(directory: c_int, path: *const c_char, flags: c_int) -> Option<c_int> {
     if !is_in_node() || path.is_null() {
         return None;
     }
@@ -283,17 +283,17 @@ unsafe fn refuse(directory: c_int, path: *const c_char, flags: c_int) -> Option<
 
     // SAFETY: it is not null, so it ends with a zero.
     let path = OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes());
-    (!may_read(directory, path.as_ref())).then(|| fail(libc::ENOENT))
+    (!may_read(directory, path.as_ref())).then(|| fail_with_errno(libc::ENOENT))
 }
 
 /// Refuses a simulated node's change to a real file with `EACCES`, and fails the test. Outside a
 /// node it returns `None`, which lets the real call go ahead.
 fn forbid_change() -> Option<c_int> {
-    forbid(FILE).then(|| fail(libc::EACCES))
+    forbid(FILE).then(|| fail_with_errno(libc::EACCES))
 }
 
 /// Sets `errno`, and returns the result of a call that has failed.
-fn fail(error: c_int) -> c_int {
+fn fail_with_errno(error: c_int) -> c_int {
     // SAFETY: each thread has an `errno` for all its life.
     unsafe { libc::__errno_location().write(error) };
     -1

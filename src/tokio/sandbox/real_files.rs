@@ -46,17 +46,18 @@ pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
 
     // `AT_FDCWD` has no such link, so the path then stays relative to the working directory.
     let base = fs::read_link(format!("/proc/self/fd/{directory}")).unwrap_or_default();
-    let whole = normalized(&base.join(path));
-    if HIDDEN_FILES.iter().any(|hidden| whole == Path::new(hidden)) {
+    let absolute = normalized(&base.join(path));
+    if HIDDEN_FILES.iter().any(|hidden| absolute == Path::new(hidden)) {
         return false;
     }
 
     // A project may be in /usr/src.
     let is_in_project =
-        env::current_dir().is_ok_and(|root| root != Path::new("/") && whole.starts_with(root));
+        env::current_dir().is_ok_and(|root| root != Path::new("/") && absolute.starts_with(root));
     let is_of_system =
-        !is_in_project && SYSTEM_FOLDERS.iter().any(|folder| whole.starts_with(folder));
-    if is_of_system || READABLE.with_borrow(|all| all.iter().any(|root| whole.starts_with(root))) {
+        !is_in_project && SYSTEM_FOLDERS.iter().any(|folder| absolute.starts_with(folder));
+    if is_of_system || READABLE.with_borrow(|all| all.iter().any(|root| absolute.starts_with(root)))
+    {
         return true;
     }
 
@@ -70,13 +71,13 @@ pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
 
 /// The absolute path, without `..`.
 fn normalized(path: &Path) -> PathBuf {
-    let mut whole = PathBuf::new();
+    let mut absolute = PathBuf::new();
     for part in path::absolute(path).as_deref().unwrap_or(path).components() {
         if part == Component::ParentDir {
-            whole.pop();
+            absolute.pop();
         } else {
-            whole.push(part);
+            absolute.push(part);
         }
     }
-    whole
+    absolute
 }
