@@ -340,8 +340,8 @@ pub struct HistoryEvent {
     pub lateness: Lateness,
 }
 
-/// The delay of an invocation. It is no part of the digest, so a script of the same invocations
-/// makes the same run.
+/// The delay of an invocation. It is not part of the digest, so a script with the same invocations
+/// gives the same run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lateness(pub Duration);
 
@@ -350,9 +350,8 @@ impl Hash for Lateness {
 }
 
 impl HistoryEvent {
-    /// Whether this event proves that the system is available for this kind of operation. A success
-    /// does. So does the answer `fail`, if even a healthy system [may always give
-    /// it](Fails::Freely).
+    /// Whether this event proves that the system is available for this kind of operation: it is a
+    /// success, or a `fail` that even a healthy system [may always answer](Fails::Freely).
     #[must_use]
     #[doc(hidden)]
     pub fn is_served(&self) -> bool {

@@ -100,7 +100,7 @@ pub trait Node: Sized + 'static {
         let _ = (from, message, ctx);
     }
 
-    /// A timer fired, or it is the turn of [deferred](Context::defer) work.
+    /// A timer fired, or [deferred](Context::defer) work is due.
     fn on_timer(&mut self, timer: Self::Timer, ctx: &mut Context<'_, Self>) {
         let _ = (timer, ctx);
     }

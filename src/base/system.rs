@@ -109,7 +109,7 @@ pub struct Description {
     /// Computes the maximum age of the result of a bounded read; by default 500 ms.
     pub staleness: fn(&SystemConfig, LatencyBounds) -> Duration,
     /// The coverage points that its nodes can reach, by component. If empty, a scenario may require
-    /// any mark.
+    /// any coverage point.
     pub coverage_points: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
     pub ablations: &'static [Ablation],
@@ -147,7 +147,7 @@ impl Presentation {
         Self { synonyms: &[], text: "", patterns: &[], message_names: &[], message_fields: &[] };
 }
 
-/// A host that is no member of its cluster and gets no requests of the workload, such as a proxy.
+/// A host that is not a cluster member and gets no requests from the workload, such as a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OtherHost {
     /// Its name, for faults and reports.
@@ -210,13 +210,13 @@ impl Description {
         }
     }
 
-    /// Whether it must go on without some of its nodes.
+    /// Whether it must keep working after some of its nodes are permanently lost.
     #[must_use]
     pub fn tolerates_losses(&self) -> bool {
         self.kinds.iter().any(NodeKind::tolerates_losses)
     }
 
-    /// Whether it describes a cluster from the public builder, and none of elara's own systems.
+    /// Whether a user has built it with the public builder. False for elara's own systems.
     #[must_use]
     pub const fn is_built_by_user(&self) -> bool {
         self.default_keys.is_some()
@@ -231,9 +231,9 @@ impl Description {
     /// The coverage points (named places in the code) that a run can reach: the listed ones, and
     /// one that the simulation sets for all systems. There are none if the description lists none.
     pub fn reachable_coverage_points(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let always =
+        let common =
             if self.coverage_points.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
-        self.coverage_points.iter().copied().flatten().copied().chain(always)
+        self.coverage_points.iter().copied().flatten().copied().chain(common)
     }
 }
 
@@ -335,7 +335,8 @@ impl Ablation {
         let mut all = [Self { name: "", about: "", violates: &[] }; N];
         let mut index = 0;
         while index < N {
-            all[index] = table[index].0;
+            let (ablation, _) = table[index];
+            all[index] = ablation;
             index += 1;
         }
         all

@@ -202,7 +202,7 @@ pub enum Fact {
     /// The recovery phase healed only these nodes, which are a majority. The system must work
     /// without the others, which may stay down, paused or cut off.
     CoreHealed(Arc<[NodeId]>),
-    /// A real program showed a sign of a bug.
+    /// A real program showed evidence of a bug.
     #[doc(hidden)]
     Incident(Box<Incident>),
     /// An operator asked a node to stop.
@@ -229,7 +229,7 @@ pub enum Fact {
     /// The kernel of a node carried out a fault.
     #[doc(hidden)]
     Intervened(InterventionResult),
-    /// The end of the faults set a wall clock right, by a step of this many nanoseconds.
+    /// A wall clock was corrected at the end of the faults, by a step of this many nanoseconds.
     #[doc(hidden)]
     ClockCorrected(i64),
     /// The recovery phase reached a milestone.
@@ -270,8 +270,7 @@ impl Fact {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LossReason {
-    /// Random loss, or an explicit fate that replaces the random one
-    /// (`elara::world::network::fates`).
+    /// Random loss, or a rule in the scenario's `network.messages`.
     Loss,
     /// The link was cut when the message was sent.
     Cut,

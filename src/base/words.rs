@@ -1,4 +1,4 @@
-//! The words for events. Terminals, pictures, pages, sweeps and test reports all get an event's
+//! The wording of events. Terminals, pictures, pages, sweeps and test reports all get an event's
 //! sentence and label here.
 //!
 //! Code decides by the types of events, never by their words. So nothing reads these sentences, and
@@ -49,7 +49,7 @@ impl fmt::Display for Sentence {
     }
 }
 
-/// The words for the events of one run. The default knows no run, and writes references instead of
+/// Formats the events of one run as text. The default has no run, and writes raw ids instead of
 /// names.
 #[derive(Debug, Default)]
 pub struct Words<'a> {
@@ -169,7 +169,7 @@ impl<'a> Words<'a> {
 
     /// The `Debug` text of the message that an event sends, delivers or loses; empty if unknown.
     fn message_content(&self, event: &Event) -> &str {
-        // Only the sending has the text. It is this event, or the cause of a delivery or a loss.
+        // Only a `Sent` event has the text. That is this event, or the cause of a delivery or loss.
         let events = [Some(event), self.index.event(event.cause)].into_iter().flatten();
         let mut sent = events.filter(|event| matches!(event.fact, Fact::Sent { .. }));
         sent.find_map(|sent| self.descriptions?.get(&sent.number)).map_or("", String::as_str)
@@ -209,7 +209,10 @@ impl<'a> Words<'a> {
             Some(EntryOrigin::Request(request)) => {
                 // A request that was retried may be in two different entries.
                 let applications = self.index.applications(request);
-                let first_entry = applications.iter().find_map(|event| event.claim()?.1.entry());
+                let first_entry = applications.iter().find_map(|event| {
+                    let (_, claim) = event.claim()?;
+                    claim.entry()
+                });
                 let noun = self.request(request);
                 match first_entry {
                     Some(first) if first != digest => format!("a further entry for {noun}"),
@@ -337,6 +340,7 @@ mod tests {
 
     const WRITE: RequestId = RequestId { session: 8_589_934_594, sequence: 33 };
 
+    /// Builds events from facts, each with the number of its cause.
     fn trace(facts: Vec<(u64, Fact)>) -> Vec<Event> {
         let event = |(number, (cause, fact)): (u64, (u64, Fact))| {
             let node = (!matches!(fact, Fact::History(_))).then_some(NodeId(0));
@@ -355,7 +359,7 @@ mod tests {
             operation: Operation::new(
                 &const {
                     Function {
-                        words: |it| Phrases::new(it, "write of $value[ to key $key]", ""),
+                        words: |write| Phrases::new(write, "write of $value[ to key $key]", ""),
                         ..Function::new("write", "")
                     }
                 },
@@ -374,7 +378,8 @@ mod tests {
     }
 
     fn resolved(trace: &[Event], text: &str) -> String {
-        let (nodes, descriptions) = (["e1".to_owned(), "w1".to_owned()], SortedMap::new());
+        let nodes = ["e1".to_owned(), "w1".to_owned()];
+        let descriptions = SortedMap::new();
         Words::of_cluster(&nodes, 1).with_trace(trace, &descriptions).resolve(&text.into())
     }
 
@@ -387,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_generation_has_the_word_of_its_system_except_in_quotations() {
+    fn generation_is_replaced_by_the_protocols_term_except_in_quotations() {
         let words = Words::default().with_protocol("view", &[]);
         let text = Text::from(r#"generation 3, "generation 4", generation of ids, "#)
             .quote("generation 5");
@@ -399,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn the_values_of_clients_and_unknown_references_stay() {
+    fn quoted_values_and_unknown_references_are_not_replaced() {
         let text = concat!(
             r#"node#10, node#, enode#0, request s1.r2, 1234567890123456, 0x12, "#,
             r#""node#0", "0x0000000000000007""#

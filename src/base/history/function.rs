@@ -1,5 +1,5 @@
-//! The functions that clients call. A workload defines them, and each operation refers to its own.
-//! So clients, hosts, checkers and reports ask the operation, and need no list of names.
+//! The functions that clients call. A workload defines them, and each operation refers to its
+//! definition. So clients, hosts, checkers and reports need no list of function names.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -51,7 +51,7 @@ pub struct Function {
     /// Whether this successful call depends on the state, so that it could have shown a bug.
     #[doc(hidden)]
     pub observes: fn(&Operation) -> bool,
-    /// The words for a result, in full and in short, if its plain value would not do.
+    /// The long and the short wording of a result, or `None` to print its plain value.
     #[doc(hidden)]
     pub result_words: fn(&Operation) -> Option<(String, String)>,
     /// Writes the fields of a request that `request` cannot describe.
@@ -223,7 +223,7 @@ impl FunctionName {
         self.definition
     }
 
-    /// Whether a workload defines it. Of any other function, elara knows only the name.
+    /// Whether a workload defines it. If not, elara knows only its name.
     #[must_use]
     #[doc(hidden)]
     pub const fn is_defined(self) -> bool {

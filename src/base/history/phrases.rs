@@ -1,4 +1,4 @@
-//! The words that a function gives to its invocations.
+//! The wording of a function's invocations in reports.
 
 use crate::history::{Operation, Value};
 

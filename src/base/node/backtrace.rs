@@ -11,10 +11,10 @@ const RUNTIME_CRATES: &str =
     "std core alloc test __rustc tokio elara_base elara_simulation elara_tokio";
 
 /// The panic hook runs inside this function.
-const BEFORE_NODE: &str = "__rust_end_short_backtrace";
+const PANIC_HOOK_FRAME: &str = "__rust_end_short_backtrace";
 
 /// A frame is a caller of node code if its function or its source location contains one of these.
-const AFTER_NODE: [&str; 5] = [
+const NODE_CALLERS: [&str; 5] = [
     "::Simulation",
     "/node/host.rs:",
     "/tokio/host.rs:",
@@ -32,13 +32,18 @@ const FRAMES_MAX: usize = 20;
 pub fn own_frames(backtrace: &str) -> Vec<String> {
     let mut frames: Vec<(&str, Option<&str>)> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
-        match (line.strip_prefix("at "), frames.last_mut()) {
-            (Some(location), Some(frame)) => frame.1 = Some(location),
-            _ => frames.push((line.split_once(": ").map_or(line, |(_, function)| function), None)),
+        if let Some(location) = line.strip_prefix("at ")
+            && let Some((_, last_location)) = frames.last_mut()
+        {
+            *last_location = Some(location);
+        } else {
+            let function = line.split_once(": ").map_or(line, |(_number, function)| function);
+            frames.push((function, None));
         }
     }
 
-    let first = frames.iter().position(|(function, _)| function.contains(BEFORE_NODE)).unwrap_or(0);
+    let first =
+        frames.iter().position(|(function, _)| function.contains(PANIC_HOOK_FRAME)).unwrap_or(0);
     frames[first..]
         .iter()
         .take_while(|&&(function, location)| !calls_node(function, location.unwrap_or("")))
@@ -50,7 +55,7 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
 /// Whether this frame is simulator or tokio code that calls into a node. The node's part of a
 /// backtrace ends there.
 fn calls_node(function: &str, location: &str) -> bool {
-    AFTER_NODE.iter().any(|part| function.contains(part) || location.contains(part))
+    NODE_CALLERS.iter().any(|part| function.contains(part) || location.contains(part))
 }
 
 /// Formats a frame as `src/raft.rs:10:5 in raft::step`. Returns `None` for a frame of the standard
@@ -78,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_frames_of_the_service_stay() {
+    fn frames_of_the_runtime_and_the_simulator_are_removed() {
         let backtrace = "   0: core::panicking::panic_fmt
              at /rustc/5980/library/core/src/panicking.rs:80:14
    1: store::apply

@@ -375,7 +375,7 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::DeclareCoveragePoint(name));
     }
 
-    /// Reports evidence of a bug in a real program.
+    /// Reports evidence of a bug in a real program, such as a crash or a failed assertion.
     #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {
         self.effects.push(Effect::Incident(Box::new(incident)));
@@ -389,7 +389,7 @@ impl<'a> Machine<'a> {
         self.effects.tracing || self.effects.watches_logs
     }
 
-    /// Tells whether the run's observer, its [tap](crate::node::tap), wants system calls, network
+    /// Whether the run's observer, its [tap](crate::node::tap), wants system calls, network
     /// packets, both or neither.
     #[must_use]
     #[doc(hidden)]
@@ -404,8 +404,8 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::Tap(Box::new(item)));
     }
 
-    /// Tells the simulation the outcome of a fault that this node's kernel has carried out, such as
-    /// which process it has killed. `fault` is the number of that fault.
+    /// Reports the outcome of a fault that this node's kernel has injected, such as which process
+    /// it has killed. `fault` is the number of that fault.
     #[doc(hidden)]
     pub fn report_intervention(&mut self, fault: u32, result: InterventionResult) {
         self.effects.push(Effect::Intervened(fault, result));

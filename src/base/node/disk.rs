@@ -72,8 +72,8 @@ pub enum DiskError {
 pub type DiskResult<T = ()> = Result<T, DiskError>;
 
 impl DiskError {
-    /// Whether the disk failed. The other errors are answers of a sound disk, such as that a file
-    /// does not exist.
+    /// Whether the disk failed. A healthy disk returns the other errors too, such as
+    /// [`NotFound`](Self::NotFound).
     #[must_use]
     pub const fn is_fault(self) -> bool {
         !matches!(self, Self::NotFound | Self::Exists | Self::WrongKind)
@@ -267,8 +267,8 @@ pub trait DiskDriver {
         0
     }
 
-    /// The further operations that a kernel needs. A driver that only serves the tests of a store
-    /// has none.
+    /// The inode operations that a kernel needs. A driver that only serves the tests of a store has
+    /// none.
     fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
         None
     }

@@ -32,7 +32,7 @@ pub enum Stop {
     PowerFailure,
     /// The node stopped itself.
     Exit(&'static str),
-    /// The node ended in good order, because it was asked to.
+    /// The node shut down gracefully, on request.
     Shutdown,
     /// The node was asked to stop, and was killed before it had ended. The page cache survives.
     Killed,
@@ -52,7 +52,7 @@ pub enum Effect {
     CoveragePoint(&'static str),
     /// The node has this coverage point, whether it reaches it or not.
     DeclareCoveragePoint(&'static str),
-    /// The node's program shows a sign of a bug.
+    /// The node's program shows evidence of a bug.
     Incident(Box<Incident>),
     /// A note of a part of the node, for the trace.
     Note(GroupId, Box<Note>),
@@ -87,8 +87,8 @@ pub enum Effect {
 const NOTED_EFFECTS_MAX: usize = 100_000;
 /// Longer notes are truncated.
 const NOTE_CHARACTERS_MAX: usize = 4_000;
-/// The note that stands for the notes that are left out.
-const LEFT_OUT: &str = "has more notes in this step than a trace keeps";
+/// The placeholder for the notes that are dropped.
+const DROPPED_NOTES_TEXT: &str = "has more notes in this step than a trace keeps";
 
 /// The effects of one handler, in order.
 #[derive(Debug, Default)]
@@ -114,7 +114,7 @@ pub struct Effects {
 impl Effects {
     /// Adds an effect at the current time.
     pub(super) fn push(&mut self, effect: Effect) {
-        assert!(self.list.last().is_none_or(|last| last.0 <= self.now), "effects are in order");
+        assert!(self.list.last().is_none_or(|(at, _)| *at <= self.now), "effects are in order");
         self.list.push((self.now, effect));
     }
 
@@ -138,9 +138,10 @@ impl Effects {
             // The limit is reached. One placeholder stands for consecutive notes that are dropped.
             let is_reported = matches!(
                 self.list.last(),
-                Some((_, Effect::Note(_, last))) if last.text == LEFT_OUT
+                Some((_, Effect::Note(_, last))) if last.text == DROPPED_NOTES_TEXT
             );
-            (!is_reported).then(|| Note::from(LEFT_OUT.to_owned()).kind(NoteKind::Routine))
+            (!is_reported)
+                .then(|| Note::from(DROPPED_NOTES_TEXT.to_owned()).kind(NoteKind::Routine))
         };
 
         if let Some(note) = note {
@@ -188,11 +189,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_of_notes_is_cut_and_escaped() {
+    fn notes_are_escaped_and_limited_in_length_and_number() {
         let mut effects = Effects { tracing: true, ..Effects::default() };
         effects.note(GroupId::default(), || "\x1b[31mred\r\u{202e}\té".to_owned());
         effects.note(GroupId::default(), || "x".repeat(1 << 20));
         (0..2 * NOTED_EFFECTS_MAX).for_each(|_| effects.note(GroupId::default(), String::new));
+
         let text = |index: usize| match &effects.list[index].1 {
             Effect::Note(_, note) => note.text.clone(),
             other => panic!("{other:?} is no note"),
@@ -200,6 +202,6 @@ mod tests {
         assert_eq!(text(0), "\\u001b[31mred\\u000d\\u202e\té");
         assert_eq!(text(1), "x".repeat(NOTE_CHARACTERS_MAX) + " ...");
         assert_eq!(effects.list.len(), NOTED_EFFECTS_MAX + 1);
-        assert_eq!(text(NOTED_EFFECTS_MAX), LEFT_OUT);
+        assert_eq!(text(NOTED_EFFECTS_MAX), DROPPED_NOTES_TEXT);
     }
 }

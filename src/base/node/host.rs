@@ -107,7 +107,7 @@ pub trait Host {
     /// Drops the orphans of a machine that has lost power.
     fn forget_orphans(&mut self, node: NodeId);
 
-    /// Drops a message that a handler has made, but that its process did not live to send.
+    /// Drops a message that a handler has created, because its process ended before sending it.
     fn withdraw(&mut self, node: NodeId, message: MessageKey);
 
     /// The response, such as a TCP reset, to a message whose receiving process is down: see
@@ -138,7 +138,7 @@ pub trait Host {
     /// Describes a running process that has stopped itself, or no longer answers.
     fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms>;
 
-    /// Gives up the real processes of a node for a debugger, if it runs and has any.
+    /// Hands the real processes of a node over to a debugger, if the node runs and has any.
     fn detach(&mut self, node: NodeId) -> Option<Detached>;
 
     /// The name of a message's type. Call it only if the name is needed: it may have to format the
@@ -181,7 +181,7 @@ pub trait Host {
 /// The host of nodes that implement [`Node`], and that exchange messages of the type `M`.
 pub struct NodeHost<M> {
     kinds: Vec<Box<dyn AnyProcesses<M>>>,
-    /// The index into `kinds` of each machine. Those that are not listed have the first kind.
+    /// Each machine's index into `kinds`. Machines beyond the end of this list have the first kind.
     kind_of: Vec<usize>,
     messages: MessageStore<M>,
     /// The connections of each machine's earlier processes.
@@ -260,6 +260,7 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
         let content = self.messages.get(message);
         let mut orphans = self.orphans.get_mut(&node).into_iter().flatten();
         let is_taken = orphans.any(|orphan| orphan.receive(content, now));
+
         if is_taken {
             self.discard(message);
         }

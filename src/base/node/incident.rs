@@ -1,4 +1,4 @@
-//! The signs of a bug that a real program gives by itself: its end, a line of its log, or a failed
+//! Evidence of a bug that comes from a real program itself: an exit, a line of its log, or a failed
 //! assertion.
 //!
 //! The node that runs the program only reports them. Checkers decide whether one is a violation,
@@ -6,7 +6,7 @@
 
 use crate::primitives::ids::ClientId;
 
-/// One sign of a bug.
+/// One piece of evidence of a bug.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Incident {
     /// Its kind.
@@ -26,8 +26,8 @@ pub struct Incident {
 pub enum IncidentKind {
     /// The program has ended in a way that is never acceptable. Its node stops next.
     Crash,
-    /// A server has ended, which it may do, but not again and again. Its node stops next.
-    /// Or the program of a client has ended.
+    /// A server has exited, which is acceptable unless it is in a crash loop. Its node stops next.
+    /// Or the program of a client has exited.
     Exit,
     /// A line of a server's log shows a bug, such as a panic.
     Log,

@@ -39,7 +39,7 @@ impl Intervention {
         matches!(self, Self::PauseProcess(_) | Self::PauseThread(_))
     }
 
-    /// Whether the fault is over as soon as it strikes, unlike a pause or a command, which lasts.
+    /// Whether the fault ends as soon as it is injected, unlike a pause or a command.
     #[must_use]
     pub const fn is_instantaneous(self) -> bool {
         matches!(self, Self::KillProcess(_) | Self::ResetConnections)

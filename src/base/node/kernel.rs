@@ -1,6 +1,6 @@
-//! The further inputs of a node that stands for a whole machine, with processes or TCP connections.
+//! The extra inputs of a node that simulates a whole machine, with processes or TCP connections.
 //!
-//! Only elara's own hosts of programs and async services have them, so they are no part of
+//! Only elara's own hosts of programs and async services have them, so they are not part of
 //! [`Node`].
 
 use std::any::Any;
@@ -57,7 +57,7 @@ pub trait Orphan<M> {
     /// Handles a message for the machine. Returns whether it belongs to this connection.
     fn receive(&mut self, message: &M, now: Instant) -> bool;
 
-    /// The process has ended in the handler that made this message, before it was sent.
+    /// Takes back a message, because the process ended before its handler could send it.
     fn withdraw(&mut self, message: &M);
 
     /// Handles the timeouts that have passed, and returns the messages to send now.

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_survive_their_encoding() {
+    fn attributes_round_trip_through_their_encoding() {
         let attributes = Attributes {
             modified: Duration::new(1 << 40, 999_999_999),
             target: b"../\xff".to_vec(),
@@ -178,12 +178,13 @@ mod tests {
             extended: [(b"user.a".to_vec(), vec![]), (b"user.b".to_vec(), vec![0, 1])].into(),
             ..Attributes::new(0o120_777, Duration::from_secs(7))
         };
+
         assert_eq!(Attributes::decode(&attributes.encode()), Some(attributes));
         assert_eq!(Attributes::decode(&[]), None);
     }
 
     #[test]
-    fn any_name_survives_escaping_and_none_is_reserved() {
+    fn escaping_round_trips_and_never_yields_a_reserved_name() {
         for name in [&b"%root"[..], b"a\nb", b"/\xff%2F", "größe".as_bytes()] {
             assert_eq!(unescape(&escape(name)).as_deref(), Some(name));
             assert_eq!(unescape(&whiteout(name)).as_deref(), Some(name));

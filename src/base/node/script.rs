@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::primitives::ids::NodeId;
 
-/// The index of the first fault of a script. A swarm extends the schedule during a run, but its
-/// record lists all faults at once. Both must give each fault the same index.
+/// The index of a script's first fault, far above those of the schedule. A swarm extends the
+/// schedule during a run, but a recorded failure lists all faults from the start. A script's faults
+/// must get the same indices in both cases.
 pub const FIRST_SCRIPT_FAULT: u32 = 1_000_000_000;
 
 /// The coverage point of a fault that was refused, because the recovery phase had begun.

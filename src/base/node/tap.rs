@@ -1,7 +1,7 @@
 //! Passes the system calls and the packets of programs to a reader while the run goes on.
 //!
-//! They are too many and too large for a trace. So they are not events: nothing keeps them, and
-//! they count towards no limit and no digest.
+//! They are too many and too large for a trace. So they are not events: they are not stored, and
+//! they affect neither the limits of a run nor its digest.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -10,7 +10,7 @@ use crate::primitives::time::Instant;
 
 /// A reader of a run.
 pub trait Tap: fmt::Debug + Send + Sync + RefUnwindSafe {
-    /// The items that it needs. Others are not even made.
+    /// The kinds of items that it needs. Other items are never created.
     fn interest(&self) -> TapInterest;
 
     /// Takes an item of the machine with this name. Items come in the order of their times.

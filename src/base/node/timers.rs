@@ -7,8 +7,8 @@
 //! A timer that fires while its node is busy waits for the node. It is recorded here as well as in
 //! the mailbox, because an earlier handler may still cancel or reschedule it.
 //!
-//! Deferred work is a timer for which the simulation chooses the time. It has no place in the order
-//! of the node's deadlines.
+//! Deferred work is a timer for which the simulation chooses the time. It is not ordered relative
+//! to the node's deadlines.
 
 use crate::primitives::time::Instant;
 
@@ -205,10 +205,11 @@ impl Timers {
         self.entries[key as usize].queued = Instant::MAX;
     }
 
-    /// Gives the timers their events again, except those whose deadlines have passed.
+    /// Queues new events for the timers that have lost theirs, unless their deadlines have passed.
     pub fn restore_events(&mut self, now: Instant) {
         for (key, entry) in (0..).zip(&mut self.entries) {
-            if (now..entry.queued).contains(&entry.deadline) && !entry.is_deferred {
+            let lacks_event = now <= entry.deadline && entry.deadline < entry.queued;
+            if lacks_event && !entry.is_deferred {
                 entry.queued = entry.deadline;
                 self.pending.push((entry.deadline, key));
             }
@@ -256,7 +257,7 @@ impl Timers {
         let entry = &mut self.entries[key as usize];
         entry.inputs -= 1;
 
-        // If it has fired again, its turn comes with its last input.
+        // If it has fired again meanwhile, it runs only for its last input in the mailbox.
         entry.inputs == 0 && std::mem::take(&mut entry.is_waiting)
     }
 
@@ -280,9 +281,11 @@ mod tests {
         let timer = timers.add(1);
         timers.set(timer, at(10));
         assert_eq!(timers.take_pending(), Some((at(10), timer)));
+
         timers.set(timer, at(20));
         timers.set(timer, at(30));
         assert_eq!(timers.take_pending(), None);
+
         assert!(!timers.fires(timer, at(10)));
         assert_eq!(timers.take_pending(), Some((at(30), timer)));
         assert!(timers.fires(timer, at(30)));
@@ -294,6 +297,7 @@ mod tests {
         let timer = timers.add(1);
         timers.set(timer, at(30));
         timers.set(timer, at(10));
+
         assert_eq!(timers.take_pending(), Some((at(10), timer)));
         assert_eq!(timers.take_pending(), Some((at(30), timer)));
         assert!(timers.fires(timer, at(10)));
@@ -304,10 +308,12 @@ mod tests {
     fn a_cancelled_timer_can_be_set_again() {
         let mut timers = Timers::default();
         let timer = timers.add(1);
+
         timers.set(timer, at(10));
         timers.cancel(timer);
         assert!(!timers.fires(timer, at(10)));
         timers.take_pending();
+
         timers.set(timer, at(20));
         assert_eq!(timers.take_pending(), Some((at(20), timer)));
         assert!(timers.fires(timer, at(20)));
@@ -322,8 +328,10 @@ mod tests {
             assert!(timers.fires(timer, at(10)));
             timers.wait(timer);
         }
+
         timers.cancel(cancelled);
         timers.set(moved, at(20));
+
         assert!(!timers.take_waiting(cancelled));
         assert!(!timers.take_waiting(moved));
         assert!(timers.take_waiting(kept));
@@ -331,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_that_fires_twice_while_its_node_is_busy_takes_its_second_place() {
+    fn a_timer_that_fires_twice_on_a_busy_node_runs_only_for_its_last_input() {
         let mut timers = Timers::default();
         let timer = timers.add(1);
         for deadline in [at(10), at(20)] {
@@ -339,6 +347,7 @@ mod tests {
             assert!(timers.fires(timer, deadline));
             timers.wait(timer);
         }
+
         assert!(!timers.take_waiting(timer));
         assert!(timers.take_waiting(timer));
     }
@@ -349,11 +358,13 @@ mod tests {
         let timer = timers.add(1);
         timers.set(timer, at(10));
         assert!(!timers.free_if_idle(timer), "it is set");
+
         timers.used_after_sweep = 1;
         assert!(timers.fires(timer, at(10)));
         timers.wait(timer);
         timers.cancel(timer);
         assert!(!timers.free_if_idle(timer), "an input in the mailbox has its key");
+
         assert!(!timers.take_waiting(timer));
         assert!(timers.free_if_idle(timer));
         assert_eq!(timers.add(2), timer);

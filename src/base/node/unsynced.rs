@@ -6,8 +6,8 @@
 //!                 in a scenario, or enumerated
 //! ```
 //!
-//! All that no [`Loss`] names survives. So a list of losses can be reduced item by item, to the one
-//! that matters.
+//! Everything that no [`Loss`] names survives. So a list of losses can be shrunk item by item, down
+//! to the loss that matters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -176,7 +176,10 @@ fn parse_loss(text: &str) -> Option<Loss> {
 
     let part = match word.split_once(':') {
         None if word == "writes" => LostPart::Tail(0),
-        None => LostPart::Change(CHANGES.iter().find(|(_, other)| *other == word)?.0),
+        None => {
+            let (kind, _) = CHANGES.iter().find(|(_, other)| *other == word)?;
+            LostPart::Change(*kind)
+        }
         Some(("tail", from)) => LostPart::Tail(from.parse().ok()?),
         Some(("bytes", range)) => {
             let (from, to) = range.split_once("..")?;
@@ -292,15 +295,15 @@ impl Unsynced {
         self.files.iter().find(|file| file.is_named_by(loss))
     }
 
-    /// The losses that take effect if these are listed: without those that name nothing unsynced,
-    /// and with all that the file system loses with them. The changes come first, in order.
+    /// The losses that take effect if these are listed. Those that name nothing unsynced are
+    /// removed, and those that the file system implies are added. The changes come first, in order.
     ///
-    /// A lost resize or change of an attribute takes the later ones of its inode with it, and a
-    /// lost move of a directory the later moves of directories.
+    /// A lost resize or attribute change implies the loss of the later ones of its inode. A lost
+    /// move of a directory implies the loss of all later moves of directories.
     ///
-    /// On ext4 a lost change takes all later ones, and a lost truncation the data that were written
-    /// behind it. A file's length is in the same journal, so a lost change also takes all that was
-    /// appended to any file after it.
+    /// On ext4, a lost change implies the loss of all later changes, and a lost truncation that of
+    /// the data written beyond the new length. File lengths are in the same journal, so everything
+    /// that was appended to any file after a lost change is lost too.
     #[must_use]
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
         let lost = self.lost_changes(listed);
@@ -376,16 +379,15 @@ impl Unsynced {
         let is_ext4 = self.file_system == FileSystem::Ext4;
         let mut lost: Vec<&PendingChange> = Vec::new();
         for change in &self.changes {
-            if listed.contains(&(change.kind, change.back, &change.path))
-                || lost.iter().any(|earlier| is_ext4 || change.depends_on(earlier))
-            {
+            let is_listed = listed.contains(&(change.kind, change.back, &change.path));
+            if is_listed || lost.iter().any(|earlier| is_ext4 || change.depends_on(earlier)) {
                 lost.push(change);
             }
         }
         lost
     }
 
-    /// The losses of a power failure that no unsynced change or write survives.
+    /// The losses of a power failure that loses every unsynced change and write.
     #[must_use]
     pub fn all(&self) -> Vec<Loss> {
         // The tail from offset 0 covers all unsynced writes of a file.
@@ -429,7 +431,7 @@ impl PendingChange {
         SyncTarget::Directory(directory.to_owned())
     }
 
-    /// Whether every file system loses it together with this earlier change.
+    /// Whether losing the `earlier` change loses this one too, on every file system.
     fn depends_on(&self, earlier: &Self) -> bool {
         let moves_directory = |change: &Self| change.is_directory && change.new_path.is_some();
         let are_alike = matches!(
@@ -493,7 +495,8 @@ pub struct CallEffect {
     pub bytes: Range<u64>,
 }
 
-/// A sync that the node did not make. A disk adds it, in no time, to prove that it is missing.
+/// A sync that the node did not make. The disk adds it, in zero virtual time, to test whether the
+/// missing sync is the cause of a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddedSync {
     /// It follows the disk call with this number.
@@ -516,7 +519,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loss_is_written_as_it_is_read_and_nonsense_is_refused() {
+    fn losses_round_trip_through_text_and_malformed_ones_are_rejected() {
         for text in ["rename a b~1", "resize~2 a", "writes a", "tail:7~1 a/b", "bytes:1..2 a"] {
             assert_eq!(text.parse::<Loss>().map(|loss| loss.to_string()).as_deref(), Ok(text));
         }

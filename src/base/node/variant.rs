@@ -30,6 +30,7 @@ pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
         if let Some((_, kebab)) = names.iter().find(|(other, _)| **other == *name) {
             return Some(*kebab);
         }
+
         let kebab: &'static str = kebab_case(name).leak();
         names.push((name.into(), kebab));
         Some(kebab)
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[derive(Debug)]
-    enum Word {
+    enum Example {
         Ask,
         #[expect(clippy::upper_case_acronyms, reason = "other crates have such names")]
         BLE,
@@ -90,10 +91,10 @@ mod tests {
 
     #[test]
     fn the_kind_is_the_variant_in_kebab_case() {
-        assert_eq!(variant_of(&Word::Ask), Some("ask"));
-        assert_eq!(variant_of(&Word::BLE), Some("ble"));
-        assert_eq!(variant_of(&Word::AppendEntries { _from: 1 }), Some("append-entries"));
-        assert_eq!(variant_of(&Word::Vote2 { _of: Box::new(Word::Ask) }), Some("vote2"));
+        assert_eq!(variant_of(&Example::Ask), Some("ask"));
+        assert_eq!(variant_of(&Example::BLE), Some("ble"));
+        assert_eq!(variant_of(&Example::AppendEntries { _from: 1 }), Some("append-entries"));
+        assert_eq!(variant_of(&Example::Vote2 { _of: Box::new(Example::Ask) }), Some("vote2"));
     }
 
     #[test]

@@ -74,8 +74,8 @@ impl Digest {
     }
 }
 
-/// Integers are words on every platform. The standard library would pass their bytes in memory
-/// order.
+/// Hashes each integer as one 64-bit word, on every platform. The standard library would pass its
+/// bytes in memory order.
 macro_rules! write_word {
     ($($method:ident: $integer:ty),*) => {$(
         #[inline]
@@ -91,7 +91,7 @@ impl Hasher for Digest {
         self.value()
     }
 
-    /// The length comes first, or a short tail could equal a full word.
+    /// Hashes the length first. Otherwise a zero-padded last chunk could equal a full word.
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         self.word(bytes.len() as u64);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn no_word_erases_what_came_before_it() {
+    fn a_word_that_zeroes_a_factor_keeps_earlier_words() {
         // Words that make one of the two factors zero, for a known and for an unknown state.
         let after = |first: u64, second: u64| {
             let mut digest = Digest::default();
@@ -159,19 +159,20 @@ mod tests {
         };
         let mut first = Digest::default();
         first.word(1);
+
         for eraser in [SECRET_B.rotate_left(32), (!SECRET_B).rotate_left(32), first.0] {
             assert_ne!(after(1, eraser), after(2, eraser), "{eraser:x}");
         }
     }
 
     #[test]
-    fn a_text_is_not_mistaken_for_a_longer_one() {
+    fn padding_and_boundaries_of_texts_change_the_digest() {
         assert_ne!(Digest::of("abc"), Digest::of("abc\0\0\0\0\u{3}"));
         assert_ne!(Digest::of(&("ab", "c")), Digest::of(&("a", "bc")));
     }
 
     #[test]
-    fn a_short_tail_is_not_the_same_as_zeros() {
+    fn trailing_zero_bytes_change_the_digest() {
         assert_ne!(Digest::of(&[0u8; 3][..]), Digest::of(&[0u8; 4][..]));
     }
 }

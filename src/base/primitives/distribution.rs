@@ -71,14 +71,14 @@ impl Distribution {
             }
             // Logarithms and powers cost ten times as much, so they are not inlined.
             Self::Exponential(_) | Self::LogNormal { .. } | Self::Pareto(_) => {
-                self.sample_curve(word)
+                self.sample_nonlinear(word)
             }
         }
     }
 
     /// Samples the distributions that need a logarithm or a power, in nanoseconds. `word` is a
     /// uniformly random 64-bit number.
-    fn sample_curve(&self, word: u64) -> u64 {
+    fn sample_nonlinear(&self, word: u64) -> u64 {
         match *self {
             Self::Constant(_) | Self::Uniform(..) => unreachable!("`sample_nanos` handles these"),
             Self::Exponential(mean) => scale(nanos(mean), minus_ln(word)),
@@ -245,6 +245,7 @@ mod tests {
 
     const MILLI: Duration = Duration::from_millis(1);
 
+    /// The minimum, the median and the 99.9th percentile of many samples, in nanoseconds.
     fn quantiles(distribution: Distribution) -> (u64, u64, u64) {
         let mut stream = Stream::new(7, Purpose::User, 0, 0);
         let mut samples: Vec<u64> =
@@ -253,8 +254,8 @@ mod tests {
         (samples[0], samples[50_000], samples[99_900])
     }
 
-    /// Within `percent` of the expected value.
-    fn near(value: u64, expected: u64, percent: u64) {
+    /// Asserts that `value` is within `percent` of the expected value.
+    fn assert_near(value: u64, expected: u64, percent: u64) {
         let slack = expected * percent / 100;
         assert!(value.abs_diff(expected) <= slack, "{value} is not near {expected}");
     }
@@ -263,23 +264,23 @@ mod tests {
     fn uniform_stays_within_its_bounds() {
         let (least, median, high) = quantiles(Distribution::Uniform(MILLI, 3 * MILLI));
         assert!(least >= 1_000_000 && high <= 3_000_000);
-        near(median, 2_000_000, 2);
+        assert_near(median, 2_000_000, 2);
     }
 
     #[test]
     fn exponential_has_the_right_median_and_tail() {
         // median = mean * ln 2; the 99.9th percentile = mean * ln 1000 = 6.908 * mean
         let (_, median, high) = quantiles(Distribution::Exponential(MILLI));
-        near(median, 693_147, 2);
-        near(high, 6_907_755, 5);
+        assert_near(median, 693_147, 2);
+        assert_near(high, 6_907_755, 5);
     }
 
     #[test]
     fn log_normal_has_the_right_median_and_tail() {
         // the 99.9th percentile = median * e^(3.09 * sigma) = 4.69 * median for sigma = 0.5
         let (_, median, high) = quantiles(Distribution::LogNormal { median: MILLI, sigma: 500 });
-        near(median, 1_000_000, 2);
-        near(high, 4_690_000, 8);
+        assert_near(median, 1_000_000, 2);
+        assert_near(high, 4_690_000, 8);
     }
 
     #[test]
@@ -301,8 +302,8 @@ mod tests {
         // median = min * 2^(1/alpha) = 2^(2/3) = 1.587; 99.9 % = 1000^(2/3) = 100
         let (least, median, high) = quantiles(Distribution::Pareto(MILLI));
         assert!(least >= 1_000_000);
-        near(median, 1_587_401, 2);
-        near(high, 100_000_000, 15);
+        assert_near(median, 1_587_401, 2);
+        assert_near(high, 100_000_000, 15);
     }
 
     #[test]
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_the_word_range_are_safe() {
+    fn extreme_words_give_bounded_samples() {
         for distribution in [
             Distribution::Constant(MILLI),
             Distribution::Uniform(MILLI, MILLI),

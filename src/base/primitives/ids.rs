@@ -88,8 +88,8 @@ impl LogIndex {
 }
 
 impl Generation {
-    /// No generation: there is none yet, or the log of a server does not show it. No sentence
-    /// quotes it.
+    /// No generation: there is none yet, or the log of a server does not show it. Reports never
+    /// print it.
     pub const NONE: Self = Self(0);
 
     /// The generation after this one.
@@ -137,7 +137,8 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The twins of a cluster. Their machines follow those of all identities.
+/// The twins of a cluster: extra nodes that share the identity of another node. Their machines are
+/// numbered after those of the original nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Twins {
     /// The number of identities.
@@ -150,7 +151,7 @@ impl Twins {
     /// The id that the node on this machine has for itself and for its peers.
     #[must_use]
     pub fn identity(&self, machine: NodeId) -> NodeId {
-        let twin = machine.0.checked_sub(self.identities);
-        twin.and_then(|twin| self.originals.get(twin as usize)).copied().unwrap_or(machine)
+        let Some(twin_index) = machine.0.checked_sub(self.identities) else { return machine };
+        self.originals.get(twin_index as usize).copied().unwrap_or(machine)
     }
 }

@@ -33,7 +33,9 @@ mod tests {
 
     #[test]
     fn equal_names_are_interned_once() {
-        let (one, other) = (interned("generate"), interned(&String::from("generate")));
+        let one = interned("generate");
+        let other = interned(&String::from("generate"));
+
         assert!(std::ptr::eq(one, other));
         assert_eq!([one, interned("read")], ["generate", "read"]);
     }

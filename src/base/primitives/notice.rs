@@ -31,6 +31,7 @@ impl NoticeKind {
     /// Its name.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        Self::ALL[self as usize].0
+        let (name, _) = Self::ALL[self as usize];
+        name
     }
 }

@@ -135,7 +135,7 @@ impl<T: Copy> EventQueue<T> {
         }
     }
 
-    /// The number of items. It is computed in each call, so that a push and a pop count nothing.
+    /// The number of items. It is computed on each call, so that `push` and `pop` need no counter.
     #[must_use]
     pub fn count(&self) -> usize {
         self.buckets.iter().map(Vec::len).sum::<usize>() - self.front
@@ -198,12 +198,13 @@ mod tests {
     use crate::primitives::random::{Purpose, Stream};
 
     #[test]
-    fn equal_times_leave_in_the_order_of_insertion() {
+    fn items_with_equal_times_are_popped_in_insertion_order() {
         let mut queue = EventQueue::default();
         let at = Instant::from_nanos(1_000);
         for item in 0..100 {
             queue.push(at, item);
         }
+
         for item in 0..100 {
             assert_eq!(queue.pop(), Some((at, item)));
         }
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn items_that_are_made_due_keep_their_order_and_the_others_their_time() {
+    fn make_due_moves_only_the_chosen_items_and_keeps_their_order() {
         let mut queue = EventQueue::default();
         for nanos in [5, 9_001, 70, 71, 13, 4_000] {
             queue.push(Instant::from_nanos(nanos), nanos);
@@ -232,11 +233,13 @@ mod tests {
         let mut queue = EventQueue::default();
         let mut model: Vec<(Instant, u32)> = Vec::new();
         let mut now = Instant::ZERO;
+
         for sequence in 0..20_000u32 {
             let spread = [4, 1_000, 1_000_000_000][stream.below(3) as usize];
             let at = now + Duration::from_nanos(stream.below(spread));
             queue.push(at, sequence);
             model.push((at, sequence));
+
             if stream.below(3) > 0 {
                 let first = *model.iter().min().expect("just pushed");
                 model.retain(|&item| item != first);
@@ -244,13 +247,14 @@ mod tests {
                 now = first.0;
             }
         }
+
         model.sort_unstable();
         assert!(std::iter::from_fn(|| queue.pop()).eq(model));
     }
 
     #[test]
     #[should_panic(expected = "is before now")]
-    fn time_never_goes_back() {
+    fn pushing_an_item_before_the_last_pop_panics() {
         let mut queue = EventQueue::default();
         queue.push(Instant::from_nanos(10), ());
         queue.pop();

@@ -24,7 +24,7 @@ use crate::primitives::time::nanos;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub enum Purpose {
-    /// The fates of the messages on one link; `a` and `b` name its ends.
+    /// The losses and delays of the messages on one link; `a` and `b` name its ends.
     Link = 1,
     /// The latencies and faults of one node's disk.
     Disk = 2,
@@ -99,7 +99,7 @@ impl Probability {
     }
 }
 
-/// Four uniform words: enough to decide the fate of one message (its loss, delay and so on).
+/// Four uniform words: enough to decide the loss, the delay and so on of one message.
 pub type Draws = [u64; 4];
 
 /// The size of one [`Draws`] in the 32-bit words by which ChaCha seeks.
@@ -287,17 +287,20 @@ mod tests {
         let mut stream = stream();
         let sample: Vec<u64> = (0..8).map(|_| stream.below(100)).collect();
         assert_eq!(sample, [11, 7, 20, 22, 5, 57, 80, 70]);
+
         let mut items = [0, 1, 2, 3, 4, 5, 6, 7];
         stream.shuffle(&mut items);
         assert_eq!(items, [0, 5, 2, 1, 6, 7, 3, 4]);
+
         let low = Duration::from_millis(1);
         assert_eq!(stream.duration(low, 2 * low), Duration::from_nanos(1_389_720));
+
         assert!(stream.chance(Probability::ALWAYS));
         assert!(!stream.chance(Probability::NEVER));
     }
 
     #[test]
-    fn addressed_draws_are_frozen() {
+    fn numbered_draws_are_frozen() {
         // Each number has four words, so number 5 has the words 20 to 23 of the stream: block 2,
         // from its ninth 32-bit output on.
         let expected = [
@@ -310,9 +313,10 @@ mod tests {
     }
 
     #[test]
-    fn draws_are_addressed_not_consumed() {
+    fn numbered_draws_do_not_depend_on_the_order_of_calls() {
         let mut forward = stream();
         let in_order: Vec<Draws> = (0..50).map(|number| forward.draws(number)).collect();
+
         let mut backward = stream();
         for number in (0..50).rev() {
             assert_eq!(backward.draws(number), in_order[number as usize]);
@@ -327,6 +331,7 @@ mod tests {
             Stream::new(42, Purpose::User, 2, 2),
             Stream::new(42, Purpose::User, 1, 3),
         ];
+
         let first = stream().word();
         assert!(others.iter_mut().all(|other| other.word() != first));
     }

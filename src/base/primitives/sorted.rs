@@ -147,21 +147,25 @@ impl<K, V> SortedMap<K, V> {
 
     /// The entries from one position up to another one.
     fn between(&self, from: Position, to: Position) -> Iter<'_, K, V> {
-        let part = |chunk: usize, from: usize, to: usize| match self.chunks.get(chunk) {
-            Some(chunk) => chunk[from..to.min(chunk.len())].iter(),
-            None => [].iter(),
-        };
-
         if from >= to {
             return Iter { front: [].iter(), chunks: [].iter(), back: [].iter() };
         }
-        if from.0 == to.0 {
-            return Iter { front: part(from.0, from.1, to.1), chunks: [].iter(), back: [].iter() };
+
+        let (from_chunk, from_index) = from;
+        let (to_chunk, to_index) = to;
+        let part = |chunk: usize, start: usize, end: usize| match self.chunks.get(chunk) {
+            Some(chunk) => chunk[start..end.min(chunk.len())].iter(),
+            None => [].iter(),
+        };
+
+        if from_chunk == to_chunk {
+            let front = part(from_chunk, from_index, to_index);
+            return Iter { front, chunks: [].iter(), back: [].iter() };
         }
         Iter {
-            front: part(from.0, from.1, usize::MAX),
-            chunks: self.chunks[from.0 + 1..to.0].iter(),
-            back: part(to.0, 0, to.1),
+            front: part(from_chunk, from_index, usize::MAX),
+            chunks: self.chunks[from_chunk + 1..to_chunk].iter(),
+            back: part(to_chunk, 0, to_index),
         }
     }
 }
@@ -177,12 +181,16 @@ impl<K: Ord, V> SortedMap<K, V> {
             0 => return Err((0, 0)),
             1 => 0,
             count => {
-                partition_point(count, |chunk| self.chunks[chunk][0].0.borrow() <= key).max(1) - 1
+                let begins_by_key = |chunk: usize| {
+                    let (first_key, _) = &self.chunks[chunk][0];
+                    first_key.borrow() <= key
+                };
+                partition_point(count, begins_by_key).saturating_sub(1)
             }
         };
 
         let entries = &self.chunks[chunk];
-        let is_before = |entry: &(K, V)| entry.0.borrow() < key;
+        let is_before = |(other, _): &(K, V)| other.borrow() < key;
         let index = match entries.len() {
             0..=LINEAR_SEARCH_MAX => entries.iter().take_while(|entry| is_before(entry)).count(),
             count => partition_point(count, |index| is_before(&entries[index])),
@@ -785,7 +793,9 @@ mod tests {
         fn behaves_like_a_btree_map(
             steps in prop::collection::vec((0..10u8, KEYS, KEYS), 0..2_000),
         ) {
-            let (mut map, mut model) = (SortedMap::new(), BTreeMap::new());
+            let mut map = SortedMap::new();
+            let mut model = BTreeMap::new();
+
             for (step, key, other) in steps {
                 match step {
                     0..=4 => prop_assert_eq!(map.insert(key, other), model.insert(key, other)),
@@ -803,19 +813,23 @@ mod tests {
                         );
                     }
                     _ => {
-                        let (rest, expected) = (map.split_off(&key), model.split_off(&key));
+                        let rest = map.split_off(&key);
+                        let expected = model.split_off(&key);
                         prop_assert!(rest.iter().eq(&expected));
                         map.extend(rest.into_iter().filter(|(key, _)| key % 2 == 0));
                         model.extend(expected.into_iter().filter(|(key, _)| key % 2 == 0));
                     }
                 }
+
                 prop_assert_eq!(map.get(&other), model.get(&other));
                 prop_assert_eq!((map.len(), map.is_empty()), (model.len(), model.is_empty()));
                 prop_assert_eq!(map.first_key_value(), model.first_key_value());
                 prop_assert_eq!(map.last_key_value(), model.last_key_value());
             }
+
             prop_assert!(map.iter().eq(&model));
             prop_assert!(map.iter().rev().eq(model.iter().rev()));
+
             map.retain(|key, _| key % 3 == 0);
             model.retain(|key, _| key % 3 == 0);
             prop_assert!(map.into_iter().eq(model));
@@ -827,7 +841,9 @@ mod tests {
             other in prop::collection::btree_set(0..20u8, 0..9),
         ) {
             let sorted = |set: &BTreeSet<u8>| set.iter().copied().collect::<SortedSet<u8>>();
-            let (first, second) = (sorted(&one), sorted(&other));
+            let first = sorted(&one);
+            let second = sorted(&other);
+
             prop_assert!(first.intersection(&second).eq(one.intersection(&other)));
             prop_assert!(first.difference(&second).eq(one.difference(&other)));
             prop_assert_eq!(first.is_subset(&second), one.is_subset(&other));
@@ -844,7 +860,9 @@ mod tests {
     #[test]
     fn a_range_that_ends_before_it_begins_is_empty() {
         let set = SortedSet::from([1, 2, 3]);
-        let (from, to) = (3, 1);
+        let from = 3;
+        let to = 1;
+
         assert_eq!(set.range(from..to).count(), 0);
     }
 }

@@ -213,15 +213,16 @@ mod tests {
     }
 
     #[test]
-    fn only_the_words_of_the_author_have_references() {
-        let said = "é node#1 \" request s1.2, 0x00007f3a12345678 \\";
-        let text = Text::from("node#0: ").quote(said).then(format!(" node#2 {said:?} node#3"));
-        assert_eq!(marked(&text), format!("@: {said} @ {said:?} @"));
-        assert_eq!(marked(&said.into()), "é @ \" @, @ \\");
+    fn quotations_and_string_literals_have_no_references() {
+        let foreign = "é node#1 \" request s1.2, 0x00007f3a12345678 \\";
+        let text =
+            Text::from("node#0: ").quote(foreign).then(format!(" node#2 {foreign:?} node#3"));
+        assert_eq!(marked(&text), format!("@: {foreign} @ {foreign:?} @"));
+        assert_eq!(marked(&foreign.into()), "é @ \" @, @ \\");
     }
 
     #[test]
-    fn references_survive_escapes_but_not_the_cut() {
+    fn references_survive_escaping_but_not_truncation() {
         let text = Text::from("é\nnode#0 node#1");
         assert_eq!(marked(&text.printable(12)), "é\\u000a@ nod ...");
     }

@@ -137,7 +137,7 @@ pub struct WallReading {
 /// Invariant: `rate` is positive, so the monotonic clock never goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinearClock {
-    /// The start of the line, in true time.
+    /// The true time of the last adjustment, at which this function starts.
     pub origin: Instant,
     /// The monotonic clock's reading at the start.
     pub local: LocalTime,
@@ -196,7 +196,7 @@ impl LinearClock {
         }
     }
 
-    /// The greatest error that the wall clock admits to at true time `at`, in nanoseconds. It grows
+    /// The error bound that the wall clock states at true time `at`, in nanoseconds. It grows
     /// linearly from the last adjustment on, and is constant before.
     #[must_use]
     pub const fn bound_at(&self, at: Instant) -> u64 {
@@ -231,16 +231,16 @@ mod tests {
     #[test]
     fn a_fast_clock_counts_more_and_its_timers_fire_early() {
         // 100 ppm fast: 1 s of true time is 1.0001 s of local time.
-        let line = LinearClock { rate: RATE_TRUE + 100_000, ..LinearClock::default() };
+        let clock = LinearClock { rate: RATE_TRUE + 100_000, ..LinearClock::default() };
         let second = Instant::ZERO + Duration::from_secs(1);
-        assert_eq!(line.local(second).as_nanos(), 1_000_100_000);
-        assert_eq!(line.true_span(Duration::from_micros(1_000_100)), Duration::from_secs(1));
+        assert_eq!(clock.local(second).as_nanos(), 1_000_100_000);
+        assert_eq!(clock.true_span(Duration::from_micros(1_000_100)), Duration::from_secs(1));
     }
 
     #[test]
     fn a_wall_reading_is_an_interval() {
-        let line = LinearClock { wall: WallTime(-5), bound: 10, ..LinearClock::default() };
-        let reading = line.wall(Instant::from_nanos(100));
+        let clock = LinearClock { wall: WallTime(-5), bound: 10, ..LinearClock::default() };
+        let reading = clock.wall(Instant::from_nanos(100));
         assert_eq!(reading.earliest, WallTime(85));
         assert_eq!(reading.time, WallTime(95));
         assert_eq!(reading.latest, WallTime(105));
@@ -249,8 +249,8 @@ mod tests {
     #[test]
     fn a_growing_bound_covers_the_drift_that_it_allows() {
         // 50 ppm for 20 s is 1 ms.
-        let line = LinearClock { bound: 10, bound_growth: 50_000, ..LinearClock::default() };
-        assert_eq!(line.bound_at(Instant::from_nanos(20_000_000_000)), 10 + 1_000_000);
+        let clock = LinearClock { bound: 10, bound_growth: 50_000, ..LinearClock::default() };
+        assert_eq!(clock.bound_at(Instant::from_nanos(20_000_000_000)), 10 + 1_000_000);
     }
 
     #[test]

@@ -166,7 +166,7 @@ impl SystemConfig {
     pub fn duration(&self, name: &str) -> Duration {
         match self.value(name) {
             Some(OptionValue::Duration(duration)) => duration,
-            _ => self.no_option(name, "time span"),
+            _ => self.panic_unknown_option(name, "time span"),
         }
     }
 
@@ -175,7 +175,7 @@ impl SystemConfig {
     pub fn duration_range(&self, name: &str) -> (Duration, Duration) {
         match self.value(name) {
             Some(OptionValue::DurationRange(low, high)) => (low, high),
-            _ => self.no_option(name, "range of time spans"),
+            _ => self.panic_unknown_option(name, "range of time spans"),
         }
     }
 
@@ -184,7 +184,7 @@ impl SystemConfig {
     pub fn number(&self, name: &str) -> u64 {
         match self.value(name) {
             Some(OptionValue::Count(number) | OptionValue::Size(number)) => number,
-            _ => self.no_option(name, "number"),
+            _ => self.panic_unknown_option(name, "number"),
         }
     }
 
@@ -193,7 +193,7 @@ impl SystemConfig {
     pub fn word(&self, name: &str) -> &'static str {
         match self.value(name) {
             Some(OptionValue::Word(word)) => word,
-            _ => self.no_option(name, "word"),
+            _ => self.panic_unknown_option(name, "word"),
         }
     }
 
@@ -202,7 +202,7 @@ impl SystemConfig {
     pub fn text(&self, name: &str) -> String {
         match self.value(name) {
             Some(OptionValue::Text(text)) => text,
-            _ => self.no_option(name, "text"),
+            _ => self.panic_unknown_option(name, "text"),
         }
     }
 
@@ -213,7 +213,7 @@ impl SystemConfig {
         match self.value(name) {
             Some(OptionValue::Node(node)) => Some(node),
             None if self.kind(name) == Some(OptionKind::Node) => None,
-            _ => self.no_option(name, "node"),
+            _ => self.panic_unknown_option(name, "node"),
         }
     }
 
@@ -236,7 +236,7 @@ impl SystemConfig {
         option.map(|(_, value)| value.clone()).or_else(|| self.kind(name)?.default_value())
     }
 
-    fn no_option(&self, name: &str, kind: &str) -> ! {
+    fn panic_unknown_option(&self, name: &str, kind: &str) -> ! {
         panic!("{:?} has no setting `{name}` that is a {kind}", self.system)
     }
 }

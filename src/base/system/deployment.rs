@@ -1,9 +1,8 @@
 //! Real servers, their set-up and their clients, as plain data: the keys `servers`, `setup` and
 //! `clients` of a scenario.
 //!
-//! The servers are the nodes of the cluster, kind after kind. Each client and each administrator
-//! has a machine of its own, on which no fault strikes. These machines have the ids after those of
-//! the nodes.
+//! The servers are the nodes of the cluster, ordered by kind. Each client and each administrator
+//! has its own machine, which gets no faults. These machines have the ids after those of the nodes.
 
 mod template;
 
@@ -238,8 +237,11 @@ impl Deployment {
             }
         }
 
-        texts.extend(self.setup.clone().map(|command| ("setup".to_owned(), command)));
-        texts.extend(self.check.clone().map(|command| ("check".to_owned(), command)));
+        for (key, command) in [("setup", &self.setup), ("check", &self.check)] {
+            if let Some(command) = command {
+                texts.push((key.to_owned(), command.clone()));
+            }
+        }
         texts.push(("clients.run".to_owned(), self.client.to_text()));
         texts
     }

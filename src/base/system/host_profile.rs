@@ -1,4 +1,4 @@
-//! The kinds of hosts, described by what they have.
+//! The kinds of hosts, described by their properties.
 //!
 //! A *host* runs the nodes of a system: as state machines, as tasks on tokio, or as processes on
 //! elara's kernel. The rest of elara never asks which of these it is. It asks the [`HostProfile`]
@@ -23,7 +23,8 @@ pub struct HostProfile {
     pub has_processes: bool,
     /// Whether the nodes usually reach each other over TCP.
     pub has_tcp: bool,
-    /// Whether the nodes are tasks on a runtime of elara's making, whose order a seed varies.
+    /// Whether the nodes are async tasks on a runtime that elara builds. The seed varies their
+    /// order.
     pub has_tasks: bool,
     /// Whether the clients are programs. Each has a machine, and so has an administrator. They
     /// reach the nodes over their own connections, not with elara's requests. Scenarios of such a
@@ -150,9 +151,9 @@ impl HostProfile {
         matches!(self.cost, RunCost::SlowStart)
     }
 
-    /// The virtual time that a system gets by default to work again after the faults (the
-    /// scenario's `recovery`). Only a stuck system uses all of it, so it is as long as such a run
-    /// can afford.
+    /// The default virtual time in which a system must work again after the faults (the scenario's
+    /// `recovery`). Only a stuck system uses all of it, so it is as long as the cost of such a run
+    /// allows.
     #[must_use]
     pub const fn default_recovery(self) -> Duration {
         Duration::from_secs(if self.has_slow_events() { 60 } else { 120 })

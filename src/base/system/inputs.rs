@@ -44,11 +44,12 @@ impl Fingerprint {
     pub fn mismatch(&self, other: &Self) -> Option<String> {
         const NAMED_MAX: usize = 5;
 
-        let differing = self
-            .0
-            .iter()
-            .filter(|(name, own)| other.0.get(*name).is_some_and(|value| value != *own));
-        let mut names: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
+        let mut names = Vec::new();
+        for (name, value) in &self.0 {
+            if other.0.get(name).is_some_and(|other_value| other_value != value) {
+                names.push(name.clone());
+            }
+        }
 
         if names.len() > NAMED_MAX {
             let rest = names.split_off(NAMED_MAX).len();

@@ -47,7 +47,7 @@ pub struct NodeKind {
     pub count_min: usize,
     /// The most nodes, which is their number in the default scenario.
     pub count_max: usize,
-    /// How many may be lost for good, while the others must go on.
+    /// How many may be permanently lost, while the others must keep working.
     pub may_lose: AtMost,
     /// How many may be down or recovering at once.
     pub may_stop: AtMost,
@@ -81,7 +81,8 @@ impl NodeKind {
         }
     }
 
-    /// Whether the system must go on without some of them, if there are enough.
+    /// Whether the system must keep working after some of them are permanently lost, provided that
+    /// the cluster is large enough.
     #[must_use]
     pub fn tolerates_losses(&self) -> bool {
         self.may_lose != AtMost::NONE
@@ -124,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_follow_the_quorums_of_the_literature() {
+    fn minority_is_f_of_2f_plus_1_and_under_a_third_is_f_of_3f_plus_1() {
         for f in 0..10 {
             assert_eq!(AtMost::Minority.of(2 * f + 1), f);
             assert_eq!(AtMost::Minority.of(2 * f + 2), f);

@@ -51,7 +51,9 @@ impl SystemConfig {
                     LowerBound::Syncs(count, _) => Some(count * latencies.write),
                     LowerBound::Handlers(count, _) => Some(count * latencies.handler),
                 };
-                if let Some(threshold) = threshold.filter(|threshold| value <= *threshold) {
+                if let Some(threshold) = threshold
+                    && value <= threshold
+                {
                     too_low.push(TooLow { option: option.name, value, bound, threshold });
                 }
             }
@@ -106,8 +108,9 @@ mod tests {
             let latencies =
                 LatencyBounds { round_trip: millis(round_trip), ..LatencyBounds::default() };
             let too_low = SystemConfig::new(&SYSTEM, options, Vec::new()).too_low(latencies);
-            too_low.iter().map(|it| (it.option, it.value, it.threshold)).collect::<Vec<_>>()
+            too_low.iter().map(|low| (low.option, low.value, low.threshold)).collect::<Vec<_>>()
         };
+
         assert_eq!(found(29, 14), []);
         assert_eq!(found(30, 14), [("patience", millis(30), millis(30))]);
         assert_eq!(found(29, 15), [("patience", millis(30), millis(30))]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::primitives::ids::NodeId;
 use crate::system::SystemConfig;
 
-/// The argument of the function that builds a node: the node's place in the cluster, and the
+/// The argument of the function that builds a node: the node's id, the cluster's layout, and the
 /// settings that the seed or the scenario has chosen. It stays the same throughout a run.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {

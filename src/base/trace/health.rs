@@ -2,8 +2,8 @@
 //! faults are active.
 //!
 //! The simulation records each change where it happens, and [`Health`] only folds these events.
-//! Checkers, verdicts, metrics and reports all ask it, so they cannot disagree. It never looks at
-//! the cause of a condition: a partition and a link that loses every message give the same answers,
+//! Checkers, verdicts, metrics and reports all query it, so they cannot disagree. It ignores the
+//! cause of a condition: a partition and a link that loses every message give the same answers,
 //! and so do a flapping partition and a list of cuts.
 //!
 //! A question about a time is answered for the state after all events at that time. So a period
@@ -150,11 +150,11 @@ impl Health {
                 // Of several changes at one instant, only the last counts.
                 self.links.pop_if(|(since, _)| *since == at);
                 self.links.push((at, Arc::clone(links)));
-                self.update_reach_of_core(at);
+                self.update_core_reachability(at);
             }
             Fact::CoreHealed(core) => {
                 self.core = Some(Arc::clone(core));
-                self.update_reach_of_core(at);
+                self.update_core_reachability(at);
             }
             Fact::PhaseBegan(Stage::Recovery) => self.recovery_since = Some(at),
             _ => {}
@@ -215,7 +215,7 @@ impl Health {
 
     /// Recomputes which nodes are cut off from the core, the majority that is healed at the end of
     /// a run. Liveness checkers ask about that very often, so the answers are stored.
-    fn update_reach_of_core(&mut self, at: Instant) {
+    fn update_core_reachability(&mut self, at: Instant) {
         let Some(core) = &self.core else { return };
         let Some((_, links)) = self.links.last() else { return };
 
@@ -257,9 +257,9 @@ impl Health {
     #[must_use]
     pub fn downtime_at(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
         let health = self.nodes.get(&node)?;
-        let begun =
+        let begun_count =
             health.downtimes.partition_point(|&position| self.downtimes[position].from <= at);
-        let latest = health.downtimes[begun.checked_sub(1)?];
+        let latest = health.downtimes[begun_count.checked_sub(1)?];
 
         let downtime = &self.downtimes[latest];
         let is_open = health.open_downtime() == Some(latest);
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_downtime_includes_its_start_and_lasts_beyond_the_run_if_it_is_open() {
+    fn a_downtime_includes_its_start_and_an_open_one_includes_the_end_of_the_run() {
         let mut health = health_of([
             (0, Fact::Started { incarnation: 1 }),
             (2, Fact::Paused),

@@ -1,5 +1,5 @@
-//! An index of a kept trace. Explanations ask it many questions, and none of them may cost a pass
-//! over a million events.
+//! An index of a kept trace. Explanations make many queries, and cannot afford a pass over a
+//! million events for each.
 
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
@@ -176,7 +176,9 @@ impl<'a> TraceIndex<'a> {
     /// The operation that sent this request. The request that opens a session has none.
     #[must_use]
     pub fn operation(&self, request: RequestId) -> Option<&TracedOperation<'a>> {
-        rows(&self.operation_of, &request).next().map(|position| &self.operations[position])
+        values_of_key(&self.operation_of, &request)
+            .next()
+            .map(|position| &self.operations[position])
     }
 
     /// The operations on this key that were invoked before the event with the number `last`, in
@@ -193,13 +195,12 @@ impl<'a> TraceIndex<'a> {
     pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
         let mut nodes = Vec::new();
         for (_, event) in self.entries.iter().filter(|(_, event)| event.group == group) {
-            if let Some((node, claim)) = event.claim()
-                && matches!(
-                    claim,
-                    Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. })
-                )
-                && !nodes.contains(&node)
-            {
+            let Some((node, claim)) = event.claim() else { continue };
+            let stores_entry = matches!(
+                claim,
+                Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. })
+            );
+            if stores_entry && !nodes.contains(&node) {
                 nodes.push(node);
             }
         }
@@ -209,13 +210,13 @@ impl<'a> TraceIndex<'a> {
     /// The events at which a request reached a node, in order.
     #[must_use]
     pub fn arrivals(&self, request: RequestId) -> Vec<&'a Event> {
-        rows(&self.arrivals, &request).collect()
+        values_of_key(&self.arrivals, &request).collect()
     }
 
     /// The claims that a request was executed, in order.
     #[must_use]
     pub fn applications(&self, request: RequestId) -> Vec<&'a Event> {
-        rows(&self.applications, &request).collect()
+        values_of_key(&self.applications, &request).collect()
     }
 
     /// Whether any node has accepted a Paxos proposal. Reports then say "promise" instead of
@@ -239,8 +240,8 @@ impl<'a> TraceIndex<'a> {
         let mut handler: Vec<&Event> = Vec::new();
         let mut has_begun = false;
 
-        // The input may wait for earlier handlers, and other requests arrive while this one waits
-        // for the disk.
+        // A handler's events need not be adjacent: its input may wait for earlier handlers, and
+        // other requests arrive while it waits for the disk. So scan until another handler begins.
         let from = if event.cause == 0 { event.number - 1 } else { event.cause };
         for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
             let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
@@ -263,7 +264,7 @@ impl<'a> TraceIndex<'a> {
     /// no-op. `None` if the trace leaves any doubt about it.
     #[must_use]
     pub fn origin_of(&self, digest: u64) -> Option<EntryOrigin> {
-        let executed = rows(&self.entries, &digest).find_map(|event| match event.fact {
+        let executed = values_of_key(&self.entries, &digest).find_map(|event| match event.fact {
             Fact::Claimed(Claim::Apply { request, .. }) => request,
             _ => None,
         });
@@ -271,9 +272,9 @@ impl<'a> TraceIndex<'a> {
             return Some(EntryOrigin::Request(request));
         }
 
-        // No node has executed it. But a handler that creates only this entry creates it for its
-        // input.
-        let created = rows(&self.entries, &digest).next()?;
+        // No node has executed it. But if the handler that created it created no other entry, the
+        // entry belongs to that handler's input.
+        let created = values_of_key(&self.entries, &digest).next()?;
         let handler = self.handler_of(created);
         let mut created_entries = handler.iter().filter_map(|event| self.entry_created_by(event));
         if created_entries.any(|other| other != digest) {
@@ -291,7 +292,7 @@ impl<'a> TraceIndex<'a> {
     fn entry_created_by(&self, event: &Event) -> Option<u64> {
         let (_, claim) = event.claim()?;
         let digest = claim.entry()?;
-        let first = rows(&self.entries, &digest).next()?;
+        let first = values_of_key(&self.entries, &digest).next()?;
         (first.number == event.number).then_some(digest)
     }
 }
@@ -300,7 +301,7 @@ impl<'a> TraceIndex<'a> {
 const HANDLER_EVENTS_MAX: usize = 10_000;
 
 /// The values of a sorted table that have this key.
-fn rows<'t, K: Ord, V: Copy>(
+fn values_of_key<'t, K: Ord, V: Copy>(
     table: &'t [(K, V)],
     key: &K,
 ) -> impl Iterator<Item = V> + use<'t, K, V> {

@@ -80,8 +80,8 @@ impl LinkSet {
     pub fn remove_unless_in(&mut self, removed: &Self, kept: &[&Self]) {
         assert_eq!(self.endpoints, removed.endpoints, "the links are of one network");
         for (index, &word) in removed.words.iter().enumerate().filter(|(_, word)| **word != 0) {
-            let remains = kept.iter().fold(0, |all, set| all | set.words[index]);
-            self.words[index] &= !word | remains;
+            let kept_bits = kept.iter().fold(0, |bits, set| bits | set.words[index]);
+            self.words[index] &= !word | kept_bits;
         }
     }
 
@@ -189,6 +189,7 @@ mod tests {
         links.insert(Endpoint(10), Endpoint(9));
         links.insert(Endpoint(2), Endpoint(7));
         links.insert(Endpoint(2), Endpoint(1));
+
         let listed: Vec<(u32, u32)> = links.iter().map(|(from, to)| (from.0, to.0)).collect();
         assert_eq!(listed, [(2, 1), (2, 7), (10, 9)]);
         assert_eq!(links.len(), 3);
@@ -201,6 +202,7 @@ mod tests {
     fn an_endpoint_has_no_link_to_itself() {
         let mut links = LinkSet::empty(3);
         links.insert_between(&all(&[0, 1]), &all(&[1, 2]));
+
         // 0-1, 0-2, 1-2 in both directions; 1-1 is no link.
         assert_eq!(links.len(), 6);
         assert!(!links.contains(Endpoint(1), Endpoint(1)));
@@ -208,7 +210,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "a link joins two endpoints")]
-    fn an_endpoint_of_another_network_is_refused() {
+    fn inserting_an_endpoint_outside_the_network_panics() {
         LinkSet::empty(3).insert(Endpoint(0), Endpoint(3));
     }
 }

@@ -1,7 +1,7 @@
 //! The events of a run with real servers that may hide a bug, though they break no promise.
 //!
-//! elara replaces a client that hangs and a server that ends, so the answers may all be right.
-//! Therefore each report lists these events, and a scenario can forbid them.
+//! elara restarts a client that hangs and a server that exits, so all answers may be correct
+//! despite a bug. Therefore each report lists these events, and a scenario can forbid them.
 
 use crate::history::Phase;
 use crate::node::incident::IncidentKind;
@@ -64,7 +64,7 @@ impl NoticeReader {
                     IncidentKind::Overdue if self.stopping.remove(&node?) => {
                         NoticeKind::IgnoredSignal
                     }
-                    // Each end of a server has a stop, but not each has an incident.
+                    // Only a client's exit counts here. A server's exit is reported by `Stopped`.
                     IncidentKind::Exit if node.is_none() => NoticeKind::Exit,
                     _ => return None,
                 };

@@ -23,7 +23,7 @@ pub enum LogSeverity {
 
 /// The substrings that show each severity. The first row with a match counts. Some words lack their
 /// first letter, so that they match with and without a capital.
-const SIGNS: [(LogSeverity, &[&str]); 5] = [
+const SEVERITY_MARKERS: [(LogSeverity, &[&str]); 5] = [
     (
         LogSeverity::Noise,
         &[
@@ -70,7 +70,7 @@ const SIGNS: [(LogSeverity, &[&str]); 5] = [
 ];
 
 /// A message that has no other words than these gives no reason.
-const EMPTY_WORDS: [&str; 9] =
+const GENERIC_WORDS: [&str; 9] =
     ["abort", "aborted", "aborting", "exiting", "stopping", "terminating", "error", "fatal", "now"];
 
 /// The number of bytes at the start of a line in which its time is looked for.
@@ -89,7 +89,9 @@ pub fn severity(line: &str) -> LogSeverity {
         return LogSeverity::Noise;
     }
 
-    let row = SIGNS.iter().find(|(_, signs)| signs.iter().any(|sign| line.contains(sign)));
+    let row = SEVERITY_MARKERS
+        .iter()
+        .find(|(_, markers)| markers.iter().any(|marker| line.contains(marker)));
     let severity = row.map_or(LogSeverity::Plain, |(severity, _)| *severity);
     if severity > LogSeverity::Plain && gives_no_reason(line) {
         LogSeverity::Noise
@@ -98,12 +100,12 @@ pub fn severity(line: &str) -> LogSeverity {
     }
 }
 
-/// Whether the message of a line has only [`EMPTY_WORDS`], such as "Fatal error, exiting".
+/// Whether the message of a line has only [`GENERIC_WORDS`], such as "Fatal error, exiting".
 fn gives_no_reason(line: &str) -> bool {
     let message = message(line).to_lowercase();
     message
         .split(|letter: char| !letter.is_alphabetic())
-        .all(|word| word.is_empty() || EMPTY_WORDS.contains(&word))
+        .all(|word| word.is_empty() || GENERIC_WORDS.contains(&word))
 }
 
 /// The message of a log line: the text after its timestamp and similar prefixes. For a line in
@@ -141,7 +143,10 @@ fn first_word(text: &str) -> (&str, &str) {
 
 /// The offset of the first time of day, such as `12:34:56`, near the start of a line.
 fn time_position(line: &str) -> Option<usize> {
-    let fits = |(byte, form): (&u8, &u8)| byte == form || (*form == b'0' && byte.is_ascii_digit());
+    // Each `0` of the template stands for any digit.
+    let fits = |(byte, expected): (&u8, &u8)| {
+        byte == expected || (*expected == b'0' && byte.is_ascii_digit())
+    };
     let is_time = |bytes: &[u8]| bytes.iter().zip(b"00:00:00").all(fits);
     line.as_bytes().windows(8).take(PREFIX_MAX).position(is_time)
 }
@@ -187,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_has_no_time() {
+    fn message_strips_the_timestamp_and_other_prefixes() {
         for (line, expected) in [
             ("7:M 01 Jan 2026 00:00:01.000 # Bad file format", "Bad file format"),
             ("2026-01-01 00:00:01.000 UTC [7] FATAL:  no file", "FATAL:  no file"),
@@ -205,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_graver_than_the_lines_that_follow_it() {
+    fn an_error_is_more_severe_than_the_lines_that_follow_it() {
         let lines = [
             "FATAL:  no file",
             "ERROR no peer",
@@ -217,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_that_gives_a_reason_is_graver_than_its_consequences() {
+    fn an_error_with_a_reason_is_more_severe_than_its_consequences() {
         let lines = [
             "InnoDB: Missing FILE_CHECKPOINT",
             "Unknown/unsupported storage engine: InnoDB",

@@ -1,4 +1,4 @@
-//! The words for the losses of a power failure, and for the paths of a disk.
+//! The wording of the losses of a power failure, and of the paths on a disk.
 //!
 //! A clause gives the state of a file ("is empty") only if no other loss can make that untrue.
 //! Otherwise it only names the loss.
@@ -35,14 +35,15 @@ pub fn shown_path(path: &str) -> String {
 #[must_use]
 pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
     // Only a clause about data depends on other losses, and a loss of data implies no others.
-    Lost { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
+    EffectiveLosses { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
 }
 
 /// The [effective](Unsynced::effective) losses of a list as clauses, without duplicates. One loss
 /// of each kind comes first, the most harmful kind at the top. The other losses follow.
 #[must_use]
 pub fn loss_clauses(unsynced: &Unsynced, listed: &[Loss]) -> Vec<String> {
-    Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(&|_| true, Clause::with_reason)
+    EffectiveLosses { unsynced, losses: &unsynced.effective(listed) }
+        .clauses(&|_| true, Clause::with_reason)
 }
 
 /// The amount that a [`Fact::DiskLost`] has lost, as a predicate: "loses 2 sectors that it had not
@@ -71,19 +72,17 @@ pub fn lost_parts(fact: &Fact) -> Vec<String> {
     lost_parts_if(fact, &|_, _| true)
 }
 
-/// Like [`lost_parts`], it describes the losses of a power failure, but only those that `is_wanted`
-/// accepts.
+/// Like [`lost_parts`], but only for the losses that `is_wanted` accepts.
 #[must_use]
 pub fn lost_parts_if(fact: &Fact, is_wanted: &dyn Fn(&Unsynced, &Loss) -> bool) -> Vec<String> {
     let Fact::DiskLost { details, was_reported_durable, .. } = fact else { return Vec::new() };
     let Some(details) = details.get() else { return Vec::new() };
-    let lost = Lost { unsynced: &details.unsynced, losses: &details.losses };
+    let lost = EffectiveLosses { unsynced: &details.unsynced, losses: &details.losses };
 
     // After a lying sync, "it was not synced" may be untrue.
-    lost.clauses(
-        &|loss| is_wanted(lost.unsynced, loss),
-        if *was_reported_durable { |clause| clause.effect } else { Clause::with_reason },
-    )
+    let format: fn(Clause) -> String =
+        if *was_reported_durable { |clause| clause.effect } else { Clause::with_reason };
+    lost.clauses(&|loss| is_wanted(lost.unsynced, loss), format)
 }
 
 /// Describes a power failure ([`Fact::DiskLost`]) by its amount and its first few losses: "loses 1
@@ -114,12 +113,12 @@ impl Clause {
 }
 
 /// All effective losses of one power failure.
-struct Lost<'a> {
+struct EffectiveLosses<'a> {
     unsynced: &'a Unsynced,
     losses: &'a [Loss],
 }
 
-impl Lost<'_> {
+impl EffectiveLosses<'_> {
     /// The wanted losses in the order of [`loss_clauses`], each formatted by `text`.
     fn clauses(
         &self,
@@ -152,8 +151,8 @@ impl Lost<'_> {
         let former = if file.back > 0 { "the former " } else { "" };
         let name = format!("{former}{}", shown_path(&file.path));
         let state = match &loss.part {
-            _ if !self.is_in_place(file) => None,
-            LostPart::Tail(from) => lost_end(file, &name, *from),
+            _ if !self.keeps_path_and_length(file) => None,
+            LostPart::Tail(from) => lost_tail(file, &name, *from),
             LostPart::Bytes(bytes) => self.lost_bytes(file, &name, bytes),
             LostPart::Change(_) => unreachable!("a file loses data"),
         };
@@ -207,7 +206,7 @@ impl Lost<'_> {
     /// Whether the file has its path and its `durable_len` after the failure: no lost change
     /// concerns it or its directories. It must also still have had that path, which a `back` of 0
     /// shows.
-    fn is_in_place(&self, file: &PendingFile) -> bool {
+    fn keeps_path_and_length(&self, file: &PendingFile) -> bool {
         let concerns_file = |change: &PendingChange| {
             let below = file.path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
             let is_on_path = below.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
@@ -280,7 +279,7 @@ fn change_reason(change: &PendingChange) -> &'static str {
 
 /// Names the lost writes to a file, and says nothing about the state in which that leaves it.
 fn lost_writes(file: &PendingFile, name: &str, part: &LostPart) -> Clause {
-    let place = match part {
+    let range = match part {
         LostPart::Tail(from @ 1..) => {
             format!(" from offset {} on", with_thousands_separators(*from))
         }
@@ -294,7 +293,7 @@ fn lost_writes(file: &PendingFile, name: &str, part: &LostPart) -> Clause {
         }
         _ => String::new(),
     };
-    Clause::new(format!("the last writes to {name}{place} are lost"), "they were not synced")
+    Clause::new(format!("the last writes to {name}{range} are lost"), "they were not synced")
 }
 
 /// The rank of a kind of loss, so that reports name the most harmful first; that one has rank 0.
@@ -319,7 +318,7 @@ const fn harm_rank(loss: &Loss) -> u8 {
 /// Describes a file whose unsynced writes from offset `from` on are lost: "log loses its last 9
 /// bytes". `None` if the file gets no shorter, or if one of these writes has overwritten durable
 /// data.
-fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
+fn lost_tail(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     let kept = from.max(file.durable_len);
     let overwritten = from.max(file.first_written)..file.durable_len;
     if kept >= file.len || file.loses(&LostPart::Bytes(overwritten)) {
@@ -366,6 +365,7 @@ mod tests {
             is_directory: kind == ChangeKind::MakeDirectory,
             lengths: None,
         };
+
         let file = |inode, path: &str, durable_len, len| {
             let dirty = std::iter::once(0..len).collect();
             PendingFile {
@@ -380,6 +380,7 @@ mod tests {
                 first_written: 0,
             }
         };
+
         Unsynced {
             file_system: FileSystem::Posix,
             changes: vec![

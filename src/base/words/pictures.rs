@@ -1,4 +1,4 @@
-//! The further words of pictures and pages for an event: its file, and a message's fate.
+//! Extra wording of events for pictures and pages, such as an event's file or a message's loss.
 
 use std::time::Duration;
 
@@ -22,12 +22,17 @@ impl Words<'_> {
 /// sending: ` (the link is cut)`. Empty if it arrived once and in time.
 #[must_use]
 pub fn fate(loss: Option<LossReason>, late_by: Option<Duration>, arrives_twice: bool) -> String {
-    let remarks = [
-        loss.map(|reason| loss_reason(reason).unwrap_or("lost").to_owned()),
-        late_by.map(|delay| format!("arrives {} later", format_duration(delay))),
-        arrives_twice.then(|| "arrives twice".to_owned()),
-    ];
-    let remarks: Vec<String> = remarks.into_iter().flatten().collect();
+    let mut remarks = Vec::new();
+    if let Some(reason) = loss {
+        remarks.push(loss_reason(reason).unwrap_or("lost").to_owned());
+    }
+    if let Some(delay) = late_by {
+        remarks.push(format!("arrives {} later", format_duration(delay)));
+    }
+    if arrives_twice {
+        remarks.push("arrives twice".to_owned());
+    }
+
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join(", ")) }
 }
 

@@ -88,7 +88,7 @@ impl<'a> Disk<'a> {
         result
     }
 
-    /// Reads all of an open file. A closure in its place would lose the caller's location.
+    /// Reads all of an open file. This is not a closure, which would lose the caller's location.
     #[track_caller]
     fn read_open_file(&mut self, file: FileId) -> Result<Vec<u8>, DiskError> {
         let mut bytes = vec![0; self.len(file)? as usize];
@@ -145,6 +145,7 @@ impl<'a> Disk<'a> {
         self.continue_in_background(file, started)
     }
 
+    /// Records a background sync that the driver has started, and that completes at `end`.
     #[track_caller]
     pub(in crate::node) fn continue_in_background(
         &mut self,

@@ -36,10 +36,10 @@ pub struct Actions<N> {
     tables: SortedMap<NodeId, ActionTable>,
 }
 
-/// The actions of one node that have been looked at.
+/// The actions that have been generated for one node so far.
 #[derive(Default)]
 struct ActionTable {
-    /// The first draw that has each text.
+    /// For each text, the number of the first draw that yields it.
     draws: SortedMap<String, u64>,
     next_draw: u64,
 }
@@ -53,10 +53,10 @@ impl<N: Node> Actions<N> {
 
     /// The text of a random action. `word` is a random number.
     pub(super) fn choose(&mut self, node: NodeId, word: u64) -> &'static str {
-        let action = self.of_draw(node, word % DRAWS);
+        let action = self.generate(node, word % DRAWS);
         let text = interned(&format!("{action:?}"));
 
-        // Otherwise one of two handlers would never run.
+        // If two actions had the same text, one of their handlers would never run.
         assert!(
             self.find(node, text).is_none_or(|first| first.generator() == action.generator()),
             "two calls of `action` yield the text `{text}`; give each action a type of its own"
@@ -68,17 +68,18 @@ impl<N: Node> Actions<N> {
     pub(super) fn find(&mut self, node: NodeId, text: &str) -> Option<Box<dyn DrawnAction<N>>> {
         let mut table = self.tables.remove(&node).unwrap_or_default();
         while !table.draws.contains_key(text) && table.next_draw < DRAWS {
-            let action = self.of_draw(node, table.next_draw);
+            let action = self.generate(node, table.next_draw);
             table.draws.entry(format!("{action:?}")).or_insert(table.next_draw);
             table.next_draw += 1;
         }
 
         let draw = table.draws.get(text).copied();
         self.tables.insert(node, table);
-        Some(self.of_draw(node, draw?))
+        Some(self.generate(node, draw?))
     }
 
-    fn of_draw(&self, node: NodeId, draw: u64) -> Box<dyn DrawnAction<N>> {
+    /// Calls the generator with the random stream of this number.
+    fn generate(&self, node: NodeId, draw: u64) -> Box<dyn DrawnAction<N>> {
         (self.draw)(node, &mut Stream::new(0, Purpose::Fault, draw, 0))
     }
 }

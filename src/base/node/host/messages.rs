@@ -106,6 +106,7 @@ impl<M: Debug> MessageStore<M> {
         if !matches!(self.traits.naming, Naming::Stated(_)) {
             self.count(&message);
         }
+
         MessageHandle {
             digest: (self.traits.digest)(&message),
             size: (self.traits.size)(&message).clamp(1, u32::MAX as usize) as u32,
@@ -152,8 +153,8 @@ impl<M: Debug> MessageStore<M> {
         self.sent.iter().map(|sent| (sent.kind, sent.count)).collect()
     }
 
-    /// Counts a message. Reading its kind costs a fifth of a delivery, so that is avoided if the
-    /// variant is enough.
+    /// Counts a message by its kind. Computing the kind costs a fifth of a delivery, so this is
+    /// skipped if the enum variant identifies the kind.
     fn count(&mut self, message: &M) {
         let variant = discriminant(message);
         if self.is_named_by_variant

@@ -153,9 +153,11 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         messages: &mut MessageStore<N::Message>,
     ) {
         let Self { by_node, outbox, role_of, kernel, actions, twins, group, .. } = self;
-        let place = machine.node;
+        let machine_id = machine.node;
+
+        // A twin runs on its own machine, but sees itself and its peers under their identities.
         if let Some(twins) = twins {
-            machine.node = twins.identity(place);
+            machine.node = twins.identity(machine_id);
             machine.nodes = twins.identities;
             if let Input::Message(peer, _) | Input::Link(peer, _) = &mut input {
                 *peer = twins.identity(*peer);
@@ -166,7 +168,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
             }
         }
 
-        let process = &mut by_node[place.index()];
+        let process = &mut by_node[machine_id.index()];
         let node = process.node.as_mut().expect("the event loop calls only running processes");
         let mut context = Context::<N>::new(machine.for_group(*group), outbox);
         match input {
@@ -181,7 +183,8 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
                 None => node.on_request(*request, &mut context),
             },
             Input::Action(text) => {
-                let action = actions.as_mut().and_then(|all| all.get_mut().find(place, text));
+                let action =
+                    actions.as_mut().and_then(|actions| actions.get_mut().find(machine_id, text));
                 let action = action.expect("a generator of actions depends only on its arguments");
                 action.perform(node, &mut context);
             }
@@ -199,13 +202,14 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         // The checkers learn of each change of the node's term or role (leader, follower ...).
         if let Some(role_of) = role_of {
             let (generation, role) = role_of(node);
-            if process.role.replace((generation, role)) != Some((generation, role)) {
+            let previous = process.role.replace((generation, role));
+            if previous != Some((generation, role)) {
                 context.claim_role(Generation(generation), role);
             }
         }
 
         if let Some(twins) = twins {
-            twins.route(place, machine.effects, &mut outbox.messages);
+            twins.route(machine_id, machine.effects, &mut outbox.messages);
         }
         drain_each(&mut outbox.messages, |message| {
             machine.effects.messages.push(messages.send(message));
@@ -232,7 +236,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
     }
 
     fn has_action(&self, node: NodeId, text: &str) -> bool {
-        self.actions.as_ref().is_some_and(|all| all.borrow_mut().find(node, text).is_some())
+        self.actions.as_ref().is_some_and(|actions| actions.borrow_mut().find(node, text).is_some())
     }
 
     /// A node that hosts other code chooses the part that invariants see.
@@ -305,8 +309,9 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
     }
 
     fn find(&self, timer: T) -> Option<TimerKey> {
-        let found = self.keys.binary_search_by(|(other, _)| other.cmp(&timer));
-        found.ok().map(|index| self.keys[index].1)
+        let index = self.keys.binary_search_by(|(other, _)| other.cmp(&timer)).ok()?;
+        let (_, key) = self.keys[index];
+        Some(key)
     }
 
     /// The small number by which the event loop knows this timer. A timer without one gets a new

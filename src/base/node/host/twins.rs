@@ -2,7 +2,8 @@
 //! may vote or propose once.
 //!
 //! The event loop sees two machines, which faults and steps treat separately. Nodes see only
-//! identities: a message to one goes to both machines, and theirs have the same sender.
+//! identities: a message to an identity goes to both machines, and messages from both machines have
+//! the same sender.
 //!
 //! Source: Bano et al. 2021, *Twins: BFT Systems Made Robust*.
 

@@ -120,17 +120,17 @@ impl Placeholders<'_> {
         text: &str,
         depth: u32,
     ) -> Result<String, String> {
-        // An error must not hide in a text that is repeated for no server.
+        // Fill the text once, to report its errors even if no server is selected.
         self.fill_within(text, depth)?;
 
         let mut texts = Vec::new();
-        for (machine, its_kind, number) in self.deployment.nodes() {
+        for (machine, machine_kind, number) in self.deployment.nodes() {
             let is_selected = match word {
                 "peers" => machine != self.machine,
                 "first" => number == 1,
                 _ => true,
             };
-            if is_selected && its_kind.name == kind.name {
+            if is_selected && machine_kind.name == kind.name {
                 texts.push(Self { machine, ..self }.fill_within(text, depth)?);
             }
         }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn other_braces_stay() {
+    fn braces_without_a_placeholder_are_kept() {
         for text in ["${name}", "awk '{print}'", "cluster { name: a }", "{\"name\": 1}", "{", "{}"]
         {
             assert_eq!(fill(0, text).as_deref(), Ok(text));
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_wrong_repetition_is_an_error() {
-        assert!(fill(0, "{each:{each:{each:x}}}").is_err_and(|it| it.contains("nested")));
+        assert!(fill(0, "{each:{each:{each:x}}}").is_err_and(|error| error.contains("nested")));
         assert_eq!(fill(0, "{each:{name}"), Err("`{each:` is not closed".into()));
         assert_eq!(
             fill(0, "{each cache:{name}}"),
