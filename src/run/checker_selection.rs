@@ -42,7 +42,7 @@ pub(super) fn select(
     let mut checks: Vec<Check> = system.checkers(config).into_iter().map(Check::from).collect();
     checks.extend(scenario.levels().into_iter().map(Level::for_run));
     for entry in registry::checkers() {
-        checks.extend(built_in(entry, scenario, &options)?);
+        checks.extend(built_in_check(entry, scenario, &options)?);
     }
     checks.extend(system.invariants().iter().map(Check::from));
 
@@ -54,10 +54,13 @@ pub(super) fn select(
         )));
     }
 
-    checks.retain_mut(|Check { property, .. }| {
+    // A listed checker is required: if it has nothing to check, the run is unknown.
+    for Check { property, .. } in &mut checks {
         property.is_required |= scenario.checks.lists(property) && property.when != When::Sometimes;
-        !scenario.checks.removes(property)
-            && (!property.is_liveness() || checks_liveness_of(scenario, property))
+    }
+    checks.retain(|Check { property, .. }| {
+        let is_skipped_liveness = property.is_liveness() && !checks_liveness_of(scenario, property);
+        !scenario.checks.removes(property) && !is_skipped_liveness
     });
     Ok(checks.into_iter().fold(Checkers::new(options), Checkers::with))
 }
@@ -68,9 +71,12 @@ pub(super) fn select(
 /// So the system's built-in checkers go over the trace again, and continue as far as they can.
 #[must_use]
 pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Violation)> {
-    let own =
-        run.conclusive_violations().filter(|found| found.severity() == Severity::InternalRule);
-    let mut broken: Vec<_> = own.map(|own| (own.property, own.found.clone())).collect();
+    let mut broken = Vec::new();
+    for reported in run.conclusive_violations() {
+        if reported.severity() == Severity::InternalRule {
+            broken.push((reported.property, reported.found.clone()));
+        }
+    }
 
     // After a broken assumption, a node may break a rule without being to blame.
     let options = match &run.overview.checker_options {
@@ -85,17 +91,17 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
         when == When::Always
             && severity == Severity::InternalRule
             && entry.key().is_none()
-            && !is_disclaimed(scenario, name)
+            && !is_known_or_switched_off(scenario, name)
             && !has_held
     };
     let rules = registry::checkers().filter(may_be_broken);
-    let checks = rules.filter_map(|entry| built_in(entry, scenario, options).ok().flatten());
+    let checks = rules.filter_map(|entry| built_in_check(entry, scenario, options).ok().flatten());
     let mut checkers = checks.fold(Checkers::new(options.clone()), Checkers::with);
     checkers.triage = Box::new(|_, _| Novelty::Tolerated);
 
     for event in &run.recording.trace {
         checkers.observe(event, event.fact.class(), |property, found, _| {
-            let is_reported = run.violations.iter().any(|own| own.found == found);
+            let is_reported = run.violations.iter().any(|reported| reported.found == found);
             if found.kind == ViolationKind::Safety && !is_reported {
                 broken.push((property, found));
             }
@@ -106,8 +112,8 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
     broken
 }
 
-/// Whether a scenario says that its system does not have a property.
-fn is_disclaimed(scenario: &Scenario, name: &str) -> bool {
+/// Whether a scenario lists this checker in `known`, or switches it off with `all-but`.
+fn is_known_or_switched_off(scenario: &Scenario, name: &str) -> bool {
     scenario.known.iter().any(|known| known.checker == name)
         || matches!(&scenario.checks, Checks::AllBut(off) if off.iter().any(|off| off == name))
 }
@@ -115,13 +121,14 @@ fn is_disclaimed(scenario: &Scenario, name: &str) -> bool {
 /// Whether a scenario accepts reads that are not linearizable.
 fn allows_stale_reads(scenario: &Scenario) -> bool {
     let is_strict = |level: &Level| matches!(level.method, Method::Linearizable);
-    is_disclaimed(scenario, "linearizability")
-        || scenario.workload.kind.is_some() && !scenario.levels().iter().any(is_strict)
+    let has_weaker_level =
+        || scenario.workload.kind.is_some() && !scenario.levels().iter().any(is_strict);
+    is_known_or_switched_off(scenario, "linearizability") || has_weaker_level()
 }
 
 /// The check for an entry of the registry, if the scenario lists it or it fits the system. Fails if
 /// the scenario asks for the checker, but lacks a setting that it needs.
-fn built_in(
+fn built_in_check(
     entry: &RegistryEntry,
     scenario: &Scenario,
     options: &CheckerOptions,
@@ -188,7 +195,7 @@ fn built_in(
     Ok(Some(check))
 }
 
-/// Rejects a name that stands for no checker, or for two.
+/// Rejects an unknown checker name, and two checkers with the same name.
 pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
     let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
     let mut names = registry::names();
@@ -245,18 +252,18 @@ pub(super) fn options(
     steps: Option<&Steps>,
 ) -> CheckerOptions {
     let cluster = &scenario.cluster;
-    let reconfigured = steps.is_some_and(Steps::may_reconfigure)
-        || scenario
-            .faults
-            .iter()
-            .any(|fault| fault.fault.traits().role == FaultRole::MembershipChange);
+    let has_scheduled_change = scenario
+        .faults
+        .iter()
+        .any(|scheduled| scheduled.fault.traits().role == FaultRole::MembershipChange);
+    let may_reconfigure = has_scheduled_change || steps.is_some_and(Steps::may_reconfigure);
 
     // The time of the steps counts twice, because it is added to the limit `recovery`.
     let duration = if steps.is_some() { 2 * SCHEDULED_TIME_MAX } else { scenario.duration };
 
     CheckerOptions {
         nodes: cluster.size(),
-        voters: (!reconfigured).then(|| voters(scenario, config).len()),
+        voters: if may_reconfigure { None } else { Some(voters(scenario, config).len()) },
         corrects_clocks: scenario.host().is_supervised,
         // A timestamp may come from the upper end of a clock's uncertainty interval.
         clock_bound: CheckerOptions::new(cluster.size()).clock_bound
@@ -269,7 +276,7 @@ pub(super) fn options(
             PartitionedMinority {
                 from: watch.from,
                 to: watch.to,
-                voters: if reconfigured {
+                voters: if may_reconfigure {
                     cluster.members().collect()
                 } else {
                     voters(scenario, config).into_iter().collect()
@@ -318,7 +325,7 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
-/// The nodes of each further kind of a user's cluster. Each may have state of its own.
+/// The nodes of each kind but the first, in a user's cluster. Each kind may have its own state.
 pub(super) fn other_kinds(scenario: &Scenario) -> Vec<SortedSet<NodeId>> {
     if !scenario.system.description.is_built_by_user() {
         return Vec::new();
@@ -359,13 +366,18 @@ fn nodes_of(target: &Target, cluster: &Cluster) -> Vec<NodeId> {
 
 /// The clients near regions that consist of these nodes only.
 fn clients_near(scenario: &Scenario, nodes: &[NodeId]) -> Vec<ClientId> {
-    let inside = |near: Option<usize>| {
-        near.is_some_and(|region| {
-            scenario.cluster.regions[region].nodes.iter().all(|node| nodes.contains(node))
-        })
+    let is_inside = |region: usize| {
+        scenario.cluster.regions[region].nodes.iter().all(|node| nodes.contains(node))
     };
-    let groups = scenario.workload.clients.iter();
-    let regions = groups.flat_map(|group| std::iter::repeat_n(group.near, group.count as usize));
-    let clients = regions.enumerate().filter(|(_, near)| inside(*near));
-    clients.map(|(id, _)| ClientId(id as u32)).collect()
+
+    let mut clients = Vec::new();
+    let mut next_id = 0;
+    for group in &scenario.workload.clients {
+        let ids = next_id..next_id + group.count;
+        next_id = ids.end;
+        if group.near.is_some_and(is_inside) {
+            clients.extend(ids.map(ClientId));
+        }
+    }
+    clients
 }

@@ -1,8 +1,8 @@
 //! The scenario of a cluster whose test names none: the full swarm, scaled to its timers.
 //!
-//! A fixed scenario suits only one order of magnitude. Five seconds hold no election of a protocol
-//! with timeouts of ten, and a delay of 5 ms stalls one with timeouts of 2 ms. So the nodes run
-//! for a moment without faults, and all times follow from the timers that they set.
+//! A fixed scenario suits only one order of magnitude. A run of 5 s is too short for an election
+//! with timeouts of 10 s, and a delay of 5 ms stalls a protocol with timeouts of 2 ms. So the nodes
+//! run briefly without faults, and all times are derived from the timers that they set.
 
 use std::time::Duration;
 
@@ -24,10 +24,13 @@ const USUAL_TIMES: NodeTimes = NodeTimes {
     first_reaction: Duration::ZERO,
 };
 
-/// The longest timer counts as a timeout of between these multiples of the shortest. A longer one
-/// is probably for background work, and a run that waited for it would consist of heartbeats.
+/// The timeout is the longest timer, clamped to these multiples of the shortest. A longer timer is
+/// probably for background work, and a run that waited for it would consist of heartbeats.
 const TIMEOUT_TICKS_MIN: u32 = 8;
 const TIMEOUT_TICKS_MAX: u32 = 20;
+
+/// The number of actions in the run that measures the timers under load.
+const MEASURED_ACTIONS: usize = 16;
 
 /// The share of messages that are lost, if the cluster survives bad links.
 const LOSS: f64 = 0.01;
@@ -46,12 +49,14 @@ pub fn default_scenario(
 ) -> Result<Scenario, ScenarioError> {
     // An idle cluster shows its timeouts best, but some timers are set only for a request.
     let idle = measure(system, changes, Load::None)?;
-    let times = match (idle, measure(system, changes, Load::Usual)?) {
+    let loaded = measure(system, changes, Load::Usual)?;
+    let times = match (idle, loaded) {
         (Some(idle), Some(loaded)) if loaded.shortest_timer * 2 < idle.shortest_timer => {
             NodeTimes { shortest_timer: loaded.shortest_timer, ..idle }
         }
         (idle, loaded) => idle.or(loaded).unwrap_or(USUAL_TIMES),
     };
+
     let survives_loss = system.description().survives.contains(&FaultKind::Link.name());
     let loss = if survives_loss { LOSS } else { 0.0 };
 
@@ -91,7 +96,7 @@ fn measure(
 ) -> Result<Option<NodeTimes>, ScenarioError> {
     let mut keys = json!({ "network": { "delay": "1us" }, "duration": "10m" });
     if load == Load::Usual && system.description().has_actions() {
-        keys["faults"] = vec![json!({ "at": "0s", "action": "any" }); 16].into();
+        keys["faults"] = vec![json!({ "at": "0s", "action": "any" }); MEASURED_ACTIONS].into();
     }
 
     // Only these changes can alter the timers.
@@ -149,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_timeout_is_neither_a_tick_nor_housekeeping() {
+    fn the_timeout_ignores_ticks_and_background_timers() {
         let millis = Duration::from_millis;
         for (shortest, longest, reaction, expected) in [
             (50, 300, 0, 400),

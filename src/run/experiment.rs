@@ -43,7 +43,7 @@ pub(super) struct Experiment {
     pub steps: Option<Steps>,
     /// The choices of the swarm, for the report.
     pub lines: Vec<String>,
-    /// The kinds of faults that the nemesis has in any seed.
+    /// The kinds of faults that the nemesis can inject with some seed.
     pub possible_kinds: Vec<FaultKind>,
     /// The swarm's kinds of search that this run belongs to.
     pub searches: Vec<Search>,
@@ -199,7 +199,7 @@ fn draw_settings(
         None => size::draw(&mut drawn, seed, strategy),
     };
 
-    // A smaller cluster may have room for none of the faults, or be unfit for steps.
+    // Discard the changes if the smaller cluster allows none of the faults, or cannot be stepped.
     let Ok(allowed) = allowed_faults(&drawn, entries) else { return Vec::new() };
     if strategy.is_some() && search::draw(&drawn, &allowed, seed).is_none() {
         return Vec::new();
@@ -212,7 +212,7 @@ fn draw_settings(
 /// The limits that a scenario, with the settings of this seed, sets to its swarm.
 fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
     let may_change_duration = environment::may_randomize(scenario, "duration");
-    let keeps_settings = size::is_whole(scenario, seed);
+    let keeps_settings = size::keeps_full_size(scenario, seed);
 
     // Only liveness checkers need a recovery phase that leaves nodes faulty.
     let heal_scope = match scenario.heal_scope {
@@ -263,11 +263,11 @@ fn prepare_for_steps(scenario: &mut Scenario, strategy: &StepStrategy) {
     // A step can come only between disk operations that take time.
     let is_access_fixed = scenario.is_fixed("disk.access");
     let is_sync_fixed = scenario.is_fixed("disk.sync");
-    let times =
+    let latencies =
         [(is_access_fixed, &mut scenario.disk.access), (is_sync_fixed, &mut scenario.disk.sync)];
-    for (is_fixed, time) in times {
-        if strategy.interrupts_handlers() && !is_fixed && time.upper_bound().is_zero() {
-            *time = Distribution::Constant(Duration::from_micros(10));
+    for (is_fixed, latency) in latencies {
+        if strategy.interrupts_handlers() && !is_fixed && latency.upper_bound().is_zero() {
+            *latency = Distribution::Constant(Duration::from_micros(10));
         }
     }
 
@@ -278,22 +278,26 @@ fn prepare_for_steps(scenario: &mut Scenario, strategy: &StepStrategy) {
 
 /// The kinds of faults that `entries` names but that can never be injected in this scenario, each
 /// with its position in the list and the reason.
-pub(super) fn undrawn_kinds<'a>(
+pub(super) fn impossible_kinds<'a>(
     scenario: &Scenario,
     entries: &'a [SwarmEntry],
 ) -> Vec<(usize, &'a str, SwarmObstacle)> {
     let scope = scope_of(scenario);
-    let undrawn = |(index, entry): (usize, &'a SwarmEntry)| match entry {
-        SwarmEntry::Named(kind) => Some((index, kind.as_str(), obstacle(&scope, kind)?)),
-        SwarmEntry::Stated(_) => None,
-    };
-    entries.iter().enumerate().filter_map(undrawn).collect()
+    let mut kinds = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        if let SwarmEntry::Named(kind) = entry
+            && let Some(obstacle) = obstacle(&scope, kind)
+        {
+            kinds.push((index, kind.as_str(), obstacle));
+        }
+    }
+    kinds
 }
 
 /// Rejects a named kind that the system's assumptions rule out. Its runs would pass without having
 /// tested that kind.
 fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), RunError> {
-    for (_, kind, obstacle) in undrawn_kinds(scenario, entries) {
+    for (_, kind, obstacle) in impossible_kinds(scenario, entries) {
         if let SwarmObstacle::Assumption(assumption) = obstacle {
             return Err(RunError::new(format!(
                 "the swarm cannot inject `{kind}`, which would break the assumption \

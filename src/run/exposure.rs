@@ -1,4 +1,4 @@
-//! The faults that a system was exposed to in some runs. An *ok* is worth only as much as they are.
+//! The faults that a system was exposed to in some runs. They show how much an *ok* proves.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -90,9 +90,11 @@ impl Exposure {
         let mut faults = BTreeMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
         let begun = begun.map(|span| (span.fault.kind(), 1));
-        for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
-            // These disturb nothing.
-            if !matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Action) {
+        let not_yet_begun = possible.iter().map(|kind| (*kind, 0));
+        for (kind, count) in not_yet_begun.chain(begun) {
+            let is_harmless =
+                matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Action);
+            if !is_harmless {
                 *faults.entry(kind.to_string()).or_default() += count;
             }
         }
@@ -146,16 +148,17 @@ impl Exposure {
             ..Self::default()
         };
         if scenario.system.description.is_built_by_user() {
-            exposure.add_own_features(scenario, outcome);
+            exposure.add_user_cluster_counts(scenario, outcome);
         }
         exposure
     }
 
     /// Counts the settings, the operations and the coverage points of one run of a user's cluster.
-    fn add_own_features(&mut self, scenario: &Scenario, outcome: &Outcome) {
+    fn add_user_cluster_counts(&mut self, scenario: &Scenario, outcome: &Outcome) {
         let is_choice = |name: &str| {
             let mut declared = scenario.system.description.options.iter();
-            declared.any(|own| own.name == name && matches!(own.kind, OptionKind::Choice(_)))
+            declared
+                .any(|option| option.name == name && matches!(option.kind, OptionKind::Choice(_)))
         };
         for (name, value) in &scenario.system.options {
             if let OptionValue::Word(word) = value
@@ -189,7 +192,8 @@ impl Exposure {
     #[must_use]
     #[doc(hidden)]
     pub fn lacks_losses(&self) -> bool {
-        self.faults.get(FaultKind::PowerFailure.name()) > Some(&0) && self.lossy_power_failures == 0
+        let power_failures = self.faults.get(FaultKind::PowerFailure.name());
+        power_failures.is_some_and(|&count| count > 0) && self.lossy_power_failures == 0
     }
 
     /// The commands that have run, but never succeeded.
@@ -244,7 +248,7 @@ impl Exposure {
         lines
     }
 
-    /// Each run is stepped or timed. The other searches are parts of those.
+    /// Describes the numbers of stepped and timed runs. The other searches are subsets of those.
     fn searches_in_words(&self) -> String {
         let runs = |search| self.searches.get(&search).map(|runs| count_of(*runs, "run"));
 
@@ -276,12 +280,13 @@ impl Exposure {
         self.settings.iter().map(phrase).collect::<Vec<_>>().join("; ")
     }
 
-    /// The faults that the system has been through, in words.
+    /// Describes the faults that were injected, and their effects.
     #[must_use]
     pub fn injected(&self) -> String {
         let mut faults = Vec::new();
         for (kind, &count) in self.faults.iter().filter(|(_, count)| **count > 0) {
-            let noun = &nouns(kind)[usize::from(count > 1)];
+            let [singular, plural] = singular_and_plural(kind);
+            let noun = if count > 1 { plural } else { singular };
             faults.push(format!("{} {noun}", with_thousands_separators(count)));
         }
         if self.steps > 0 {
@@ -299,7 +304,7 @@ impl Exposure {
         parts.join("; ")
     }
 
-    /// A sentence about what it has not been through; empty if nothing is missing.
+    /// A sentence about the faults and effects that never occurred; empty if nothing is missing.
     #[must_use]
     pub fn untested(&self) -> String {
         // Steps cut links and delay nodes without such faults.
@@ -307,18 +312,18 @@ impl Exposure {
             [FaultKind::Link, FaultKind::Partition, FaultKind::Pause].map(FaultKind::name);
         let mut missing = Vec::new();
         for (kind, &count) in &self.faults {
-            if count == 0 && !(self.steps > 0 && implied.contains(&kind.as_str())) {
-                missing.push(format!("no {}", nouns(kind)[0]));
+            let is_implied = self.steps > 0 && implied.contains(&kind.as_str());
+            if count == 0 && !is_implied {
+                let [singular, _] = singular_and_plural(kind);
+                missing.push(format!("no {singular}"));
             }
         }
 
         if self.lacks_failover() {
             missing.push("no other leader".to_owned());
         }
-        if self.operations_in_faults == 0
-            && !self.has_no_clients
-            && self.faults.values().any(|count| *count > 0)
-        {
+        let has_faults = self.faults.values().any(|count| *count > 0);
+        if has_faults && !self.has_no_clients && self.operations_in_faults == 0 {
             missing.push("no operation during a fault".to_owned());
         }
         if self.lacks_losses() {
@@ -349,8 +354,8 @@ fn add_counts<K: Clone + Ord>(sum: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u
     }
 }
 
-/// One fault of a kind, and several.
-fn nouns(kind: &str) -> [String; 2] {
+/// The noun for a kind of fault, in the singular and in the plural.
+fn singular_and_plural(kind: &str) -> [String; 2] {
     if kind == STALL {
         return ["stall", "stalls"].map(|noun| format!("{noun} of background work"));
     }
@@ -362,7 +367,7 @@ fn nouns(kind: &str) -> [String; 2] {
         (FaultKind::PowerFailure, ["power failure", "power failures"]),
     ];
     match known.iter().find(|(known, _)| known.name() == kind) {
-        Some((_, nouns)) => nouns.map(str::to_owned),
+        Some((_, forms)) => forms.map(str::to_owned),
         None => [format!("{kind} fault"), format!("{kind} faults")],
     }
 }

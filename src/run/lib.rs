@@ -322,14 +322,14 @@ fn with_simulation<T>(
     }
 
     let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
-    let ((result, seen), host_error) = programs::catch_host_error(|| {
+    let ((result, used_inputs), host_error) = programs::catch_host_error(|| {
         programs::with_inputs(scenario.inputs.as_ref(), folder.as_ref(), run)
     });
     match (result, host_error) {
         (_, Some(error)) => Err(RunError::of_machine(error)),
-        (Ok(result), None) => Ok((result, Some(seen))),
+        (Ok(result), None) => Ok((result, Some(used_inputs))),
         (Err(mut error), None) => {
-            if let Some(changes) = inputs::describe_changes(&seen) {
+            if let Some(changes) = inputs::describe_changes(&used_inputs) {
                 error.message = format!("{}\n{changes}", error.message);
             }
             Err(error)
@@ -402,7 +402,7 @@ fn simulate<T>(
         simulation.budget = Some(assumptions.clone());
     }
 
-    let cannot_work = warnings::why_times_cannot_work(scenario, &config);
+    let unworkable_setting = warnings::first_unworkable_setting(scenario, &config);
     let context = RunContext {
         scenario,
         seed,
@@ -413,7 +413,7 @@ fn simulate<T>(
         possible_kinds,
         searches,
         assumptions,
-        cannot_work,
+        unworkable_setting,
     };
     let simulation = Simulation::with_host(simulation, system.host(config), checkers);
     Ok(then(simulation.with_first_disks(&first_disks), context))
@@ -436,8 +436,10 @@ fn system_config(scenario: &Scenario, without: &[String]) -> Result<SystemConfig
 /// The nodes of each of the system's kinds, with their tolerance. Of the first kind, only the
 /// voters count.
 fn tolerance(scenario: &Scenario, voters: &SortedSet<NodeId>) -> Vec<KindTolerance> {
-    let further = scenario.cluster.kinds.iter().skip(1).map(|kind| kind.nodes.clone());
-    let nodes = [voters.iter().copied().collect()].into_iter().chain(further);
+    let first_kind: Vec<NodeId> = voters.iter().copied().collect();
+    let other_kinds = scenario.cluster.kinds.iter().skip(1).map(|kind| kind.nodes.clone());
+    let nodes = [first_kind].into_iter().chain(other_kinds);
+
     let kinds = scenario.system.description.kinds.iter().zip(nodes);
     kinds
         .map(|(kind, nodes)| KindTolerance {

@@ -91,7 +91,9 @@ mod tests {
             let count = list.iter().filter(|item| *item % 7 == 0).count();
             count >= 3 && count % 2 == 1
         };
+
         let (kept, _) = minimized(63, fails);
+
         assert!(fails(&kept), "{kept:?}");
         for index in 0..kept.len() {
             let without = [&kept[..index], &kept[index + 1..]].concat();
@@ -110,7 +112,7 @@ mod tests {
     #[test]
     fn few_needed_items_of_many_are_found_in_few_tries() {
         let (kept, tried) =
-            minimized(4_096, |list| [17, 2_000, 4_095].iter().all(|it| list.contains(it)));
+            minimized(4_096, |list| [17, 2_000, 4_095].iter().all(|item| list.contains(item)));
         assert_eq!(kept.len(), 3);
         // Each of the twelve halvings tries about two pieces for each item that must stay.
         assert!(tried < 12 * 3 * 3, "{tried} tries");

@@ -76,14 +76,13 @@ impl RunOptions {
             if violation.property.is_liveness() || run.events <= SHORT_RUN_EVENTS {
                 return Instant::ZERO;
             }
+
             // The handler that breaks an invariant may have begun earlier.
-            let handler = violation
-                .found
-                .evidence
-                .iter()
-                .find(|it| matches!(it.observation, Observation::Breaks(_)));
-            handler.and_then(|evidence| evidence.at).unwrap_or(violation.found.at)
+            let mut evidence = violation.found.evidence.iter();
+            let handler = evidence.find(|item| matches!(item.observation, Observation::Breaks(_)));
+            handler.and_then(|handler| handler.at).unwrap_or(violation.found.at)
         };
+
         Self {
             keep_events: true,
             states_from: run.violations.iter().map(needed_from).min(),

@@ -37,12 +37,12 @@ pub(super) struct RunContext<'a> {
     pub checker_options: CheckerOptions,
     /// The choices of a swarm, in lines.
     pub drawn: Vec<String>,
-    /// The kinds of faults that the nemesis has in any seed; none without a nemesis.
+    /// The kinds of faults that the nemesis can inject with some seed; none without a nemesis.
     pub possible_kinds: Vec<FaultKind>,
     pub searches: Vec<Search>,
     pub assumptions: Assumptions,
     /// A setting with which even a correct system may never answer.
-    pub cannot_work: Option<Warning>,
+    pub unworkable_setting: Option<Warning>,
 }
 
 /// Judges a finished simulation, and gathers all its data in a report.
@@ -62,7 +62,7 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
         outcome: &outcome,
         overview: &overview,
         broken,
-        cannot_work: context.cannot_work,
+        unworkable_setting: context.unworkable_setting,
         has_nemesis: !context.possible_kinds.is_empty(),
     };
     let judged = judge(&circumstances, violations(&outcome, &overview));
@@ -154,7 +154,7 @@ fn count_by_name(kinds: impl Iterator<Item = FaultKind>) -> BTreeMap<String, u64
     counts
 }
 
-/// After more steps than these, a reader needs the states of the nodes too.
+/// A run with more steps than this is explained with the states of the nodes too.
 const SHORT_LIST_MAX: usize = 60;
 
 /// The violations in words, in the order in which they were found.
@@ -170,11 +170,11 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
 
-        // A short list of steps shows what each one has changed.
-        let is_listed =
-            overview.played.steps.as_ref().is_some_and(|all| all.len() <= SHORT_LIST_MAX)
+        // A short list of steps shows what each one has changed, so no state dump is needed.
+        let has_short_step_list =
+            overview.played.steps.as_ref().is_some_and(|steps| steps.len() <= SHORT_LIST_MAX)
                 && overview.health.recovery_since().is_none_or(|since| found.at <= since);
-        if is_listed && property != PANIC {
+        if has_short_step_list && property != PANIC {
             found.dump = None;
         }
 
@@ -242,19 +242,19 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
     }
 
     if lesson.with.is_empty() && lesson.without.is_empty() {
-        // The user may have moved a fault. Those at time 0 only set the scene.
+        // The user may have moved a fault before `from`. Faults at time 0 are only set-up.
         let faults = scenario.faults.iter().map(|fault| fault.at.since(Instant::ZERO));
         lesson.from = faults.filter(|at| !at.is_zero()).fold(lesson.from, Ord::min);
     }
     Some(lesson)
 }
 
-/// The period of each action at which the run branches: from its time to that of the next one.
+/// The period of each action that was taken in the playground: from its time to that of the next.
 fn branch_periods(scenario: &Scenario, outcome: &Outcome) -> Vec<Range<Instant>> {
-    // The last action is shown until the healing, unless it has come after that.
-    let healing = scenario.fault_window().to;
-    let has_later_action = scenario.branches.iter().any(|at| *at >= healing);
-    let end = if has_later_action { outcome.end } else { outcome.end.min(healing) };
+    // The last period ends with the faults, unless an action comes after their end.
+    let faults_end = scenario.fault_window().to;
+    let has_later_action = scenario.branches.iter().any(|at| *at >= faults_end);
+    let end = if has_later_action { outcome.end } else { outcome.end.min(faults_end) };
     let actions = || scenario.branches.iter().copied().filter(|at| *at < end);
 
     actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect()

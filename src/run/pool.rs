@@ -143,8 +143,8 @@ mod tests {
         Pool::new(NonZeroUsize::new(jobs).expect("at least one"))
     }
 
-    /// Takes longest for early items.
-    fn uneven(item: u64) -> u64 {
+    /// Squares an item. Early items take longest, so that results arrive out of order.
+    fn slow_square(item: u64) -> u64 {
         (0..(100 - item) * 1_000).fold(item, |sum, n| std::hint::black_box(sum ^ n));
         item * item
     }
@@ -152,14 +152,15 @@ mod tests {
     #[test]
     fn results_are_in_order_with_any_number_of_threads() {
         for jobs in [1, 2, 3, 7] {
-            let mut taken = Vec::new();
-            let work = |item| ControlFlow::<(), _>::Continue(uneven(item));
+            let mut consumed = Vec::new();
+            let work = |item| ControlFlow::<(), _>::Continue(slow_square(item));
             let end = pool(jobs).in_order(100, work, |item, square| {
-                taken.push((item, square));
+                consumed.push((item, square));
                 ControlFlow::Continue(())
             });
+
             assert_eq!(end, ControlFlow::Continue(()));
-            assert_eq!(taken, (0..100).map(|item| (item, item * item)).collect::<Vec<_>>());
+            assert_eq!(consumed, (0..100).map(|item| (item, item * item)).collect::<Vec<_>>());
         }
     }
 
@@ -174,24 +175,27 @@ mod tests {
             }
             _ => ControlFlow::Continue(item),
         };
-        let mut taken = Vec::new();
+
+        let mut consumed = Vec::new();
         let end = pool(2).in_order(1_000, work, |item, _| {
-            taken.push(item);
+            consumed.push(item);
             ControlFlow::Continue(())
         });
-        assert_eq!((end, taken), (ControlFlow::Break("early"), vec![0, 1, 2]));
+
+        assert_eq!((end, consumed), (ControlFlow::Break("early"), vec![0, 1, 2]));
     }
 
     #[test]
     fn the_consumer_can_end_the_work() {
         for jobs in [1, 2, 3] {
-            let mut taken = 0;
+            let mut consumed = 0;
             let work = |_| ControlFlow::Continue(());
             let end = pool(jobs).in_order(u64::MAX, work, |item, ()| {
-                taken += 1;
+                consumed += 1;
                 if item == 9 { ControlFlow::Break(item) } else { ControlFlow::Continue(()) }
             });
-            assert_eq!((end, taken), (ControlFlow::Break(9), 10));
+
+            assert_eq!((end, consumed), (ControlFlow::Break(9), 10));
         }
     }
 
@@ -204,15 +208,17 @@ mod tests {
                 }
                 ControlFlow::<()>::Continue(())
             };
-            let mut taken = 0;
+
+            let mut consumed = 0;
             let result = catch_unwind(AssertUnwindSafe(|| {
                 pool(jobs).in_order(u64::MAX, work, |_, ()| {
-                    taken += 1;
+                    consumed += 1;
                     ControlFlow::Continue(())
                 })
             }));
+
             assert_eq!(result.expect_err("it panics").downcast_ref(), Some(&"broken"));
-            assert_eq!(taken, 5);
+            assert_eq!(consumed, 5);
         }
     }
 }

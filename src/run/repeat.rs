@@ -2,8 +2,8 @@
 //!
 //! A search keeps no trace, so a run is repeated for its explanation, its page and its shrinking.
 //! Nodes that are not deterministic may behave differently then. So each such repetition goes
-//! through [`Repeater::repeat`], which keeps two promises: a violation that any of the runs has
-//! found stays in the report, and a difference is recorded there.
+//! through [`Repeater::repeat`], which guarantees two things: a violation that any of the runs has
+//! found stays in the report, and the report records any difference between the runs.
 
 use std::fmt;
 
@@ -109,7 +109,9 @@ impl<'a> Repeater<'a> {
         let (found, sources) = if self.system.description().host.has_processes {
             uncontrolled_sources(|| self.find_difference(run))
         } else {
-            (self.find_difference(run), self.system.leaks().into_iter().map(String::from).collect())
+            let found = self.find_difference(run);
+            let usual_sources = self.system.leaks().into_iter().map(String::from).collect();
+            (found, usual_sources)
         };
 
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
@@ -144,9 +146,10 @@ impl<'a> Repeater<'a> {
             }
         }
 
-        let knows_code = self.scenario.inputs.is_some()
-            || (is_built_in(self.system.description())
-                && !self.system.description().host.has_processes);
+        // A change of the code would be known if the programs were recorded, or are part of elara.
+        let description = self.system.description();
+        let is_part_of_elara = is_built_in(description) && !description.host.has_processes;
+        let knows_code = self.scenario.inputs.is_some() || is_part_of_elara;
         Ok(Some(match change {
             Some(change) => ReplayMismatch::Changed(change),
             None if knows_code => ReplayMismatch::Unexplained,
@@ -215,15 +218,19 @@ pub fn difference_notice(seed: u64, difference: &str) -> String {
 /// Whether two runs have the same digest and the same violations. The digest alone would miss a
 /// panic, or a difference in the memory of a node.
 fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
-    let stops = (&one.overview.stop_at, &other.overview.stop_at);
-    // One run has ended at the violation of a checker, so they have only that in common.
-    if let (Some(checker), None) | (None, Some(checker)) = stops {
-        let is_whole = one.stopped.is_none() && other.stopped.is_none();
-        let found = |run: &RunReport| {
+    // If only one run has stopped at the first violation of a checker, compare only that violation.
+    let stop_checkers = (&one.overview.stop_at, &other.overview.stop_at);
+    if let (Some(checker), None) | (None, Some(checker)) = stop_checkers {
+        let violation_time = |run: &RunReport| {
             let found = run.conclusive_violations().find(|found| found.checker == *checker)?;
-            Some(is_whole.then_some(found.at_ns))
+            Some(found.at_ns)
         };
-        return found(one) == found(other);
+
+        // A run that was stopped early may report the violation at another time.
+        if one.stopped.is_some() || other.stopped.is_some() {
+            return violation_time(one).is_some() == violation_time(other).is_some();
+        }
+        return violation_time(one) == violation_time(other);
     }
 
     let key = |found: &ViolationReport| (found.checker.clone(), found.at_ns);
@@ -278,7 +285,7 @@ fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
     });
 
     let mut lines = [describe(one, runs[0]), describe(other, runs[1])];
-    // The number of an event, its first word, also counts notes.
+    // Skip the first word: it is the event's number, which differs if the notes do.
     let reads_alike = lines[0].split(' ').skip(1).eq(lines[1].split(' ').skip(1));
     if reads_alike && let (Some(one), Some(other)) = (one, other) {
         for (line, detail) in lines.iter_mut().zip(differing_field([one, other])) {

@@ -92,8 +92,8 @@ pub struct RunReport {
     pub known: Vec<String>,
     /// The violations, in the order of time.
     pub violations: Vec<ViolationReport>,
-    /// Findings of checkers that may be no harm at all: for example, work that was
-    /// unfinished when the run was stopped. Each is excused.
+    /// Findings of checkers that may be harmless: for example, work that was unfinished when the
+    /// run was stopped. Each has the status *excused*.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawn: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
@@ -206,14 +206,16 @@ impl RunReport {
         self.conclusive_violations().find(|violation| violation.failure_id() == *failure)
     }
 
-    /// The lines about the state at the first violation that has any, unless that comes after the
-    /// one that is `explained` and would seem to belong to it.
+    /// The state dump of the first violation that has one. Empty if that violation is later than
+    /// the `explained` one, because the dump would seem to belong to the wrong violation.
     #[must_use]
     #[doc(hidden)]
     pub fn state_lines(&self, explained: Option<Instant>) -> Vec<String> {
         let first = self.conclusive_violations().find(|violation| !violation.state.is_empty());
-        let first = first.filter(|found| explained.is_none_or(|at| found.at_ns <= at.as_nanos()));
-        first.map(|violation| violation.state.clone()).unwrap_or_default()
+        let Some(first) = first else { return Vec::new() };
+
+        let is_later = explained.is_some_and(|at| first.at_ns > at.as_nanos());
+        if is_later { Vec::new() } else { first.state.clone() }
     }
 
     /// Whether it has a violation that is neither known nor expected, or lacks the expected one.
@@ -230,7 +232,7 @@ impl RunReport {
         self.stopped.as_ref().is_some_and(|stop| stop.cause == cause)
     }
 
-    /// Whether the run has ended earlier than it would without a trace and without Ctrl-C.
+    /// Whether the run was cut short by an interruption, such as Ctrl-C, or by a full trace.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.was_stopped_by(StopCause::Interrupted) || self.was_stopped_by(StopCause::Trace)
@@ -337,18 +339,18 @@ pub enum RunVerdict {
     Unknown,
 }
 
-/// How many runs that are unknown for one reason a sweep or a property test accepts.
+/// How many *unknown* runs with the same reason a sweep or a property test accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tolerance {
     /// Not even one.
     #[default]
     None,
-    /// Fewer than those with a verdict. By chance, a scheduled fault may miss, or faults may leave
-    /// no time for any update.
+    /// Fewer than the runs with a verdict. By chance, a scheduled fault may have no effect, or
+    /// faults may leave no time for any update.
     Minority,
-    /// Any number, if some run has a verdict. By chance the nemesis misses, or a known failure
-    /// leaves a run partly unchecked.
+    /// Any number, if some run has a verdict. By chance, the nemesis may inject no fault, or a
+    /// known failure may leave a run partly unchecked.
     Any,
 }
 

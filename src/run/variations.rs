@@ -10,8 +10,8 @@ use crate::report::{RunReport, RunVerdict};
 /// With fewer checked variations than this, the verdict is *unknown*.
 const CHECKED_MIN: u64 = 10;
 
-/// If the old code would have failed less often than this in the same number of variations, a
-/// pass may be luck.
+/// If the old code would have failed less often than this in the same number of variations, a pass
+/// may be due to chance.
 const CONVINCING_FAILURES: u64 = 5;
 
 /// A signature comes from a file that anybody may have edited, so sentences quote only this many
@@ -66,8 +66,8 @@ impl Recurrence {
     }
 }
 
-/// Reduces each position such as `src/node.rs:12:5` to the name of its file. The folder goes too,
-/// because that of a dependency differs between machines and versions.
+/// Reduces each position such as `src/node.rs:12:5` to the name of its file. The folder is removed
+/// too, because that of a dependency differs between machines and versions.
 fn without_positions(failure: &FailureId) -> FailureId {
     let file_or_word = |word: &str| match word.split_once(".rs:") {
         Some((path, _)) => format!("{}.rs", path.rsplit(['/', '\\']).next().unwrap_or(path)),
@@ -185,6 +185,7 @@ impl VariationReport {
             );
         };
 
+        // The old code would have failed about `checked * failed / runs` times.
         let checked = self.runs - self.unknown;
         let is_rare =
             failed.saturating_mul(checked) < runs.max(1).saturating_mul(CONVINCING_FAILURES);

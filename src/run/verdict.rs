@@ -42,7 +42,7 @@ pub(super) struct Circumstances<'a> {
     /// The first assumption of the system that the faults have broken.
     pub broken: Option<BrokenAssumption>,
     /// A setting with which even a correct system may never answer.
-    pub cannot_work: Option<Warning>,
+    pub unworkable_setting: Option<Warning>,
     pub has_nemesis: bool,
 }
 
@@ -53,10 +53,12 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     let mut report =
         RunReport { stopped: EarlyStop::of(outcome, overview), ..RunReport::default() };
     let early_end = run.early_end();
-    report.unknown_because.extend(run.broken_assumption().into_iter().chain(early_end.clone()));
+    report.unknown_because.extend(run.broken_assumption());
+    report.unknown_because.extend(early_end.clone());
 
     for (position, violation) in violations.into_iter().enumerate() {
-        add_violation(&mut report, run, violation, position >= outcome.found_under_way);
+        let is_found_at_end = position >= outcome.found_under_way;
+        add_violation(&mut report, run, violation, is_found_at_end);
     }
     report.violations.sort_by_key(|violation| violation.at_ns);
 
@@ -119,24 +121,27 @@ fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 }
 
-/// Adds a violation to the report, with its status. `is_final` means that the checker found the
-/// violation only at the end of the run.
+/// Adds a violation to the report, with its status.
 fn add_violation(
     report: &mut RunReport,
     run: &Circumstances<'_>,
     violation: ViolationReport,
-    is_final: bool,
+    is_found_at_end: bool,
 ) {
     use ViolationStatus::{Counts, Excused, Known};
     let ViolationReport { checker, property, found, .. } = &violation;
-    // A checker reports a missed deadline at the end only if it has found nothing worse.
-    let has_seen_all = run.outcome.verdicts.iter().any(|(finished, _)| finished == property)
-        || (is_final && excuses::kind_of(property, found, is_final) != ViolationKind::Safety);
+
+    // If the checker stopped at this violation, the rest of the run is unchecked. A checker reports
+    // a missed deadline at the end only if it has found nothing worse, so it has seen everything.
+    let has_verdict = run.outcome.verdicts.iter().any(|(finished, _)| finished == property);
+    let is_missed_deadline = is_found_at_end
+        && excuses::kind_of(property, found, is_found_at_end) != ViolationKind::Safety;
+    let has_seen_all = has_verdict || is_missed_deadline;
     let unchecked = (!has_seen_all && run.early_end().is_none())
         .then(|| format!("{checker} cannot continue after its first violation"));
 
     let (list, status, doubt) =
-        match (run.excuse(property, found, is_final), run.known_as(property, found)) {
+        match (run.excuse(property, found, is_found_at_end), run.known_as(property, found)) {
             (Some(Excuse::Explains(why)), _) => (&mut report.violations, Excused(why), None),
             (Some(Excuse::Dismisses(why)), _) => (&mut report.withdrawn, Excused(why), unchecked),
             (_, Some(known)) => (&mut report.violations, Known(known.name.clone()), unchecked),
@@ -148,7 +153,9 @@ fn add_violation(
         };
 
     // A checker that continues after a violation may report it many times.
-    if list.iter().all(|earlier| (&earlier.property, &earlier.status) != (property, &status)) {
+    let is_duplicate =
+        list.iter().any(|earlier| earlier.property == *property && earlier.status == status);
+    if !is_duplicate {
         report.unknown_because.extend(doubt);
         list.push(ViolationReport { status, ..violation });
     }
@@ -203,20 +210,21 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         report.caveats.push(format!("{skipped} could not happen"));
     }
 
+    // A sweep tolerates some unknown runs if chance explains all of their gaps.
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
-    let misses = gaps::count_misses(outcome, overview);
+    let misses = gaps::count_chance_misses(outcome, overview);
     if misses > 0 && misses == report.unknown_because.len() {
         report.tolerance = Tolerance::Minority;
     }
 
     if report.violations.is_empty() {
-        doubt_vacuous_run(report, run, has_checked);
+        mark_unknown_if_vacuous(report, run, has_checked);
     }
 }
 
 /// Makes a run *unknown* if it has passed without an update, a check or a fault. `has_checked` says
 /// whether any checker had something to check.
-fn doubt_vacuous_run(report: &mut RunReport, run: &Circumstances<'_>, has_checked: bool) {
+fn mark_unknown_if_vacuous(report: &mut RunReport, run: &Circumstances<'_>, has_checked: bool) {
     let Circumstances { scenario, outcome, overview, .. } = run;
 
     // Like a script, a list of steps may be about something else than updates.

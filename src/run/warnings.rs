@@ -18,7 +18,7 @@ use elara_simulation::world::fault::{Fault, PartitionShape};
 use elara_simulation::world::nemesis::swarm::{MAELSTROM_KINDS, SwarmObstacle};
 use elara_simulation::world::nemesis::{Nemesis, SwarmEntry};
 
-use crate::experiment::undrawn_kinds;
+use crate::experiment::impossible_kinds;
 
 /// The limit `recovery` should be this many times as long as a timeout of the system, so that a few
 /// elections may fail.
@@ -41,10 +41,10 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
         return Vec::new();
     }
 
-    let mut warnings = Warnings::about_times(scenario, &config);
+    let mut warnings = Warnings::about_unworkable_settings(scenario, &config);
     if !scenario.workload.clients.is_empty() {
         warnings.check_clients(scenario);
-        warnings.check_pauses(scenario);
+        warnings.check_think_time(scenario);
         warnings.check_rate(scenario);
     }
     warnings.check_promises(scenario);
@@ -55,8 +55,11 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
 }
 
 /// The first setting with which even a correct system may never answer, if there is one.
-pub(super) fn why_times_cannot_work(scenario: &Scenario, config: &SystemConfig) -> Option<Warning> {
-    Warnings::about_times(scenario, config).0.into_iter().next()
+pub(super) fn first_unworkable_setting(
+    scenario: &Scenario,
+    config: &SystemConfig,
+) -> Option<Warning> {
+    Warnings::about_unworkable_settings(scenario, config).0.into_iter().next()
 }
 
 /// The latencies of fast messages and fast disk writes.
@@ -82,7 +85,7 @@ struct Warnings(Vec<Warning>);
 
 impl Warnings {
     /// The settings that leave the system no way to answer in time.
-    fn about_times(scenario: &Scenario, config: &SystemConfig) -> Self {
+    fn about_unworkable_settings(scenario: &Scenario, config: &SystemConfig) -> Self {
         let mut warnings = Self(Vec::new());
         for option in &config.too_low(fast_latencies(scenario)) {
             warnings.check_option(option);
@@ -104,18 +107,18 @@ impl Warnings {
     fn check_option(&mut self, too_low: &TooLow) {
         let TooLow { option, value, bound, threshold } = *too_low;
         let path = |name| format!("system.options.{name}");
-        let times = |count, what| match count {
-            1 => format!("a {what}"),
-            count => format!("{count} {what}s"),
+        let counted = |count, noun| match count {
+            1 => format!("a {noun}"),
+            count => format!("{count} {noun}s"),
         };
         let (other_path, name, effect) = match bound {
             LowerBound::Option(name, effect) => (path(name), format!("`{name}`"), effect),
             LowerBound::RoundTrips(count, effect) => {
-                ("network.delay".into(), times(count, "round trip"), effect)
+                ("network.delay".into(), counted(count, "round trip"), effect)
             }
-            LowerBound::Syncs(count, effect) => ("disk".into(), times(count, "sync"), effect),
+            LowerBound::Syncs(count, effect) => ("disk".into(), counted(count, "sync"), effect),
             LowerBound::Handlers(count, effect) => {
-                ("cpu.handler".into(), times(count, "handler"), effect)
+                ("cpu.handler".into(), counted(count, "handler"), effect)
             }
         };
 
@@ -126,6 +129,7 @@ impl Warnings {
         self.add(&[&path(option), &other_path, "system"], message);
     }
 
+    /// Warns if clients stay with one node, though that node may refer them to another.
     fn check_routing(&mut self, scenario: &Scenario) {
         let system = scenario.system.description;
         let size = scenario.cluster.size();
@@ -154,8 +158,9 @@ impl Warnings {
         if scenario.system.description.sessions == SessionSupport::None {
             waits.push(("workload.timeout", workload.timeout));
         }
+        let attempts = (nodes as u32).min(TIMEOUTS_IN_RECOVERY);
         for (path, wait) in waits {
-            self.check_fit(path, wait, (nodes as u32).min(TIMEOUTS_IN_RECOVERY), scenario.recovery);
+            self.check_waits_fit(path, wait, attempts, scenario.recovery);
         }
     }
 
@@ -167,7 +172,7 @@ impl Warnings {
             if let OptionValue::Duration(longest) | OptionValue::DurationRange(_, longest) = value
                 && options.iter().any(|option| option.name == name && !option.exceeds.is_empty())
             {
-                self.check_fit(
+                self.check_waits_fit(
                     &format!("system.options.{name}"),
                     *longest,
                     TIMEOUTS_IN_RECOVERY,
@@ -178,7 +183,7 @@ impl Warnings {
     }
 
     /// Warns if `count` waits of this length do not fit into the recovery phase.
-    fn check_fit(&mut self, path: &str, wait: Duration, count: u32, recovery: Duration) {
+    fn check_waits_fit(&mut self, path: &str, wait: Duration, count: u32, recovery: Duration) {
         if count * wait > recovery {
             let [wait, needed, recovery] = [wait, count * wait, recovery].map(duration_text);
             let message = format!(
@@ -209,7 +214,9 @@ impl Warnings {
         ];
 
         for (path, time, effect) in times {
-            if let Some(time) = time.filter(|time| *time <= round_trip) {
+            if let Some(time) = time
+                && time <= round_trip
+            {
                 let time = duration_text(time);
                 let round_trip_text = rounded_text(round_trip);
                 let message =
@@ -224,10 +231,11 @@ impl Warnings {
         }
     }
 
+    /// Warns if a fixed rate makes each client's operations due faster than they can be answered.
     fn check_rate(&mut self, scenario: &Scenario) {
         let (round_trip, _) = client_round_trip(scenario);
-        if let Some(interval) =
-            scenario.workload.interval().filter(|interval| *interval <= round_trip)
+        if let Some(interval) = scenario.workload.interval()
+            && interval <= round_trip
         {
             let [interval, round_trip] = [interval, round_trip].map(rounded_text);
             let message = format!(
@@ -238,7 +246,8 @@ impl Warnings {
         }
     }
 
-    fn check_pauses(&mut self, scenario: &Scenario) {
+    /// Warns if clients wait longer between two operations than the run lasts.
+    fn check_think_time(&mut self, scenario: &Scenario) {
         let Scenario { workload, duration, .. } = scenario;
         let think = workload.pause().tenth_percentile();
         if workload.script.is_none() && scenario.steps.is_none() && think >= *duration {
@@ -265,6 +274,7 @@ impl Warnings {
         }
     }
 
+    /// Warns about scheduled faults that can have no effect, and partitions that cannot flap.
     fn check_scheduled_faults(&mut self, scenario: &Scenario) {
         let end = scenario.fault_window().to;
         let cluster = &scenario.cluster;
@@ -293,7 +303,9 @@ impl Warnings {
             }
 
             let Fault::Partition(partition) = &scheduled.fault else { continue };
-            if let Some(on) = partition.flapping.filter(|on| *on >= lasts) {
+            if let Some(on) = partition.flapping
+                && on >= lasts
+            {
                 let on = duration_text(on);
                 let lasts = duration_text(lasts);
                 let message =
@@ -303,6 +315,7 @@ impl Warnings {
         }
     }
 
+    /// Warns if the nemesis will inject some of its faults rarely or never.
     fn check_random_faults(&mut self, scenario: &Scenario) {
         let window = scenario.duration.saturating_sub(scenario.calm);
         if window.is_zero() && !scenario.nemesis.is_none() {
@@ -336,7 +349,7 @@ impl Warnings {
             return;
         }
 
-        for (index, kind, obstacle) in undrawn_kinds(scenario, entries) {
+        for (index, kind, obstacle) in impossible_kinds(scenario, entries) {
             if obstacle == SwarmObstacle::SmallCluster {
                 let message = format!(
                     "the swarm never injects `{kind}`: the cluster has too few nodes or regions \

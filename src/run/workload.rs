@@ -1,4 +1,4 @@
-//! The demands of a workload's checkers on its clients, and the questions that they leave open.
+//! The constraints that a workload's checkers put on its clients, and what they leave unchecked.
 
 use elara_checkers::histories::causal_consistency;
 use elara_scenario::Scenario;
@@ -15,7 +15,10 @@ pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
     let workload = &scenario.workload;
     let system = scenario.system.description;
 
-    let is_transaction = |name| data_type(&resolve(workload.kind.as_ref(), name).0).is_some();
+    let is_transaction = |name| {
+        let (defining_workload, _) = resolve(workload.kind.as_ref(), name);
+        data_type(&defining_workload).is_some()
+    };
     let mut functions = workload.called_functions();
     functions.sort_unstable();
     functions.dedup();

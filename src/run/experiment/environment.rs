@@ -30,41 +30,44 @@ const LONG_TAIL_SIGMA: u32 = 1_500;
 
 /// One seed in this many leaves the files of the set-up unsynced.
 const UNSYNCED_SETUP_ONE_IN: u64 = 8;
-/// One seed in this many has no [`eager_clients`].
+/// One seed in this many has no [`draw_eager_clients`].
 const STEADY_CLIENTS_ONE_IN: u64 = 8;
-/// One seed in this many has no [`longer_timeout`].
+/// One seed in this many has no [`draw_longer_timeout`].
 const SHORT_TIMEOUT_ONE_IN: u64 = 4;
 
 /// The changes to the machines, each with the scenario key that it sets.
 const MACHINE_CHANGES: [(&str, Change); 4] = [
-    ("setup-synced", synced_setup),
-    ("network.delay", network),
-    ("network.client-delay", near_clients),
-    ("disk.sync", disks),
+    ("setup-synced", draw_setup_sync),
+    ("network.delay", draw_link_delay),
+    ("network.client-delay", draw_client_delay),
+    ("disk.sync", draw_sync_latency),
 ];
 /// The changes to the workload. Their order matters: later changes read earlier results.
 const WORKLOAD_CHANGES: [(&str, Change); 7] = [
-    ("clients.count", more_clients),
-    ("workload.think", rate),
-    ("workload.eager", eager_clients),
-    ("duration", longer),
-    ("workload.keys", keys),
-    ("workload.operations", mix),
-    ("workload.timeout", longer_timeout),
+    ("clients.count", draw_client_count),
+    ("workload.think", draw_request_rate),
+    ("workload.eager", draw_eager_clients),
+    ("duration", draw_longer_duration),
+    ("workload.keys", draw_key_count),
+    ("workload.operations", draw_operation_mix),
+    ("workload.timeout", draw_longer_timeout),
 ];
 
 /// Whether each seed may choose its own value for this scenario key, such as `disk.sync`. That
 /// needs a scenario of real servers that leaves the key unset and does not depend on its value.
 pub(super) fn may_randomize(scenario: &Scenario, key: &str) -> bool {
-    let has_operations = scenario.workload.kind != Some(COMMANDS)
+    let is_unset =
+        scenario.system.deployment.as_ref().is_some_and(|servers| servers.drawn.contains(&key));
+    let depends_on_timing = scenario.service_level.is_some() || !scenario.network.fates.is_empty();
+    if !is_unset || depends_on_timing || scenario.is_fixed(key) {
+        return false;
+    }
+
+    let is_machine_key = MACHINE_CHANGES.iter().any(|(other, _)| *other == key);
+    let may_change_workload = scenario.workload.kind != Some(COMMANDS)
         && scenario.workload.limit.is_none()
         && !depends_on_its_size(scenario);
-    let is_measured = scenario.service_level.is_some() || !scenario.network.fates.is_empty();
-
-    scenario.system.deployment.as_ref().is_some_and(|deployment| deployment.drawn.contains(&key))
-        && !is_measured
-        && !scenario.is_fixed(key)
-        && (has_operations || MACHINE_CHANGES.iter().any(|(other, _)| *other == key))
+    is_machine_key || may_change_workload
 }
 
 /// Randomizes the unset keys. Returns a description of each change, for the report.
@@ -81,7 +84,7 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
 /// In most seeds, makes all files durable at the end of the set-up. Many servers do not sync the
 /// files of their first start. That is worth one report, but would end most runs at their first
 /// power failure.
-fn synced_setup(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_setup_sync(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_synced = !stream.one_in(UNSYNCED_SETUP_ONE_IN);
     scenario.system.deployment.as_mut()?.is_setup_synced = is_synced;
     (!is_synced).then(|| "no sync after the set-up".to_owned())
@@ -92,7 +95,7 @@ fn has_replicas(scenario: &Scenario) -> bool {
 }
 
 /// Picks the delay of the links: the default, long and even, or short with a long tail.
-fn network(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_link_delay(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // Replicas may be in different cities, but an application is near its database.
     let may_be_far = has_replicas(scenario) && scenario.cluster.kinds.len() == 1;
     // The median and the spread of a log-normal delay. `sigma` is in thousandths.
@@ -109,7 +112,7 @@ fn network(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 }
 
 /// Puts the clients next to the servers in most seeds, and whenever the servers are far apart.
-fn near_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_client_delay(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_far = scenario.network.link.delay.typical() >= Duration::from_millis(10);
     if !may_randomize(scenario, "network.delay") || (stream.one_in(3) && !is_far) {
         return None;
@@ -121,7 +124,7 @@ fn near_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 
 /// Picks the duration of an fsync: unchanged (`None`), or log-normal with a median of 1 or 5 ms.
 /// `sigma` is the spread, in thousandths.
-fn disks(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_sync_latency(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let (millis, sigma) = stream.one_of(&[None, Some((1, LONG_TAIL_SIGMA)), Some((5, 700))])?;
     scenario.disk.sync = Distribution::LogNormal { median: Duration::from_millis(millis), sigma };
     Some(format!("syncs of about {millis}ms with a long tail"))
@@ -129,7 +132,7 @@ fn disks(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 
 /// May double or triple a small first group of clients, so that each replica handles concurrent
 /// requests.
-fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_client_count(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let factor = stream.one_of(&[1, 2, 3]);
     // If the command uses the client's number, the set-up may support only the stated clients.
     let is_numbered = scenario.system.deployment.as_ref()?.client.run.contains("{number}");
@@ -146,11 +149,11 @@ fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 /// Picks the request rate. Operations dominate the cost of a run, and most bugs need few. The rate
 /// never exceeds the default under eventual consistency, where a backlog could outlast `recovery`,
 /// or if clients read a whole set, which keeps growing.
-fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_request_rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_eventual = scenario.has_eventual_level();
     let reads_all = scenario.workload.kind.is_some_and(|kind| kind.reads_every_node);
 
-    // The time between two operations of all clients together.
+    // The time between two operations of all clients together, in milliseconds.
     let gaps: &[u64] = if is_eventual || reads_all {
         &[32, 125, 125, 250]
     } else if has_replicas(scenario) {
@@ -169,10 +172,11 @@ fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 }
 
 /// In most seeds, lets clients skip their think time around faults and elections.
-pub(super) fn eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+pub(super) fn draw_eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // A stated rate is kept.
-    let is_free = scenario.system.deployment.is_none() || may_randomize(scenario, "workload.think");
-    if !is_free || stream.one_in(STEADY_CLIENTS_ONE_IN) {
+    let may_change_rate =
+        scenario.system.deployment.is_none() || may_randomize(scenario, "workload.think");
+    if !may_change_rate || stream.one_in(STEADY_CLIENTS_ONE_IN) {
         return None;
     }
 
@@ -182,7 +186,7 @@ pub(super) fn eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Opt
 
 /// Picks the number of keys. It does not grow if there is a set-up, which may create a row per key.
 /// It stays small enough for clients to revisit keys, or no compare-and-set would succeed.
-fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_key_count(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let servers = scenario.system.deployment.as_ref()?;
     let has_setup =
         servers.setup.is_some() || servers.servers.iter().any(|kind| kind.setup.is_some());
@@ -191,16 +195,18 @@ fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
         return None;
     }
 
-    let operations = scenario.duration.as_micros() / workload.think.typical().as_micros().max(1);
-    let most = if has_setup { 0 } else { (operations / 8).min(16) as u64 };
-    let fewest = if workload.writes_per_key.is_some() { 2 } else { 1 };
-    workload.keys = stream.one_of(&[fewest, fewest, workload.keys, workload.keys.max(most)]);
+    let operations_per_client =
+        scenario.duration.as_micros() / workload.think.typical().as_micros().max(1);
+    let keys_max = if has_setup { 0 } else { (operations_per_client / 8).min(16) as u64 };
+    let keys_min = if workload.writes_per_key.is_some() { 2 } else { 1 };
+    workload.keys =
+        stream.one_of(&[keys_min, keys_min, workload.keys, workload.keys.max(keys_max)]);
     Some(elara_base::words::count_of(workload.keys, "key"))
 }
 
 /// In half of the seeds, triples the weight of one kind of operation, such as `read`. All others
 /// still occur. Returns a phrase for the report, or `None` if nothing has changed.
-pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+pub(super) fn draw_operation_mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let operations = &mut scenario.workload.operations;
     if operations.len() < 2 || stream.one_in(2) {
         return None;
@@ -218,7 +224,7 @@ pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
 
 /// Lengthens the client timeout in most seeds. A client that times out must be restarted, and its
 /// late answer is never checked.
-fn longer_timeout(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn draw_longer_timeout(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if stream.one_in(SHORT_TIMEOUT_ONE_IN) {
         return None;
     }
@@ -229,9 +235,10 @@ fn longer_timeout(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
 
 /// Lengthens a run with a low request rate, to get more faults out of one start of the servers. It
 /// returns no phrase for the report, because `draw_swarm` reports the final duration.
-fn longer(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    if scenario.workload.think.typical() >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP
-    {
+fn draw_longer_duration(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    let clients = scenario.workload.groups().count() as u32;
+    let has_low_rate = scenario.workload.think.typical() >= clients * LOW_RATE_GAP;
+    if has_low_rate {
         scenario.duration *= stream.one_of(&[2, 4]);
     }
     None

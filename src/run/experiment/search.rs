@@ -11,7 +11,7 @@ use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::nemesis::swarm::{AllowedFaults, StepFaults, stream_of};
 
 use crate::experiment::allowed_faults;
-use crate::experiment::size::{is_whole, key_that_needs_full_size};
+use crate::experiment::size::{keeps_full_size, key_that_needs_full_size};
 
 /// The scenario keys that a bad network and stepped runs override.
 const LINK_KEYS: [&str; 5] =
@@ -23,8 +23,8 @@ const TIMED_KEYS: [&str; 4] =
 /// In a larger cluster, a few elections would use up all steps of a run.
 const STEPPED_NODES_MAX: usize = 9;
 
-/// Half of the seeds have leader churn, a quarter walk, and a quarter are timed. If the nodes have
-/// actions, that holds for one seed in this many, and all others walk.
+/// Usually half of the seeds get leader churn, a quarter a random walk, and a quarter timed faults.
+/// If the nodes have actions, only one seed in this many is split like that. The others get a walk.
 const USUAL_SHARES_ONE_IN: u64 = 3;
 
 /// Why a scenario has no stepped runs.
@@ -43,12 +43,12 @@ pub(super) fn draw(
     seed: u64,
 ) -> Option<StepStrategy> {
     let has_fixed_times = TIMED_KEYS.iter().any(|key| scenario.is_fixed(key));
-    if has_fixed_links(scenario) || has_fixed_times || is_whole(scenario, seed) {
+    if has_fixed_links(scenario) || has_fixed_times || keeps_full_size(scenario, seed) {
         return None;
     }
     let faults = step_faults(scenario, allowed).ok()?;
 
-    // Actions are features that only a walk combines, so it then takes most of the seeds.
+    // Only a random walk combines actions with each other, so it then gets most of the seeds.
     if scenario.system.description.has_actions()
         && !stream_of(seed, "more walks").one_in(USUAL_SHARES_ONE_IN)
     {
@@ -111,40 +111,42 @@ pub fn searches_off(scenario: &Scenario) -> Vec<String> {
 
 /// The searches that suit these nodes, each with the reason why it is off, if it is.
 fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str, Option<String>)> {
-    let own_timing =
+    let timing_reason =
         key_that_needs_full_size(scenario).map(|key| format!("the scenario has `{key}`"));
-    let own_network = own_timing.clone().or_else(|| fixed(scenario, &LINK_KEYS));
+    let network_reason = timing_reason.clone().or_else(|| fixed_key_reason(scenario, &LINK_KEYS));
 
     let mut searches = Vec::new();
     match step_faults(scenario, allowed) {
         Err(StepObstacle::Nodes) => {}
         Err(StepObstacle::Setting(clause)) => searches.push(("stepped runs", Some(clause))),
         Ok(_) => {
-            let obstacle = own_network.clone().or(fixed(scenario, &TIMED_KEYS));
+            let obstacle = network_reason.clone().or(fixed_key_reason(scenario, &TIMED_KEYS));
             let is_restart = |kind| matches!(kind, FaultKind::Crash | FaultKind::PowerFailure);
             let has_restarts = obstacle.is_none() && allowed.kinds().any(is_restart);
 
             if has_restarts && scenario.disk.access.upper_bound().is_zero() {
-                searches.push(("restarts between two writes", fixed(scenario, &["disk.access"])));
+                let reason = fixed_key_reason(scenario, &["disk.access"]);
+                searches.push(("restarts between two writes", reason));
             }
             if has_restarts && scenario.disk.sync.upper_bound().is_zero() {
-                searches.push(("restarts during an fsync", fixed(scenario, &["disk.sync"])));
+                let reason = fixed_key_reason(scenario, &["disk.sync"]);
+                searches.push(("restarts during an fsync", reason));
             }
             searches.push(("stepped runs", obstacle));
         }
     }
 
     if allowed.allows_leader_churn() {
-        searches.push(("partitions at each election", own_timing));
+        searches.push(("partitions at each election", timing_reason));
     }
     if allowed.allows_bad_network() {
-        searches.push(("runs on a bad network", own_network));
+        searches.push(("runs on a bad network", network_reason));
     }
     searches
 }
 
-/// Names the first of these keys that seeds may not change, and says how to let them.
-fn fixed(scenario: &Scenario, keys: &[&str]) -> Option<String> {
+/// A clause that names the first of these keys that seeds may not change, and says how to allow it.
+fn fixed_key_reason(scenario: &Scenario, keys: &[&str]) -> Option<String> {
     let key = keys.iter().find(|key| scenario.is_fixed(key))?;
     Some(format!(
         "`{key}` is fixed for all seeds; state its value only in the scenario file, and not with \
@@ -156,6 +158,7 @@ fn fixed(scenario: &Scenario, keys: &[&str]) -> Option<String> {
 /// cluster does not claim to survive it, with the call that adds it.
 #[must_use]
 pub fn faults_off(scenario: &Scenario) -> Vec<String> {
+    // Each kind's name in a swarm, its noun, and its variant of `Fault`.
     const COMMON: [(&str, &str, &str); 7] = [
         ("partition", "partitions", "Partition"),
         ("link", "bad links", "Link"),
@@ -171,10 +174,16 @@ pub fn faults_off(scenario: &Scenario) -> Vec<String> {
         return Vec::new();
     }
 
+    let mut nouns = Vec::new();
+    let mut variants = Vec::new();
+    for (kind, noun, variant) in COMMON {
+        if !system.survives.contains(&kind) {
+            nouns.push(noun.to_owned());
+            variants.push(format!("Fault::{variant}"));
+        }
+    }
+
     let mut sentences = Vec::new();
-    let missing = COMMON.iter().filter(|(kind, ..)| !system.survives.contains(kind));
-    let (nouns, variants): (Vec<_>, Vec<_>) =
-        missing.map(|(_, noun, variant)| ((*noun).to_owned(), format!("Fault::{variant}"))).unzip();
     if !nouns.is_empty() {
         sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
     }

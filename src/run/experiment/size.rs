@@ -1,7 +1,7 @@
 //! The size of a swarm's run. The scenario states the maximum, and most seeds draw less.
 //!
 //! Most bugs need a few operations and the right faults. Operations dominate a run's cost, so a
-//! small run tries the same faults in a fraction of the time. It also reaches more edge cases: with
+//! small run tries the same faults in much less time. It also reaches more edge cases: with
 //! few nodes a majority depends on a single node, with few keys operations conflict, and with low
 //! limits snapshots and merges happen all the time.
 
@@ -15,14 +15,14 @@ use elara_simulation::client::strategy::StepStrategy;
 use elara_simulation::client::workload::Routing;
 use elara_simulation::world::nemesis::swarm::stream_of;
 
-use crate::experiment::environment::{eager_clients, mix};
+use crate::experiment::environment::{draw_eager_clients, draw_operation_mix};
 
-/// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
-/// These take about a quarter of a sweep's time.
-const WHOLE_SIZE_ONE_IN: u64 = 16;
+/// One seed in this many keeps the full size, for the bugs and the coverage points that need it.
+/// These seeds take about a quarter of a sweep's time.
+const FULL_SIZE_ONE_IN: u64 = 16;
 
-/// One seed in this many has [`least_delays`].
-const LEAST_DELAYS_ONE_IN: u64 = 4;
+/// One seed in this many has [`minimal_delays`].
+const MINIMAL_DELAYS_ONE_IN: u64 = 4;
 
 /// A limit of the system is halved at most this often. Far below its usual value, the extra work
 /// may outlast the system's timeouts.
@@ -52,7 +52,7 @@ type Reduction = (&'static str, &'static [&'static str], Change);
 const NODES: Reduction = ("nodes", &["cluster.nodes"], fewer_nodes);
 const CLIENTS: Reduction = ("clients", &["workload.clients"], fewer_clients);
 const KEYS: Reduction = ("keys", &["workload.keys"], fewer_keys);
-const MIX: Reduction = ("mix", &["workload.operations"], mix);
+const MIX: Reduction = ("mix", &["workload.operations"], draw_operation_mix);
 /// This reduction lists no keys, because it checks for each option whether that is fixed.
 const LIMITS: Reduction = ("limits", &[], lower_limits);
 
@@ -60,21 +60,21 @@ const REDUCTIONS: [Reduction; 9] = [
     NODES,
     ("think", &["workload.think"], slower_clients),
     CLIENTS,
-    ("duration", &["duration"], shorter),
+    ("duration", &["duration"], shorten_fault_window),
     KEYS,
     MIX,
-    ("eager", &["workload.think", "workload.eager"], eager_clients),
+    ("eager", &["workload.think", "workload.eager"], draw_eager_clients),
     LIMITS,
-    ("delays", &["network.delay", "disk.sync"], least_delays),
+    ("delays", &["network.delay", "disk.sync"], minimal_delays),
 ];
 
 /// The reductions of a stepped run, whose scheduler decides about times and rates.
 const STEPPED_REDUCTIONS: [Reduction; 5] =
     [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
-/// Those of a random walk.
+/// The reductions of a random walk.
 const WALK_REDUCTIONS: [Reduction; 6] =
-    [NODES, CLIENTS, KEYS, MIX, LIMITS, ("losses", &["disk.survival"], total_losses)];
+    [NODES, CLIENTS, KEYS, MIX, LIMITS, ("losses", &["disk.survival"], lose_all_unsynced)];
 
 /// Reduces the scenario at random, to fewer nodes, clients, keys and so on. Returns a phrase for
 /// each change, such as `3 of 5 nodes`. `strategy` is set if a scheduler will pick each step of the
@@ -84,13 +84,13 @@ pub(super) fn draw(
     seed: u64,
     strategy: Option<&StepStrategy>,
 ) -> Vec<String> {
-    if is_whole(scenario, seed) {
+    if keeps_full_size(scenario, seed) {
         return Vec::new();
     }
 
     let reductions: &[_] = match strategy {
         Some(strategy) if strategy.is_walk() => &WALK_REDUCTIONS,
-        // Changes of members make the cluster smaller by themselves.
+        // Membership changes make the cluster smaller by themselves, so all nodes are kept.
         Some(strategy) if strategy.reconfigures() => &STEPPED_REDUCTIONS[1..],
         Some(_) => &STEPPED_REDUCTIONS,
         None => &REDUCTIONS,
@@ -111,8 +111,8 @@ pub(super) fn draw(
 }
 
 /// Whether this seed runs the scenario as large as it is stated.
-pub(super) fn is_whole(scenario: &Scenario, seed: u64) -> bool {
-    depends_on_its_size(scenario) || stream_of(seed, "the size").one_in(WHOLE_SIZE_ONE_IN)
+pub(super) fn keeps_full_size(scenario: &Scenario, seed: u64) -> bool {
+    depends_on_its_size(scenario) || stream_of(seed, "the size").one_in(FULL_SIZE_ONE_IN)
 }
 
 /// Whether the scenario names times, clients or rates that a smaller run may not have.
@@ -120,7 +120,7 @@ pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
     key_that_needs_full_size(scenario).is_some()
 }
 
-/// The first key with such times, clients or rates.
+/// The first key of the scenario that names times, clients or rates which a smaller run may lack.
 pub(super) fn key_that_needs_full_size(scenario: &Scenario) -> Option<&'static str> {
     let keys = [
         ("faults", !scenario.faults.is_empty()),
@@ -135,16 +135,16 @@ pub(super) fn key_that_needs_full_size(scenario: &Scenario) -> Option<&'static s
     keys.into_iter().find(|&(_, is_stated)| is_stated).map(|(key, _)| key)
 }
 
-/// Halves `whole` a random number of times, from 0 to `halvings`, but not below `min`. `None` if
-/// the result is not less than `whole`.
-fn fraction(whole: u64, halvings: u64, min: u64, stream: &mut Stream) -> Option<u64> {
-    let part = (whole >> stream.below(halvings + 1)).max(min);
-    (part < whole).then_some(part)
+/// Halves `value` a random number of times, from 0 to `halvings_max`, but not below `min`. `None`
+/// if the result is not less than `value`.
+fn halve_randomly(value: u64, halvings_max: u64, min: u64, stream: &mut Stream) -> Option<u64> {
+    let halved = (value >> stream.below(halvings_max + 1)).max(min);
+    (halved < value).then_some(halved)
 }
 
 /// The factor by which the run's expected number of operations exceeds `OPERATIONS_MIN`, and so may
 /// still be reduced; at least 1.
-fn spare_operations(scenario: &Scenario) -> u64 {
+fn surplus_factor(scenario: &Scenario) -> u64 {
     let workload = &scenario.workload;
     let think = workload.think.typical().max(Duration::from_millis(1));
     let per_client = (scenario.duration.as_nanos() / think.as_nanos()) as u64;
@@ -162,13 +162,13 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     })
 }
 
-/// Keeps the system's minimum of nodes plus a random even number, up to the whole cluster. Most
-/// bugs show soonest on three nodes, and several need five. Four are worse than either.
+/// Keeps the system's minimum of nodes plus a random even number, up to the stated size. Most bugs
+/// show soonest on three nodes, and several need five. Four nodes find fewer bugs than either.
 fn fewer_nodes_for_steps(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     keep_nodes(scenario, |spare| (2 * stream.below(spare.div_ceil(2) + 1)).min(spare))
 }
 
-/// Keeps the fewest nodes of each kind, and as many of the spare ones as `choose` returns.
+/// Keeps the minimum number of nodes of each kind, plus `choose(spare)` of the `spare` others.
 fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Option<String> {
     let names_nodes =
         |(_, value): &(_, _)| matches!(value, OptionValue::Node(_) | OptionValue::Nodes(_));
@@ -181,19 +181,20 @@ fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Op
 
     let kinds = scenario.system.description.kinds;
     let mut sizes = scenario.cluster.kind_sizes();
-    let whole: usize = sizes.iter().sum();
+    let stated: usize = sizes.iter().sum();
     for (kind, size) in kinds.iter().zip(&mut sizes) {
         if kind.count_min < kind.count_max.min(*size) {
-            *size = kind.count_min + choose((*size - kind.count_min) as u64) as usize;
+            let spare = (*size - kind.count_min) as u64;
+            *size = kind.count_min + choose(spare) as usize;
         }
     }
 
     let size: usize = sizes.iter().sum();
-    if size == whole {
+    if size == stated {
         return None;
     }
     scenario.cluster = scenario.cluster.resized(kinds, &sizes);
-    Some(format!("{size} of {whole} nodes"))
+    Some(format!("{size} of {stated} nodes"))
 }
 
 /// Multiplies the clients' pause between operations by up to 16, as far as enough operations
@@ -204,7 +205,7 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
         return None;
     }
 
-    let factor = stream.one_of(&[4, 8, 16]).min(spare_operations(scenario)) as u32;
+    let factor = stream.one_of(&[4, 8, 16]).min(surplus_factor(scenario)) as u32;
     if factor == 1 {
         return None;
     }
@@ -221,35 +222,45 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
 /// May halve each group of clients. A group keeps two, so that operations can overlap, or one per
 /// node if each client talks only to its own node.
 fn fewer_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let whole = scenario.workload.groups().count();
-    let divisor = stream.one_of(&[1, 2]).min(spare_operations(scenario)) as u32;
+    let stated = scenario.workload.groups().count();
+    let divisor = stream.one_of(&[1, 2]).min(surplus_factor(scenario)) as u32;
     for group in &mut scenario.workload.clients {
-        let is_fixed = group.routing.unwrap_or(scenario.workload.routing) == Routing::Fixed;
-        let min = if is_fixed { scenario.cluster.size().max(2) as u32 } else { 2 };
+        let has_fixed_routing =
+            group.routing.unwrap_or(scenario.workload.routing) == Routing::Fixed;
+        let min = if has_fixed_routing { scenario.cluster.size().max(2) as u32 } else { 2 };
         group.count = group.count.div_ceil(divisor).max(min).min(group.count);
     }
 
     let count = scenario.workload.groups().count();
-    (count < whole).then(|| format!("{count} of {whole} clients"))
+    (count < stated).then(|| format!("{count} of {stated} clients"))
 }
 
-/// Shortens the time for faults, to a quarter at the least.
-fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let whole = scenario.duration;
-    let window = whole.saturating_sub(scenario.calm).as_secs();
-    let min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
-    let min = min.as_secs().max(window / spare_operations(scenario));
+/// May shorten the time in which faults happen to a half or a quarter. Returns a phrase for the
+/// report, or `None` if this seed keeps the stated duration.
+fn shorten_fault_window(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    const HALVINGS_MAX: u64 = 2;
 
-    scenario.duration = scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
-    Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))
+    let stated = scenario.duration;
+    let window_secs = stated.saturating_sub(scenario.calm).as_secs();
+
+    // The window must stay long enough for the host, and for `OPERATIONS_MIN` operations.
+    let host_min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
+    let min_secs = host_min.as_secs().max(window_secs / surplus_factor(scenario));
+
+    let drawn_secs = halve_randomly(window_secs, HALVINGS_MAX, min_secs, stream)?;
+    scenario.duration = scenario.calm + Duration::from_secs(drawn_secs);
+    Some(format!("{} of {}", duration_text(scenario.duration), duration_text(stated)))
 }
 
 /// Halves the number of keys up to twice. Two remain, because a transaction or a transfer needs
 /// them.
 fn fewer_keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let whole = scenario.workload.keys.min(scenario.system.description.keys_max);
-    scenario.workload.keys = fraction(whole, 2, 2, stream)?;
-    Some(format!("{} of {whole} keys", scenario.workload.keys))
+    const HALVINGS_MAX: u64 = 2;
+    const KEYS_MIN: u64 = 2;
+
+    let stated = scenario.workload.keys.min(scenario.system.description.keys_max);
+    scenario.workload.keys = halve_randomly(stated, HALVINGS_MAX, KEYS_MIN, stream)?;
+    Some(format!("{} of {stated} keys", scenario.workload.keys))
 }
 
 /// Lowers the options of the system that are limits or sizes.
@@ -257,30 +268,30 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
     let config = scenario.system.config(&[]).expect("only an unknown pattern is an error");
     let mut changes = Vec::new();
     for option in scenario.system.description.options {
-        let (value, min): (fn(u64) -> OptionValue, u64) = match option.kind {
+        let (to_value, min): (fn(u64) -> OptionValue, u64) = match option.kind {
             OptionKind::Limit(_) => (OptionValue::Count, 1),
             OptionKind::Size(_) => (OptionValue::Size, SIZE_LIMIT_MIN),
             _ => continue,
         };
 
-        let whole = config.number(option.name);
-        let halvings = LIMIT_HALVINGS_MAX * if whole <= SMALL_LIMIT_MAX { 2 } else { 1 };
-        let Some(lower) = fraction(whole, halvings, min, stream) else { continue };
+        let stated = config.number(option.name);
+        let halvings = LIMIT_HALVINGS_MAX * if stated <= SMALL_LIMIT_MAX { 2 } else { 1 };
+        let Some(lower) = halve_randomly(stated, halvings, min, stream) else { continue };
         if scenario.is_fixed(&format!("system.options.{}", option.name)) {
             continue;
         }
 
         scenario.system.options.retain(|(name, _)| name != option.name);
-        scenario.system.options.push((option.name.to_owned(), value(lower)));
-        changes.push(format!("{} {lower} of {whole}", option.name));
+        scenario.system.options.push((option.name.to_owned(), to_value(lower)));
+        changes.push(format!("{} {lower} of {stated}", option.name));
     }
     (!changes.is_empty()).then(|| changes.join(", "))
 }
 
 /// In some seeds, fixes uniform network and fsync delays at their minimum. Without jitter, nodes
-/// stay in step, and a race that needs a fast answer has one every time.
-fn least_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    if !stream.one_in(LEAST_DELAYS_ONE_IN) {
+/// run in lockstep, and a race that needs a fast answer gets one every time.
+fn minimal_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    if !stream.one_in(MINIMAL_DELAYS_ONE_IN) {
         return None;
     }
 
@@ -298,7 +309,7 @@ fn least_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 
 /// In half of the seeds, a power failure loses all that is unsynced. A forgotten fsync then shows
 /// at the first opportunity.
-fn total_losses(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+fn lose_all_unsynced(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if stream.one_in(2) {
         return None;
     }

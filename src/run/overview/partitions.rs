@@ -57,7 +57,8 @@ fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
             Some(format!("{} to {}", name(from), name(to)))
         }
         Fault::Link(LinkFault { from, to, both_ways, .. }) if fault.traits().severs_links() => {
-            Some(format!("{} {} {}", name(from), if *both_ways { "|" } else { "to" }, name(to)))
+            let separator = if *both_ways { "|" } else { "to" };
+            Some(format!("{} {separator} {}", name(from), name(to)))
         }
         _ => None,
     }

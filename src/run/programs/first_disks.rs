@@ -55,10 +55,10 @@ pub(crate) fn first_disks(deployment: &Deployment) -> DisksResult {
 
 /// Runs the `init` of each server in a separate simulation, and returns the resulting disks.
 fn run_init(deployment: &Deployment) -> DisksResult {
-    let earlier = -(TIME_MAX.as_nanos() as i64);
+    let offset_ns = -(TIME_MAX.as_nanos() as i64);
     let options = SimulationOptions {
         cluster: Cluster::of_servers(deployment),
-        clock: ClockOptions { offset: (earlier, earlier), ..ClockOptions::default() },
+        clock: ClockOptions { offset: (offset_ns, offset_ns), ..ClockOptions::default() },
         // These nodes only run one command each, without a supervisor or client programs. The
         // clients wait for a set-up that never ends, and the recovery phase, which would start the
         // nodes again, never comes.

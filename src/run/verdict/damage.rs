@@ -1,8 +1,8 @@
-//! Nodes that stop themselves, and the damage to their disks that entitles them to.
+//! Nodes that stop themselves, and the damage to their disks that justifies it.
 //!
-//! To give up is a correct reaction to lost or corrupt data. A node has *recovered* once it has run
+//! Exiting is a correct reaction to lost or corrupt data. A node has *recovered* once it has run
 //! for the repair time, not counting the time under faults. After that, an empty or older disk
-//! explains nothing. Corruption may be found at any time, so it still leaves a doubt.
+//! explains nothing. Corruption may be detected at any time, so it may still be the cause.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
@@ -14,10 +14,11 @@ use elara_simulation::world::fault::{DataEffect, FaultClass};
 use crate::checker_selection::repair_time;
 use crate::verdict::Circumstances;
 
-/// Something that may have taken durable data from a node.
+/// A fault that may have destroyed durable data of a node.
 pub struct Damage {
     /// The fault, as a noun.
     pub cause: String,
+    /// Whether the node has had the time to repair its data since then.
     pub has_recovered: bool,
 }
 
@@ -33,46 +34,59 @@ impl Circumstances<'_> {
     /// An earlier fault that has lost or corrupted this node's data, and so may explain its failure
     /// at `at`. One that the node has had no time to repair is preferred.
     pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
-        let harms_data = |span: &&FaultSpan| span.fault.traits().data != DataEffect::Kept;
-        let faults = self.faults_of(node).filter(harms_data).map(|span| {
-            let is_latent = span.fault.traits().data == DataEffect::Corrupted;
-            (span.from, span.fault.kind().name(), is_latent)
-        });
-        let losses = self.outcome.silent_losses.iter().filter(|loss| loss.node == node);
-        let all = faults.chain(losses.map(|loss| (loss.at, "lying-sync", true)));
+        // Each candidate has its time, its name, and whether it is latent: corruption that the node
+        // may detect at any later time.
+        let mut candidates = Vec::new();
+        for span in self.faults_of(node) {
+            let effect = span.fault.traits().data;
+            if effect != DataEffect::Kept {
+                let is_latent = effect == DataEffect::Corrupted;
+                candidates.push((span.from, span.fault.kind().name(), is_latent));
+            }
+        }
+        for loss in self.outcome.silent_losses.iter().filter(|loss| loss.node == node) {
+            let is_latent = true;
+            candidates.push((loss.at, "lying-sync", is_latent));
+        }
 
-        all.filter(|&(from, ..)| from <= at)
-            .filter_map(|(from, kind, is_latent)| {
-                let has_recovered = self.has_recovered(node, from, at);
-                let cause = format!("the fault `{kind}`");
-                (is_latent || !has_recovered).then_some(Damage { cause, has_recovered })
-            })
-            .min_by_key(|damage| damage.has_recovered)
+        let mut damages = Vec::new();
+        for (from, name, is_latent) in candidates.into_iter().filter(|&(from, ..)| from <= at) {
+            let has_recovered = self.has_recovered(node, from, at);
+            if is_latent || !has_recovered {
+                damages.push(Damage { cause: format!("the fault `{name}`"), has_recovered });
+            }
+        }
+        damages.into_iter().min_by_key(|damage| damage.has_recovered)
     }
 
     /// Whether the node has had enough fault-free time between `since` and `until`, without a
     /// restart in between, to fetch lost data from its peers.
     fn has_recovered(&self, node: NodeId, since: Instant, until: Instant) -> bool {
+        // The node runs from the end of each downtime to the start of the next one.
         let starts = [since].into_iter().chain(self.stops_of(node).map(|stop| stop.to.max(since)));
         let ends = self.stops_of(node).map(|stop| stop.from.min(until)).chain([until]);
 
         // A wrong clock does not keep a node from catching up.
-        let hinders = |kind| kind != FaultKind::Clock;
+        let blocks_repair = |kind| kind != FaultKind::Clock;
         starts.zip(ends).any(|(start, end)| {
-            self.overview.health.fault_free_time(start..end, hinders) >= repair_time(self.scenario)
+            self.overview.health.fault_free_time(start..end, blocks_repair)
+                >= repair_time(self.scenario)
         })
     }
 
     /// Whether a node's failure at the time `failure` explains its `exit`: the node exited soon
     /// after the failure, and has not stayed up long enough since then to count as recovered.
-    pub(super) fn has_led_to(&self, failure: Instant, exit: &Downtime) -> bool {
-        let is_result =
-            |stop: &Downtime| stop.is_exit() && stop.from <= exit.from.min(failure + START_MAX);
-        self.stops_of(exit.node).find(|stop| failure <= stop.from).is_some_and(is_result)
-            && !self.has_recovered(exit.node, failure, exit.from)
+    pub(super) fn explains_exit(&self, failure: Instant, exit: &Downtime) -> bool {
+        let Some(next_stop) = self.stops_of(exit.node).find(|stop| failure <= stop.from) else {
+            return false;
+        };
+
+        let has_exited_soon =
+            next_stop.is_exit() && next_stop.from <= exit.from.min(failure + START_MAX);
+        has_exited_soon && !self.has_recovered(exit.node, failure, exit.from)
     }
 
-    /// The latest time that a node has stopped itself, unless it is surely back at this time.
+    /// The node's latest exit up to the time `at`, unless the node has had the time to start again.
     pub(super) fn recent_exit(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
         let exits = self.stops_of(node).filter(|stop| stop.is_exit());
         exits.filter(|exit| exit.from <= at && at <= exit.to + START_MAX).last()
@@ -88,7 +102,8 @@ impl Circumstances<'_> {
         let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
         let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);
         let is_lost = if self.overview.host().is_supervised {
-            // Its supervisor may just have started it once more.
+            // It is in a crash loop, even if its supervisor has just restarted it: it has not been
+            // up for longer than before its last exit.
             previous.is_some_and(|stop| {
                 stop.is_exit() && end.since(exit.to) <= exit.from.since(stop.to)
             })

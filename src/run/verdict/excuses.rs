@@ -21,7 +21,7 @@ use crate::warnings::Warning;
 
 /// The effect of a circumstance on a violation, with the reason as a clause.
 pub enum Excuse {
-    /// It is no violation, and adds no doubt.
+    /// It is not a violation, and does not make the run *unknown*.
     Dismisses(String),
     /// It may or may not be a violation, so the run is *unknown*.
     LeavesOpen(String),
@@ -31,20 +31,19 @@ pub enum Excuse {
 
 impl Circumstances<'_> {
     /// The reason why a violation may not be the system's fault; `None` if there is none.
-    /// `is_final` means that the checker found it only at the end of the run.
     pub(super) fn excuse(
         &self,
         property: &Property,
         found: &Violation,
-        is_final: bool,
+        is_found_at_end: bool,
     ) -> Option<Excuse> {
-        let kind = kind_of(property, found, is_final);
+        let kind = kind_of(property, found, is_found_at_end);
 
-        // Checkers take the end of the run for the time at which all work is done. Only a wrong
-        // answer stays wrong, whatever would have followed.
+        // Checkers assume that all work is done at the end of the run, which is false if it ended
+        // early. Only a wrong answer stays wrong, whatever would have followed.
         let stays_wrong =
             kind == ViolationKind::Safety && property.severity == Severity::WrongAnswer;
-        if is_final
+        if is_found_at_end
             && !stays_wrong
             && let Some(reason) = self.early_end()
         {
@@ -68,7 +67,7 @@ impl Circumstances<'_> {
             return Some(Excuse::Dismisses("only safety is checked".to_owned()));
         }
         if kind != ViolationKind::Safety
-            && let Some(reason) = self.reason_to_be_late(found)
+            && let Some(reason) = self.excuse_for_missed_deadline(found)
         {
             return Some(Excuse::LeavesOpen(self.overview.with_names(&reason)));
         }
@@ -80,17 +79,17 @@ impl Circumstances<'_> {
     }
 
     /// A clause about the setting with which even a correct system may never answer.
-    fn unworkable_settings(&self) -> Option<String> {
-        let Warning { paths, message } = self.cannot_work.as_ref()?;
+    fn describe_unworkable_setting(&self) -> Option<String> {
+        let Warning { paths, message } = self.unworkable_setting.as_ref()?;
         Some(format!("these settings cannot work ({}: {message})", paths[0]))
     }
 
     /// Why even a correct system could have missed this deadline.
-    fn reason_to_be_late(&self, found: &Violation) -> Option<String> {
+    fn excuse_for_missed_deadline(&self, found: &Violation) -> Option<String> {
         if found.kind == ViolationKind::Unserved {
             return self.absent_server(found);
         }
-        self.unworkable_settings()
+        self.describe_unworkable_setting()
             .or_else(|| self.absent_server(found))
             .or_else(|| self.long_lingering_effect())
     }
@@ -117,10 +116,10 @@ impl Circumstances<'_> {
                 ));
             }
 
-            let mut own = self.outcome.violations.iter().filter(|(_, found)| {
-                found.failed_node() == Some(node) && self.has_led_to(found.at, exit)
+            let mut causes = self.outcome.violations.iter().filter(|(_, found)| {
+                found.failed_node() == Some(node) && self.explains_exit(found.at, exit)
             });
-            let known = own.find_map(|(property, found)| self.known_as(property, found))?;
+            let known = causes.find_map(|(property, found)| self.known_as(property, found))?;
             Some(format!("{node} is down after the known failure `{}`", known.name))
         })
     }
@@ -136,12 +135,11 @@ impl Circumstances<'_> {
 }
 
 /// Classifies a violation as one of safety or liveness. Its property may overrule the stated kind.
-/// `is_final` means that the checker found it only at the end of the run.
-pub fn kind_of(property: &Property, found: &Violation, is_final: bool) -> ViolationKind {
+pub fn kind_of(property: &Property, found: &Violation, is_found_at_end: bool) -> ViolationKind {
     match found.kind {
         _ if property.is_liveness() => ViolationKind::Liveness,
         // An internal rule that fails only at the end may be about unfinished work.
-        ViolationKind::Safety if is_final && property.severity == Severity::InternalRule => {
+        ViolationKind::Safety if is_found_at_end && property.severity == Severity::InternalRule => {
             ViolationKind::Either
         }
         stated => stated,

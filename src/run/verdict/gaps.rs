@@ -17,7 +17,8 @@ pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phas
 
 const NO_FAULT: &str = "the nemesis injected no fault";
 
-/// Coverage points that were not reached, checkers that could not decide, and faults that missed.
+/// A sentence for each gap: coverage points that were not reached, checkers that could not decide,
+/// and faults that had no effect.
 pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<String> {
     let unreached = overview.required_but_not_reached.iter().map(|point| {
         format!("the run never reached {point}, a coverage point that the scenario requires")
@@ -36,13 +37,14 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         }
     }
     gaps.append(&mut vacuous);
+
     for gap in &mut gaps {
         *gap = overview.with_names(gap);
     }
 
     gaps.extend(unbound_roles(overview));
     for &MissedFault { kind, index, .. } in &outcome.missed {
-        let reason = obstacle(index, scenario, overview);
+        let reason = why_no_effect(index, scenario, overview);
         gaps.push(format!("the {kind} of faults[{index}] never took effect: {reason}"));
     }
 
@@ -56,9 +58,9 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     gaps
 }
 
-/// The number of gaps that another seed may not have: faults that missed, and unbound roles. A
+/// The number of gaps that another seed may not have: faults without effect, and unbound roles. A
 /// command that has failed is not among them, because its failure may show a bug.
-pub fn count_misses(outcome: &Outcome, overview: &Overview) -> usize {
+pub fn count_chance_misses(outcome: &Outcome, overview: &Overview) -> usize {
     let is_failed_command = |missed: &MissedFault| {
         matches!(missed.kind, FaultKind::Administer | FaultKind::Execute)
             && overview.faults.iter().any(|span| span.index == missed.index)
@@ -70,7 +72,8 @@ pub fn count_misses(outcome: &Outcome, overview: &Overview) -> usize {
 /// Describes the first of the scenario's `roles` for which no nodes were found, if there is one.
 fn unbound_roles(overview: &Overview) -> Option<String> {
     let is_bound = |index| overview.roles.iter().any(|role| role.index == index);
-    let (_, role) = (0..).zip(&overview.cluster.roles).find(|(index, _)| !is_bound(*index))?;
+    let mut roles = (0..).zip(&overview.cluster.roles);
+    let (_, role) = roles.find(|(index, _)| !is_bound(*index))?;
 
     let at = format_duration(role.at.since(Instant::ZERO));
     let why =
@@ -105,6 +108,7 @@ pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
         .find(|(_, scheduled)| scheduled.can_be_held_back && scheduled.fault.is_disturbance());
+
     let Some((index, first)) = first else {
         return format!("{NO_FAULT}: no harmful fault was due within `duration`; shorten `every`");
     };
@@ -112,13 +116,13 @@ pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let reason = if overview.held_back.iter().any(|fault| fault.index == index) {
         "it would have broken an assumption of the system"
     } else {
-        obstacle(index, scenario, overview)
+        why_no_effect(index, scenario, overview)
     };
     format!("{NO_FAULT}; as for its first {}, {reason}", first.fault.kind())
 }
 
 /// The reason why the fault at this index of the schedule never took effect.
-fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static str {
+fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'static str {
     const NO_NODE: &str = "no matching node was up";
 
     let scheduled = scenario.faults.iter().chain(&overview.played.faults).nth(index as usize);
