@@ -89,10 +89,10 @@ pub const REGIONS: Codec<Vec<Region>> = Codec::new(
 /// Reads the number of nodes of each kind, such as `{ "broker": 3, "controller": 1 }`, and returns
 /// their names.
 fn read_kind_sizes(json: &Json, kinds: &[NodeKind]) -> Decoded<Vec<String>> {
-    let usual: Value = kinds.iter().map(|kind| (kind.name, kind.count_max)).collect();
+    let example: Value = kinds.iter().map(|kind| (kind.name, kind.count_max)).collect();
     if !json.is_object() {
         let problem = Problem::expected(json, "the number of nodes of each kind");
-        return Err(problem.hint(format!("write {usual}")));
+        return Err(problem.hint(format!("write {example}")));
     }
 
     let mut sizes: Vec<usize> = kinds.iter().map(|kind| kind.count_max).collect();
@@ -124,7 +124,7 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
     let JsonContent::List(items) = &json.content else {
         let mut problem = expected_number(json, "the list of the nodes' names, or their number");
         if json.as_str().is_some() && problem.hint.is_empty() {
-            problem = problem.hint(format!("write [{}]", json.sketch()));
+            problem = problem.hint(format!("write [{}]", json.abbreviated()));
         }
         return Err(problem);
     };

@@ -180,12 +180,14 @@ pub fn names<T: Named>() -> Vec<&'static str> {
 
 pub fn read_named<T: Named>(json: &Json) -> Decoded<T> {
     let name = one_of(T::TYPE_NAME, names::<T>())(json)?;
-    let found = T::NAMES.iter().find(|(known, _)| *known == name);
-    Ok(found.expect("the name is one of them").1.clone())
+    let (_, value) =
+        T::NAMES.iter().find(|(known, _)| *known == name).expect("the name is one of them");
+    Ok(value.clone())
 }
 
 /// Writes the name of a value. Panics if it has none.
 pub fn write_named<T: Named>(value: &T) -> Value {
-    let found = T::NAMES.iter().find(|(_, known)| known == value);
-    json!(found.expect("the value has a name").0)
+    let (name, _) =
+        T::NAMES.iter().find(|(_, known)| known == value).expect("the value has a name");
+    json!(name)
 }

@@ -11,7 +11,7 @@ use crate::json::{IdAllocator, Json, Origin};
 use crate::reading::{add_builder_keys, read};
 use crate::{Scenario, to_value};
 
-/// These objects are no settings, and are written whole.
+/// These objects are not settings, so they are written in full.
 const RECORDED_KEYS: [&str; 2] = ["failure", "inputs"];
 
 /// A record may be saved anywhere, so it must not rely on the default `folder`: that of its file.
@@ -24,8 +24,8 @@ pub(super) fn without_defaults(scenario: &Scenario) -> Value {
     root
 }
 
-/// Removes each key of the object at this JSON pointer, if the root stays `is_same`. Otherwise it
-/// goes on with the keys inside that key's value.
+/// Removes each key of the object at this JSON pointer, if `is_same` still holds for the root
+/// without it. For a key that must stay, it recurses into the key's value.
 fn remove_needless_keys(root: &mut Value, pointer: &str, is_same: &dyn Fn(&Value) -> bool) {
     let Some(Value::Object(object)) = root.pointer(pointer) else { return };
     let keys: Vec<String> = object.keys().cloned().collect();
@@ -55,8 +55,9 @@ fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
         read(tree, &systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *scenario)
     };
 
-    is_same(&mut tree) && {
-        add_builder_keys(&mut tree, &systems, &mut ids);
-        is_same(&mut tree)
+    if !is_same(&mut tree) {
+        return false;
     }
+    add_builder_keys(&mut tree, &systems, &mut ids);
+    is_same(&mut tree)
 }

@@ -153,7 +153,7 @@ mod tests {
     use crate::values::DURATION_MAX;
 
     #[test]
-    fn extreme_distributions_do_not_overflow_the_kernel() {
+    fn the_largest_allowed_distributions_do_not_overflow_virtual_time() {
         let extremes = [
             Distribution::Constant(DURATION_MAX),
             Distribution::Exponential(TAIL_MAX),

@@ -144,7 +144,7 @@ pub struct RecordedFailure {
     pub elara: String,
     /// The command that found it.
     pub command: String,
-    /// Whether it was shrunk to the end, so that it needs each of its faults.
+    /// Whether shrinking has finished, so that the failure needs each of its faults.
     pub shrunk: bool,
     /// The [digest of its scenario](crate::Scenario::settings_digest), which shows later edits.
     pub settings: Option<String>,
@@ -207,7 +207,7 @@ pub(super) const CHECKS: Codec<Checks> = Codec::new(
         _ => {
             let is_checker = json.as_str().is_some_and(|name| registry::names().contains(&name));
             let hint = if is_checker {
-                format!("write [{}]", json.sketch())
+                format!("write [{}]", json.abbreviated())
             } else {
                 "\"default\" means all that fit the system".to_owned()
             };
@@ -269,10 +269,13 @@ const VIOLATION: Variant = Variant::new(
 /// Reads the name of a checker. A custom system or a named workload may have checkers of its own,
 /// so with one of those any name is accepted.
 pub(super) fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let knows_all = is_built_in(context.system.get()) && context.workload.is_none();
+    let knows_all_checkers = is_built_in(context.system.get()) && context.workload.is_none();
     move |json| {
-        let name =
-            if knows_all { one_of("checker", registry::names())(json)? } else { text(json)? };
+        let name = if knows_all_checkers {
+            one_of("checker", registry::names())(json)?
+        } else {
+            text(json)?
+        };
         Ok(name.to_owned())
     }
 }

@@ -138,7 +138,7 @@ fn action_keys(target: &mut Target, action: &mut Option<&'static str>, keys: &mu
     let mut text = action.unwrap_or(ANY_ACTION);
     keys.key("action", "the `Debug` text of the action, or `any`")
         .required(&mut text, INTERNED_TEXT);
-    *action = Some(text).filter(|text| *text != ANY_ACTION);
+    *action = if text == ANY_ACTION { None } else { Some(text) };
 
     keys.key("on", "its node; of several, one is drawn; default `all`")
         .synonyms(&["target", "nodes", "node"])
@@ -342,7 +342,9 @@ pub(super) fn find_spec(json: &Json, timing: Timing) -> Decoded<&'static FaultSp
     };
 
     let exact = FAULTS.iter().find(|spec| entries.iter().any(|entry| entry.key == spec.name));
-    if let Some(spec) = exact.filter(|spec| spec.name != RESTART) {
+    if let Some(spec) = exact
+        && spec.name != RESTART
+    {
         return Ok(spec);
     }
 

@@ -117,7 +117,8 @@ fn format(file: &RecordedFile) -> String {
 /// Reads a line that [`format()`] wrote: a kind, perhaps a mode in parentheses, and the details.
 fn parse(text: &str) -> Option<RecordedFile> {
     let (head, rest) = text.split_once(' ').unwrap_or((text, ""));
-    let (head, is_listed) = head.strip_suffix(':').map_or((head, false), |head| (head, true));
+    let is_listed = head.ends_with(':');
+    let head = head.strip_suffix(':').unwrap_or(head);
     let (kind, mode) = match head.strip_suffix(')').and_then(|head| head.split_once('(')) {
         Some((kind, mode)) => {
             (kind, u32::from_str_radix(mode, 8).ok().filter(|&mode| mode <= MODE_MAX)?)
@@ -188,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_of_file_is_written_as_it_was_read() {
+    fn each_kind_of_file_round_trips_through_text() {
         for text in [
             "absent",
             "directory",

@@ -185,7 +185,7 @@ impl Json {
     }
 
     /// The value in JSON syntax, to quote in a hint. The content of lists and objects is elided.
-    pub fn sketch(&self) -> String {
+    pub fn abbreviated(&self) -> String {
         match &self.content {
             JsonContent::Null => "null".into(),
             JsonContent::Bool(value) => value.to_string(),
@@ -202,7 +202,7 @@ impl Json {
         self.find(id, &mut path).map(|origin| (path, origin))
     }
 
-    /// Searches depth-first for an id. If it is found, the way to it has been appended to `path`.
+    /// Searches depth-first for an id. If it is found, its path has been appended to `path`.
     fn find(&self, id: u32, path: &mut String) -> Option<Origin> {
         if self.id == id {
             return Some(self.origin);
@@ -372,13 +372,14 @@ mod tests {
     }
 
     #[test]
-    fn ids_lead_to_paths_and_positions() {
+    fn locate_returns_the_path_and_the_position_of_an_id() {
         let text = r#" { "a": [ 1, { "b c": "x\"]" } ], "d": null } "#;
         let tree = parse(text);
         let JsonContent::Object(entries) = &tree.content else { panic!("it is an object") };
         let JsonContent::List(items) = &entries[0].value.content else { panic!("it is a list") };
         let JsonContent::Object(inner) = &items[1].content else { panic!("it is an object") };
         let offset = text.find(r#""x"#).expect("it is in the text");
+
         assert_eq!(
             tree.locate(inner[0].value.id),
             Some((r#"a[1]["b c"]"#.into(), Origin::Text(offset)))
@@ -391,6 +392,7 @@ mod tests {
     fn duplicate_keys_and_the_spelling_of_numbers_are_kept() {
         let tree = parse(r#"{"a":1.50,"a":-2e3}"#);
         let JsonContent::Object(entries) = &tree.content else { panic!("it is an object") };
+
         assert_eq!(entries.len(), 2);
         assert!(matches!(&entries[0].value.content, JsonContent::Number(text) if text == "1.50"));
         assert!(matches!(&entries[1].value.content, JsonContent::Number(text) if text == "-2e3"));

@@ -285,7 +285,7 @@ impl Key<'_, '_> {
 
     /// Like [`defaulted`](Self::defaulted), but not written if the value is its type's default.
     pub fn omit_default<T: Default + PartialEq>(self, value: &mut T, codec: Codec<T>) {
-        let to_write = Some(&*value).filter(|value| **value != T::default());
+        let to_write = if *value == T::default() { None } else { Some(&*value) };
         if let Some(read) = self.bind(Presence::Optional, to_write, codec) {
             *value = read;
         }
@@ -314,7 +314,7 @@ impl Key<'_, '_> {
 
     /// Like [`nested`](Self::nested), but the key may be missing. The current values are the
     /// defaults of the inner keys.
-    pub fn amended(self, visit: impl FnOnce(&mut Keys<'_>)) {
+    pub fn nested_optional(self, visit: impl FnOnce(&mut Keys<'_>)) {
         self.bind_nested(Presence::Optional, visit);
     }
 
@@ -393,7 +393,13 @@ impl<'a> ObjectReader<'a> {
             return None;
         }
 
-        read(value?).map_err(|problem| self.invalid = Some(problem)).ok()
+        match read(value?) {
+            Ok(value) => Some(value),
+            Err(problem) => {
+                self.invalid = Some(problem);
+                None
+            }
+        }
     }
 
     /// Reports the object's first problem, in the order that [`Keys::read`] describes.
@@ -407,7 +413,10 @@ impl<'a> ObjectReader<'a> {
             reject_duplicate(&entries[..index], entry)?;
         }
 
-        self.missing.or(self.invalid).map_or(Ok(()), Err)
+        match self.missing.or(self.invalid) {
+            Some(problem) => Err(problem),
+            None => Ok(()),
+        }
     }
 
     /// The error for a value that should be an object. If the object has one required key, the user
@@ -416,7 +425,7 @@ impl<'a> ObjectReader<'a> {
         let problem = Problem::expected(self.json, format!("an object ({})", self.name));
         match self.required[..] {
             [] => problem,
-            [key] => problem.hint(format!("write {{ \"{key}\": {} }}", self.json.sketch())),
+            [key] => problem.hint(format!("write {{ \"{key}\": {} }}", self.json.abbreviated())),
             _ => problem.hint(format!("write an object with {}", join_with_and(&self.required))),
         }
     }

@@ -369,8 +369,8 @@ impl Scenario {
         self.system.description.host
     }
 
-    /// Whether its nodes are a user's implementations of `Node`. Only their messages tell what they
-    /// do.
+    /// Whether its nodes are a user's implementations of `Node`. Explanations of such nodes rely on
+    /// their messages.
     #[must_use]
     #[doc(hidden)]
     pub fn has_own_nodes(&self) -> bool {
@@ -420,11 +420,12 @@ impl Scenario {
             .defaulted(&mut self.seed, SEED);
 
         self.system_keys(keys);
-        keys.key("workload", "what the clients do").amended(|keys| self.workload.keys(keys));
+        keys.key("workload", "what the clients do")
+            .nested_optional(|keys| self.workload.keys(keys));
         keys.publish(|context| context.client_count.set(self.workload.groups().count() as u64));
-        keys.key("network", "the network").amended(|keys| self.network.keys(keys));
+        keys.key("network", "the network").nested_optional(|keys| self.network.keys(keys));
         keys.check(|json, _| self.check_links(json));
-        keys.key("disk", "each node's disk").amended(|keys| self.disk.keys(keys));
+        keys.key("disk", "each node's disk").nested_optional(|keys| self.disk.keys(keys));
         keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
         keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
 
@@ -445,7 +446,7 @@ impl Scenario {
         let cluster =
             keys.key("cluster", "the nodes and their regions; for servers, only `regions`");
         if has_servers {
-            cluster.amended(|keys| self.region_keys(keys));
+            cluster.nested_optional(|keys| self.region_keys(keys));
         } else {
             cluster.required(&mut self.cluster, object());
         }
@@ -511,7 +512,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// Rejects a network on which the nodes need not work.
+    /// Rejects unordered links if the system needs ordered ones.
     fn check_links(&self, json: &Json) -> Decoded<()> {
         if self.system.description.needs_ordered_links && !self.network.ordered {
             let problem = format!("{} states that it needs ordered links", self.system.name());

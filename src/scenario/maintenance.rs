@@ -34,14 +34,14 @@ impl Scenario {
         for (kind, text) in self.commands_of_faults() {
             commands.push(ShellCommand { option: kind.name(), text: text.into() });
         }
-        commands.extend(self.stated_faults().filter_map(|fault| self.edit_of_files(fault)));
+        commands.extend(self.stated_faults().filter_map(|fault| self.damage_as_command(fault)));
         commands.extend(self.inputs.iter().flat_map(ShellCommand::of_inputs));
         commands
     }
 
     /// Presents damage to the `files` of a server as a command that the user must trust, because it
     /// can turn an accepted script into another one. `None` for any other fault.
-    fn edit_of_files(&self, fault: &Fault) -> Option<ShellCommand> {
+    fn damage_as_command(&self, fault: &Fault) -> Option<ShellCommand> {
         let Fault::Damage(damage) = fault else { return None };
         let files = self.system.deployment.as_ref()?.servers.iter().flat_map(|kind| &kind.files);
         let paths = files.map(|(path, _)| path).filter(|path| damage.can_hit_settings(path));

@@ -43,8 +43,8 @@ impl Object for MessageFate {
         Self { from: unset, to: unset, number: 0, fate }
     }
 
-    /// Lists the keys of a rule for one message. A file spells its fate (lost, or how it is
-    /// delivered) with four flat keys, so the enum is taken apart first and rebuilt at the end.
+    /// Lists the keys of a rule for one message. A file describes the message's loss or delivery
+    /// with four flat keys, so the enum is taken apart first and rebuilt at the end.
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the message", "The fate of one message, instead of a random one.");
 

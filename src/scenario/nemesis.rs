@@ -26,11 +26,10 @@ use crate::values::{list_of, non_empty_list_of, one_of};
 
 pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
     || {
-        let restricted = schema::variant(SWARM);
         schema::any_of([
             schema::list(&reference("generator")),
             schema::one_of(&["swarm"]),
-            restricted,
+            schema::variant(SWARM),
         ])
     },
     read_nemesis,
@@ -96,7 +95,8 @@ const SWARM: Variant = Variant::new(
 /// The faults that a swarm's list cannot give by their name alone.
 const NOT_IN_SWARMS: [&str; 5] = ["restart", "heal", "administer", "execute", "action"];
 
-/// The faults with a part that no seed can draw: a command, a version or a process.
+/// The faults that a swarm's list can spell out, because no seed can draw their command, version or
+/// process.
 const STATED_IN_SWARMS: [&str; 6] =
     ["administer", "execute", "upgrade", "kill-process", "pause-process", "pause-thread"];
 

@@ -1,7 +1,7 @@
 //! The key `failure.origin` of a recorded failure: the settings of the scenario that found it.
 //!
-//! Shrinking leaves one schedule, which an edit of the code can defeat. With these settings,
-//! `replay` can search again. They name no program, so they need no trust of their own.
+//! Shrinking leaves one schedule, which may stop failing after any edit of the code. With these
+//! settings, `replay` can search again. They name no program, so the user need not approve them.
 
 use std::path::Path;
 

@@ -56,8 +56,8 @@ const MODE: Codec<PartitionMode> = Codec::new(
 const IN_FLIGHT: Codec<bool> = Codec::new(
     || schema::one_of(&["lost", "kept"]),
     |json, _| {
-        let fate = one_of("fate of messages in flight", vec!["lost", "kept"])(json)?;
-        Ok(fate == "kept")
+        let word = one_of("fate of messages in flight", vec!["lost", "kept"])(json)?;
+        Ok(word == "kept")
     },
     |kept, _| json!(if *kept { "kept" } else { "lost" }),
 );

@@ -65,7 +65,7 @@ fn add_default_keys(object: &mut Json, defaults: &Value, ids: &mut IdAllocator) 
     let origin = object.origin;
     for (key, default) in defaults.as_object().into_iter().flatten() {
         match object.get_mut(key) {
-            Some(own) => add_default_keys(own, default, ids),
+            Some(stated) => add_default_keys(stated, default, ids),
             None => object.insert(key, Json::from_value(default.clone(), origin, ids), ids),
         }
     }

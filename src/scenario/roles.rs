@@ -125,9 +125,9 @@ impl Scenario {
                 _ => continue,
             };
 
-            let place = value_at(json, &format!("roles.{name}.at")).unwrap_or(json);
+            let time_json = value_at(json, &format!("roles.{name}.at")).unwrap_or(json);
             let problem = format!("`{name}` is bound at {}, after {earlier}", time_text(*at));
-            return Err(Problem::at(place, problem).hint("bind it earlier"));
+            return Err(Problem::at(time_json, problem).hint("bind it earlier"));
         }
         Ok(())
     }

@@ -119,7 +119,8 @@ impl Scenario {
         self.cluster = Cluster::of_servers(deployment);
 
         let default_clients = deployment.servers[0].count.max(DEFAULT_CLIENTS_MIN);
-        self.workload = with_programs(self.workload.clone(), clients.unwrap_or(default_clients));
+        self.workload =
+            with_program_defaults(self.workload.clone(), clients.unwrap_or(default_clients));
         if self.workload.kind == Some(COMMANDS) {
             self.workload.clients = vec![ClientGroup::of(clients.unwrap_or(1))];
             self.workload.limit = Some(1);
@@ -136,13 +137,13 @@ impl Scenario {
             DiskOptions { sync: micros(500, 3_000), ..DiskOptions::of(description.file_system) };
 
         self.recovery = description.host.default_recovery();
-        // Each client keeps its server, so all of them must return.
+        // Each client stays with one server, so the recovery phase must heal all servers.
         self.heal_scope = Some(HealScope::All);
     }
 }
 
 /// The defaults for clients that are programs.
-fn with_programs(workload: WorkloadOptions, clients: u32) -> WorkloadOptions {
+fn with_program_defaults(workload: WorkloadOptions, clients: u32) -> WorkloadOptions {
     WorkloadOptions {
         clients: vec![ClientGroup::of(clients)],
         think: Distribution::Exponential(Duration::from_millis(100)),

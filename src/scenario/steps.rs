@@ -21,8 +21,7 @@ use crate::{Scenario, schema};
 const STEPS: Codec<Vec<Step>> = Codec::new(
     || {
         let mut kinds = blank_steps().map(|(_, step)| step).to_vec();
-        // A request has a second form, which states its operation, and a loss one that names its
-        // messages.
+        // Two kinds have a second form: a request with its operation, and a loss of named messages.
         let operation = Some(ScriptedOperation::blank().operation);
         kinds.push(Step::Request { client: 0, to: NodeId(0), operation });
         kinds.push(Step::Lose(Some(BLANK_GROUP)));

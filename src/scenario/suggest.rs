@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_synonym_finds_its_name_however_it_is_written() {
+    fn a_synonym_matches_despite_case_separators_and_typos() {
         let known = [
             KnownName { name: "majority-quorum", synonyms: &["split-brain", "quorum"] },
             KnownName { name: "lease", synonyms: &["ttl"] },
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn few_names_are_all_listed() {
+    fn the_hint_lists_all_names_unless_one_is_similar() {
         assert_eq!(name_hint("x", ["cut", "stalled"]), "expected `cut` or `stalled`");
         assert_eq!(name_hint("cutt", ["cut", "stalled"]), "did you mean `cut`?");
     }

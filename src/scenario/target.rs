@@ -166,8 +166,11 @@ pub fn write(target: &Target, cluster: &Cluster) -> Value {
         Target::FollowerOf(among) => json!({ "follower": write(among, cluster) }),
         Target::Role(index) => json!(cluster.roles.get(*index as usize).map(|role| &role.name)),
         role => {
-            let known = ROLES.iter().find(|(_, known, _)| known == role);
-            json!(known.expect("every other target is a role").0)
+            let (name, ..) = ROLES
+                .iter()
+                .find(|(_, known, _)| known == role)
+                .expect("every other target is a role");
+            json!(name)
         }
     }
 }

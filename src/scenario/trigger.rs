@@ -225,7 +225,7 @@ pub fn check(
 ) -> Decoded<()> {
     if let Some(trigger) = trigger
         && let Some(servers) = context.deployment.get()
-        && let Some((reason, hint)) = why_never(trigger, servers)
+        && let Some((reason, hint)) = why_it_never_fires(trigger, servers)
     {
         let problem = format!("this trigger can never fire: {reason}");
         return Err(Problem::at_key(json, "upon", problem).hint(hint));
@@ -243,7 +243,7 @@ pub fn check(
 /// The reason why real servers never cause the event that a fault waits for, and a hint; `None` if
 /// they may cause it. Coverage points always pass, because programs may declare their own during
 /// the run.
-fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, String)> {
+fn why_it_never_fires(trigger: Trigger, deployment: &Deployment) -> Option<(String, String)> {
     let role = match trigger {
         Trigger::Election => Role::Candidate,
         Trigger::Leadership => Role::Leader,

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invalid_text_may_still_have_a_meaning() {
+    fn guess_value_accepts_synonyms_sums_and_decimal_commas() {
         for (text, nanos) in [
             ("3 seconds", 3_000_000_000),
             ("1m30s", 90_000_000_000),

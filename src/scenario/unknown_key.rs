@@ -41,13 +41,14 @@ pub fn unknown_key(
     }
 
     let locations = valid_locations(key, context);
-    // For these two objects, the schema has the keys of both simulated systems and real servers.
-    let is_in_place = match object_name {
+    // For these two objects, the schema has the keys of both simulated systems and real servers. So
+    // the key may be in the right object, but belong to the other form of scenario.
+    let is_of_other_form = match object_name {
         "the scenario" => locations == [TOP_LEVEL],
         "the cluster" => locations == ["`cluster`"],
         _ => false,
     };
-    if is_in_place {
+    if is_of_other_form {
         let has_servers = known().all(|known| known.name != "system");
         return problem.hint(if has_servers {
             "it cannot be combined with `servers`, so remove one of the two"

@@ -195,7 +195,9 @@ pub fn range<T: PartialOrd + Copy>(
     move |json| {
         let JsonContent::List(items) = &json.content else {
             let problem = Problem::expected(json, "a list of two: the minimum and the maximum");
-            return Err(problem.hint(format!("write [{0}, {0}] for a fixed value", json.sketch())));
+            return Err(
+                problem.hint(format!("write [{0}, {0}] for a fixed value", json.abbreviated()))
+            );
         };
         let [low, high] = items.as_slice() else {
             let problem = format!("expected two values, found {}", items.len());
@@ -217,7 +219,7 @@ pub fn list_of<'a, T>(
 ) -> impl Fn(&'a Json) -> Decoded<Vec<T>> {
     move |json| {
         let JsonContent::List(items) = &json.content else {
-            let hint = format!("write [{}]", json.sketch());
+            let hint = format!("write [{}]", json.abbreviated());
             return Err(Problem::expected(json, "a list").hint(hint));
         };
         items.iter().map(&decode).collect()

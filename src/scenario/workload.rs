@@ -291,7 +291,7 @@ impl Functions {
 }
 
 /// The functions that a system serves: its own, then the standard ones.
-fn served_by(system: &Description) -> impl Iterator<Item = &'static str> {
+fn served_functions(system: &Description) -> impl Iterator<Item = &'static str> {
     system.functions.iter().chain(system.standard_functions).copied()
 }
 
@@ -348,13 +348,17 @@ fn is_served(name: &str, context: &Context<'_>) -> bool {
     let system = context.system.get();
     match &context.workload {
         None => {
-            !functions::STANDARD.contains(&name) || served_by(system).any(|served| served == name)
+            !functions::STANDARD.contains(&name)
+                || served_functions(system).any(|served| served == name)
         }
         // The `read` of a set is not that of a key-value store.
         Some(kind) => {
             let function = definition_of(Some(kind), name);
             !is_built_in(system)
-                || served_by(system).any(|served| resolve(None, served).1.is(function))
+                || served_functions(system).any(|served| {
+                    let (_, served_function) = resolve(None, served);
+                    served_function.is(function)
+                })
         }
     }
 }
@@ -372,12 +376,12 @@ pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decode
     if let Some(kind) = context.workload {
         problem = format!("{problem} of the workload {}", kind.name);
     }
-    let served: Vec<&str> = served_by(system).collect();
+    let served: Vec<&str> = served_functions(system).collect();
     Err(Problem::at_id(id, problem).hint(format!("use {}", suggest::one_of(&served))))
 }
 
 /// Rejects a user's function that has the name of a built-in one. Clients and checkers would give
-/// it the built-in meaning, and accuse a correct system.
+/// it the built-in meaning, and report false violations.
 fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
     const RESERVED: [&str; 3] = [functions::OPEN_SESSION, functions::RECONFIGURE, functions::RUN];
 
@@ -387,12 +391,12 @@ fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()>
         return Ok(());
     }
 
-    let taken = |alternative: &str| {
+    let reject = |alternative: &str| {
         let problem = format!("the name `{name}` belongs to a built-in function");
         Err(Problem::at_id(id, problem).hint(format!("rename your function{alternative}")))
     };
     if RESERVED.contains(&name) {
-        return taken("");
+        return reject("");
     }
     // A workload defines the meaning of its own functions.
     if context.workload.is_some() {
@@ -401,16 +405,16 @@ fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()>
 
     if functions::STANDARD.contains(&name) || system.standard_functions.contains(&name) {
         if system.functions.contains(&name) {
-            return taken(", or remove it from `functions` to use the built-in one");
+            return reject(", or remove it from `functions` to use the built-in one");
         }
         return Ok(());
     }
 
     let (Workload { name: kind, .. }, function) = resolve(None, name);
     if function.is_defined() {
-        return taken(&format!(", or set `workload.kind` to \"{kind}\" to use the built-in one"));
+        return reject(&format!(", or set `workload.kind` to \"{kind}\" to use the built-in one"));
     }
-    if name == functions::ITEMS { taken("") } else { Ok(()) }
+    if name == functions::ITEMS { reject("") } else { Ok(()) }
 }
 
 fn count_clients(groups: &[ClientGroup]) -> u64 {
@@ -427,7 +431,7 @@ fn read_operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u3
     // If the user wrote a list of functions, the hint shows it as an object.
     let weights = weights.map_err(|problem| {
         let JsonContent::List(items) = &json.content else { return problem };
-        let entries = items.iter().map(|item| format!("{}: 1", item.sketch()));
+        let entries = items.iter().map(|item| format!("{}: 1", item.abbreviated()));
         problem.hint(format!("write {{ {} }}", entries.collect::<Vec<_>>().join(", ")))
     })?;
 

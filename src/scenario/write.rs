@@ -90,6 +90,7 @@ mod tests {
         let value = json!({ "a": [1, 2], "b": { "c": "d" }, "e": [] });
         let expected = "{\n  \"a\": [1, 2],\n  \"b\": { \"c\": \"d\" },\n  \"e\": []\n}\n";
         assert_eq!(pretty(&value), expected);
+
         let long: Vec<String> = (0..20).map(|n| format!("node-{n}")).collect();
         let text = pretty(&json!({ "nodes": long }));
         assert!(text.lines().count() == 24 && text.contains("\n    \"node-3\",\n"), "{text}");

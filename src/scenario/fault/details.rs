@@ -50,11 +50,17 @@ pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
         "The links `between` two targets change, or only those `from` one `to` the other.",
     );
 
-    let (mut between, mut from, mut to) = if link.both_ways {
-        (Some(vec![link.from.clone(), link.to.clone()]), None, None)
+    // A file has either `between`, or `from` and `to`.
+    let mut between = None;
+    let mut from = None;
+    let mut to = None;
+    if link.both_ways {
+        between = Some(vec![link.from.clone(), link.to.clone()]);
     } else {
-        (None, Some(link.from.clone()), Some(link.to.clone()))
-    };
+        from = Some(link.from.clone());
+        to = Some(link.to.clone());
+    }
+
     keys.key("between", "two targets, both ways").optional(&mut between, TARGETS);
     keys.key("from", "the senders").optional(&mut from, TARGET);
     keys.key("to", "the receivers").optional(&mut to, TARGET);

@@ -162,7 +162,7 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
 
 /// Rejects a dependency on an unknown kind, and a cycle.
 fn check_dependencies(json: &Json, kinds: &[ServerKind]) -> Decoded<()> {
-    let place = |kind: &ServerKind| {
+    let depends_on_json = |kind: &ServerKind| {
         json.get(&kind.name).and_then(|object| object.get("depends-on")).unwrap_or(json)
     };
     let names = || kinds.iter().map(|kind| kind.name.as_str());
@@ -171,23 +171,25 @@ fn check_dependencies(json: &Json, kinds: &[ServerKind]) -> Decoded<()> {
         if let Some(name) = kind.depends_on.iter().find(|name| names().all(|known| known != *name))
         {
             let problem = format!("there is no kind of server `{}`", shorten(name));
-            return Err(Problem::at(place(kind), problem).hint(name_hint(name, names())));
+            return Err(Problem::at(depends_on_json(kind), problem).hint(name_hint(name, names())));
         }
     }
 
-    // A kind is on no cycle if it waits for none of the rest, or none of the rest waits for it.
+    // Remove kinds that cannot be on a cycle: those that depend on no remaining kind, and those on
+    // which no remaining kind depends. If any kinds remain, they contain a cycle.
     let mut rest: Vec<&ServerKind> = kinds.iter().collect();
-    while let Some(free) = rest.iter().position(|kind| {
-        rest.iter().all(|other| !kind.depends_on.contains(&other.name))
-            || rest.iter().all(|other| !other.depends_on.contains(&kind.name))
+    while let Some(removable) = rest.iter().position(|kind| {
+        let has_dependency = rest.iter().any(|other| kind.depends_on.contains(&other.name));
+        let has_dependent = rest.iter().any(|other| other.depends_on.contains(&kind.name));
+        !has_dependency || !has_dependent
     }) {
-        rest.remove(free);
+        rest.remove(removable);
     }
 
     let Some(first) = rest.first() else { return Ok(()) };
     let names = join_with_and(&rest.iter().map(|kind| kind.name.as_str()).collect::<Vec<_>>());
     let problem = format!("the dependencies of {names} form a cycle");
-    Err(Problem::at(place(first), problem).hint("remove one of them"))
+    Err(Problem::at(depends_on_json(first), problem).hint("remove one of them"))
 }
 
 const NAMES: Codec<Vec<String>> = Codec::new(

@@ -105,7 +105,7 @@ pub fn why_level_cannot_judge(level: &Level, function: &str) -> Option<String> {
 /// workload, such a checker runs only as one of the workload's levels.
 #[must_use]
 pub fn assumes_a_model(name: &str) -> bool {
-    // Each run asks for each checker, and building the levels would be a part of its cost.
+    // Each run calls this for each checker, so the names are computed only once.
     static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
         let levels = WORKLOADS.iter().flat_map(|workload| (workload.levels)());
         levels.map(|level| level.property.name).chain([bank::ZERO_TOTAL]).collect()
