@@ -64,6 +64,7 @@ enum State {
     Done,
 }
 
+/// The progress of the request for the current operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RequestState {
     /// The client is opening a session; the operation itself has not been sent.
@@ -82,9 +83,10 @@ impl RequestState {
     }
 }
 
+/// The source of a client's operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OperationSource {
-    /// From the generator.
+    /// From the generator, at random.
     Random,
     /// From a script, in order, each not before its time.
     Script(VecDeque<ScriptedOperation>),
@@ -104,8 +106,8 @@ pub(crate) struct Client {
     /// Draws the operations, and the pauses between them.
     workload_stream: Stream,
     /// Draws everything else: the nodes for requests, and the probes of the recovery phase. It
-    /// is separate, so that a client that follows a script sends to the same nodes as the client
-    /// that drew the script.
+    /// is separate, so that a client that replays a script sends to the same nodes as the client
+    /// from which the script was recorded.
     stream: Stream,
     pub generator: Mix,
     /// The operation that its generator wants next, after this pause.
@@ -157,7 +159,7 @@ pub(crate) struct Client {
     /// Whether the current attempt is over. The next one follows when the client wakes.
     backing_off: bool,
     invocations: u64,
-    /// Whether its next operation is due, but its role has no node yet.
+    /// Whether its next operation is due, but is for a scenario role that has no node yet.
     awaits_role: bool,
     options: ClientOptions,
 }
@@ -357,7 +359,7 @@ impl Client {
                 self.retire(now, actions);
             }
             State::Thinking => {
-                self.awaits_role = self.needs_role();
+                self.awaits_role = self.is_waiting_for_role();
                 if !self.awaits_role {
                     self.invoke_next(now, actions);
                 }

@@ -9,11 +9,11 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Fact, Milestone};
 
-use crate::client::pace::Occasion;
+use crate::client::pace::WakeReason;
 use crate::client::{Action, Client, create_clients};
 use crate::faults::Invocations;
 use crate::options::SimulationOptions;
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// A client, and the event loop's records about it.
 pub(super) struct ClientSlot {
@@ -42,13 +42,13 @@ impl Clients {
         let mut clients =
             create_clients(*seed, cluster, workload, *sessions, options.administrators());
         if options.host.has_client_programs {
-            clients.iter_mut().for_each(Client::spare_attempts);
+            clients.iter_mut().for_each(Client::enable_outage_backoff);
         }
 
         let slot = |client| ClientSlot {
             client,
             wake_id: 0,
-            cause: 0,
+            cause: NO_CAUSE,
             invocations: Invocations::default(),
         };
         Self {
@@ -104,20 +104,20 @@ impl DerefMut for Clients {
 }
 
 impl Simulation {
-    /// Starts the workload of each client. No trace event leads to that, so the cause is 0.
+    /// Starts the workload of each client.
     pub(super) fn start_clients(&mut self) {
         for index in 0..self.clients.len() {
-            self.with_client(index, 0, Client::start);
+            self.with_client(index, NO_CAUSE, Client::start);
         }
     }
 
     /// Makes eager clients skip their think time.
-    pub(super) fn hurry_clients(&mut self, occasion: Occasion) {
-        let are_at_work = !self.lifecycle.is_setting_up() && !self.lifecycle.is_in_recovery();
-        if self.options.workload.eager && are_at_work {
+    pub(super) fn wake_eager_clients(&mut self, wake_reason: WakeReason) {
+        let is_load_running = !self.lifecycle.is_setting_up() && !self.lifecycle.is_in_recovery();
+        if self.options.workload.eager && is_load_running {
             for index in 0..self.clients.len() {
-                self.with_client(index, 0, |client, now, actions| {
-                    client.hurry(occasion, now, actions);
+                self.with_client(index, NO_CAUSE, |client, now, actions| {
+                    client.skip_think_time(wake_reason, now, actions);
                 });
             }
         }
@@ -169,7 +169,7 @@ impl Simulation {
         }
     }
 
-    /// Tells a client that the node of its operation has stopped, unless the operation has ended
+    /// Notifies a client that the node of its operation has stopped, unless the operation has ended
     /// meanwhile.
     pub(super) fn disconnect(&mut self, client: u32, wake_id: u32, node: NodeId) {
         if self.clients[client as usize].wake_id == wake_id {
@@ -189,7 +189,7 @@ impl Simulation {
     }
 
     /// Runs a client's code, and carries out its actions. `cause` is the number of the trace event
-    /// that led to this, or 0 for none. Each history event becomes the cause of the later actions.
+    /// that led to this. Each history event becomes the cause of the later actions.
     pub(super) fn with_client(
         &mut self,
         index: usize,

@@ -17,7 +17,7 @@ use crate::observe::Observer;
 use crate::options::RecordingLevel;
 use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
-use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, NetworkStatistics};
+use crate::world::network::{ArrivalOutcome, Envelope, Frame, NetworkStatistics, SendOutcome};
 use crate::{QueuedEvent, Simulation};
 
 /// The size of a client's request or reply on the wire, in bytes.
@@ -150,18 +150,20 @@ impl Simulation {
             self.end_completed_drops();
         }
 
-        let (at, frame) = match sent.fate {
-            Fate::Lost(reason) => {
+        let (at, frame) = match sent.outcome {
+            SendOutcome::Lost(reason) => {
                 let kind = content.kind(kind, from, &*self.host);
                 content.discard(from, &mut *self.host);
                 self.record(cause, sender, Fact::Lost { to, number, kind, reason });
                 return;
             }
-            Fate::Deliver { at, frame } => (Some(at), frame),
-            Fate::Held { frame } => (None, frame),
+            SendOutcome::Deliver { at, frame } => (Some(at), frame),
+            SendOutcome::Held { frame } => (None, frame),
         };
 
-        if let (Some(at), &PacketContent::Message(message)) = (sent.duplicate, &content) {
+        if let Some(at) = sent.duplicate
+            && let PacketContent::Message(message) = content
+        {
             let copy = run_node_code(NodeId(from.0), || self.host.duplicate(message));
             let content = PacketContent::Message(copy);
             let frame = Frame::Intact;
@@ -185,8 +187,9 @@ impl Simulation {
     #[cold]
     fn tap_frames(&self, ends: [Endpoint; 2], content: &PacketContent) {
         let &PacketContent::Message(message) = content else { return };
+        let [sender, _] = ends;
         for frame in self.host.frames(message, ends.map(|end| NodeId(end.0))) {
-            self.tap(ends[0], &Tapped::Frame(frame));
+            self.tap(sender, &Tapped::Frame(frame));
         }
     }
 
@@ -211,9 +214,9 @@ impl Simulation {
                 return;
             }
             match self.network.arrives(from, to, epoch) {
-                ArrivalFate::Received => {}
-                ArrivalFate::Held => return self.hold_packet(key),
-                ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
+                ArrivalOutcome::Received => {}
+                ArrivalOutcome::Held => return self.hold_packet(key),
+                ArrivalOutcome::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
 
@@ -314,7 +317,9 @@ impl Simulation {
         self.remove_from_stream(from, to, number);
         let lost = self.record(cause, self.node_of(from), Fact::Lost { to, number, kind, reason });
 
-        if let (Some(token), LossReason::ReceiverDown) = (token, reason) {
+        if reason == LossReason::ReceiverDown
+            && let Some(token) = token
+        {
             self.refuse_connection(receiver, token, lost);
         }
         if let Some(refusal) = refusal {

@@ -32,7 +32,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, LinkSet, Stop};
 use regex_lite::Regex;
 
-use crate::client::pace::Occasion;
+use crate::client::pace::WakeReason;
 pub(crate) use crate::faults::rounds::Invocations;
 use crate::faults::storage::Backup;
 use crate::faults::trigger::ArmedFault;
@@ -42,7 +42,7 @@ use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, FaultEnd, FileDamage, ScheduledFault, Target, Trigger};
 use crate::world::nemesis::swarm::RoundScheduler;
 use crate::world::network::effect::LinkEffect;
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// A fault whose target does not exist yet (no leader, say) is retried at this interval, until the
 /// timeout.
@@ -97,8 +97,8 @@ pub(super) struct Faults {
     patterns: SortedMap<ScheduleIndex, Regex>,
     /// The copies of disks for each `restore` that has not begun.
     backups: SortedMap<ScheduleIndex, Backup>,
-    /// The last fault that each administrator has taken, by the index of its client. A command that
-    /// has ended is removed.
+    /// The last fault that was assigned to each administrator, by the index of its client. A
+    /// command that has ended is removed.
     tasks: SortedMap<usize, FaultId>,
     /// The faults of scripts, by the script's host and its own number for them.
     of_scripts: SortedMap<(NodeId, u32), FaultId>,
@@ -168,8 +168,8 @@ impl Simulation {
 
     /// The random numbers of one fault for one purpose, such as `TARGET_STREAM`. Separate streams
     /// keep one random choice from shifting the others.
-    fn fault_stream(&self, index: ScheduleIndex, part: u64) -> Stream {
-        Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), part)
+    fn fault_stream(&self, index: ScheduleIndex, purpose: u64) -> Stream {
+        Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), purpose)
     }
 
     /// Begins a fault whose time has come, or makes it wait for its trigger. If it has no target
@@ -191,12 +191,12 @@ impl Simulation {
         }
 
         if at == self.now {
-            self.hurry_clients(Occasion::of_fault(self.options.seed, self.stream_id(index)));
+            self.wake_eager_clients(WakeReason::of_fault(self.options.seed, self.stream_id(index)));
         }
         if let Some(trigger) = trigger {
             return self.arm(index, trigger);
         }
-        if self.takes_aim(index) {
+        if self.wait_for_unsynced_data(index) {
             return;
         }
 
@@ -221,7 +221,7 @@ impl Simulation {
 
         let has_event_trigger =
             matches!(self.options.fault(index).trigger, Some(Trigger::Event { .. }));
-        let cause = if has_event_trigger { self.faults.trigger_event } else { 0 };
+        let cause = if has_event_trigger { self.faults.trigger_event } else { NO_CAUSE };
         let span = FaultSpan::new(index, fault.clone(), nodes.clone(), self.now);
         let fault_id = self.begin_span(span, cause);
         if let Some(lasts) = self.options.fault(index).lasts {
@@ -229,7 +229,7 @@ impl Simulation {
         }
 
         // Adding 0 successes lists the command, so that the report can say if it never succeeds.
-        self.count_command(fault_id, 0);
+        self.add_command_successes(fault_id, 0);
         self.with_cause(self.faults.start_event(fault_id), |simulation| {
             simulation.apply_fault(fault_id, &fault, &nodes);
         });
@@ -345,7 +345,7 @@ impl Simulation {
         // Clients skip their think time to observe the recovery, unless a later fault is active.
         let spans = &self.faults.spans[fault_id as usize..];
         if spans.iter().all(|span| span.from == spans[0].from || span.to <= self.now) {
-            self.hurry_clients(Occasion::FaultEnded);
+            self.wake_eager_clients(WakeReason::FaultEnded);
         }
 
         match fault {

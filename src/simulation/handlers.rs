@@ -18,7 +18,7 @@ use elara_base::trace::{Fact, Moment, Stage, Stop};
 use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
 use crate::panics::run_node_code;
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The delay after which an operator restarts a node that stopped itself in the recovery phase
 /// because of an earlier disk fault.
@@ -47,7 +47,7 @@ impl Simulation {
 
     /// Runs one handler now. Its effects start after the handler's processor time.
     fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
-        let is_watched = self.states.is_on(self.now);
+        let is_watched = self.states.is_recording(self.now);
         if is_watched {
             self.before_watched_handler(node);
         }
@@ -74,7 +74,7 @@ impl Simulation {
         assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
         if self.effects.caught_panic.is_some() {
-            self.judge_caught_panic(node);
+            self.resume_panic_unless_disk_fault(node);
         }
         if is_watched {
             self.after_watched_handler(node);
@@ -187,7 +187,11 @@ impl Simulation {
             }
         }
 
-        unsent.for_each(|handle| run_node_code(node, || self.host.withdraw(node, handle.message)));
+        // The messages after a stop of the node are never sent.
+        for handle in unsent {
+            run_node_code(node, || self.host.withdraw(node, handle.message));
+        }
+
         self.effects.messages = messages;
         list.clear();
         self.effects.list = list;
@@ -260,7 +264,7 @@ impl Simulation {
                 continue; // an earlier handler cancelled or rescheduled this timer
             }
             if let Input::Intervention(fault, order) = &input {
-                self.on_order_taken(*fault, order);
+                self.on_intervention_started(*fault, order);
             }
             self.run_handler(node, cause, input);
         }
@@ -347,12 +351,12 @@ impl Simulation {
 
     /// Records a disk operation, and returns its event. It may trigger a fault that stops the node.
     fn end_disk_operation(&mut self, node: NodeId, cause: u64, operation: Fact) -> u64 {
-        let watched = (!self.faults.armed.is_empty()).then(|| operation.clone());
+        let for_triggers = (!self.faults.armed.is_empty()).then(|| operation.clone());
         let event = self.record(cause, Some(node), operation);
 
         self.count_down_to_power_failure(node);
         self.check_disk_triggers(node);
-        if let Some(Fact::Disk { action, error: None, file, .. }) = watched
+        if let Some(Fact::Disk { action, error: None, file, .. }) = for_triggers
             && let Some(file) = file.get()
         {
             self.check_event_triggers(node, event, NodeEvent::File(file, action));
@@ -481,7 +485,7 @@ impl Simulation {
         self.end_span_if_all_up(stopped_by);
         self.clocks.start(node, needs_boot, self.now);
 
-        let start_cause = if self.cause == 0 { last_stop_event } else { self.cause };
+        let start_cause = if self.cause == NO_CAUSE { last_stop_event } else { self.cause };
         if is_upgraded {
             self.record(start_cause, Some(node), Fact::Upgraded(version));
         }
@@ -499,7 +503,9 @@ impl Simulation {
         if self.options.host.is_black_box()
             && matches!(claim, Claim::Role { role: Role::Leader, .. })
         {
-            self.machines.iter_mut().for_each(|machine| _ = machine.roles.remove(&group));
+            for machine in &mut self.machines {
+                machine.roles.remove(&group);
+            }
         }
 
         let machine = &mut self.machines[node.index()];

@@ -94,6 +94,9 @@ use crate::world::clock::Clocks;
 use crate::world::fault::EventFilter;
 use crate::world::network::Network;
 
+/// Stands for the cause of a fact to which no trace event has led. Trace events count from 1.
+const NO_CAUSE: u64 = 0;
+
 /// An event in the queue. It is small and `Copy`: payloads wait in [`Packets`].
 #[derive(Clone, Copy, Debug)]
 enum QueuedEvent {
@@ -180,7 +183,7 @@ pub struct Simulation {
     /// A buffer for the current handler's effects.
     effects: Effects,
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new
-    /// phase); 0 if none.
+    /// phase), or [`NO_CAUSE`].
     cause: u64,
 }
 
@@ -223,7 +226,7 @@ impl Simulation {
                 tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },
-            cause: 0,
+            cause: NO_CAUSE,
             options,
         }
     }
@@ -282,7 +285,7 @@ impl Simulation {
             QueuedEvent::Timer { node, incarnation, timer } => {
                 self.on_timer(node, incarnation, timer);
             }
-            QueuedEvent::OverdueTimers(node) => while self.fire_timer_before(node, at) {},
+            QueuedEvent::OverdueTimers(node) => self.fire_overdue_timers(node),
             QueuedEvent::Effects(node) => self.wake_machine(node),
             QueuedEvent::Mailbox(node) => self.drain_mailbox(node),
             QueuedEvent::Orphans(node) => self.poll_orphans(node),
@@ -328,6 +331,12 @@ impl Simulation {
         }
     }
 
+    /// Fires the node's timers whose deadlines have passed, the earliest first.
+    fn fire_overdue_timers(&mut self, node: NodeId) {
+        let now = self.now;
+        while self.fire_timer_before(node, now) {}
+    }
+
     /// Runs `act` with this trace event as the cause of the facts that it records.
     fn with_cause<R>(&mut self, cause: u64, act: impl FnOnce(&mut Self) -> R) -> R {
         let outer_cause = std::mem::replace(&mut self.cause, cause);
@@ -341,7 +350,7 @@ impl Simulation {
         match phase {
             Stage::Calm => {}
             Stage::Chaos => {
-                self.record(0, None, Fact::PhaseBegan(Stage::Chaos));
+                self.record(NO_CAUSE, None, Fact::PhaseBegan(Stage::Chaos));
                 self.clients.iter_mut().for_each(|slot| slot.client.end_warm_up(self.now));
             }
             Stage::Recovery => self.begin_recovery(),

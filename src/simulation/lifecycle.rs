@@ -16,9 +16,9 @@ use crate::outcome::Outcome;
 use crate::packets::Packet;
 use crate::panics::{catch_node_panic, run_node_code};
 use crate::world::fault::{ScheduledFault, Trigger};
-use crate::{QueuedEvent, Simulation, metrics};
+use crate::{NO_CAUSE, QueuedEvent, Simulation, metrics};
 
-/// How far a run has come. It only moves forward.
+/// The progress of a run through its phases. It only moves forward.
 pub(super) struct Lifecycle {
     phase: Stage,
     /// The random faults that wait for the end of the set-up; `None` once the nodes are set up.
@@ -86,7 +86,7 @@ const fn is_armed_at_start(fault: &ScheduledFault) -> bool {
 impl Simulation {
     /// Starts the nodes, and all else that need not wait for their set-up.
     pub(super) fn begin(&mut self) {
-        self.record(0, None, Fact::PhaseBegan(Stage::Calm));
+        self.record(NO_CAUSE, None, Fact::PhaseBegan(Stage::Calm));
         // The options of a link may lose every message, without any fault.
         self.record_severed_links();
 
@@ -101,7 +101,7 @@ impl Simulation {
                 self.queue.push(self.now + deployment.setup_timeout, QueuedEvent::SetupTimeout);
             }
             None if self.options.steps.is_some() => {}
-            None => self.plan(),
+            None => self.plan_schedule(),
         }
 
         self.start_client_machines();
@@ -120,12 +120,12 @@ impl Simulation {
 
     /// Queues the events that the scenario schedules: the choice of nodes for its `roles`, its
     /// faults, and the starts of the fault phase and of the recovery phase.
-    fn plan(&mut self) {
+    fn plan_schedule(&mut self) {
         self.plan_roles();
         for index in 0..self.options.faults.len() {
             self.plan_fault(index as ScheduleIndex);
         }
-        self.plan_rounds();
+        self.start_swarm();
 
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
             self.queue.push(first.max(self.now), QueuedEvent::Phase(Stage::Chaos));
@@ -169,7 +169,7 @@ impl Simulation {
             }
             self.observer.outcome.setup_end = Some(self.now);
             self.postpone_schedule(self.now.since(Instant::ZERO));
-            self.plan();
+            self.plan_schedule();
         }
 
         for index in faults {
@@ -226,10 +226,11 @@ impl Simulation {
         let mut waiting = Vec::new();
         let running = self.machines.iter().filter(|machine| machine.is_up);
         for node in running.map(|machine| machine.id).collect::<Vec<_>>() {
-            match catch_node_panic(|| {
+            let waits_for = catch_node_panic(|| {
                 self.record_symptoms(node);
                 run_node_code(node, || self.host.waits_for(node))
-            }) {
+            });
+            match waits_for {
                 Ok(text) => waiting.push((node, text)),
                 Err(panic) => self.observer.record_panic(self.now, &panic, None),
             }

@@ -1,4 +1,4 @@
-//! Stops a run that would not end, or would fill the memory, and tells what kept it busy.
+//! Stops a run that would not end, or would fill the memory, and reports what kept it busy.
 //!
 //! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once
 //! in [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used more
@@ -58,15 +58,15 @@ pub(super) struct Budget {
     next_check: u64,
     events_max: u64,
     /// `None` if the scenario limits the number of events instead.
-    pace: Option<Pace>,
+    pace: Option<LeakyBucket>,
     memory_max: u64,
     trace_max: u64,
 }
 
-/// A leaky bucket: events fill it, and virtual time drains it. So a storm is stopped as soon in a
-/// long run as in a short one.
+/// Limits the rate of events: they fill the bucket, and virtual time drains it. So a storm is
+/// stopped as soon in a long run as in a short one.
 #[derive(Default)]
-struct Pace {
+struct LeakyBucket {
     capacity: u64,
     per_second: u64,
     level: u64,
@@ -75,7 +75,7 @@ struct Pace {
     checked_events: u64,
 }
 
-impl Pace {
+impl LeakyBucket {
     /// The limit on events per second of virtual time, which stops a livelock or a message storm.
     /// It is the scenario's own, or else a generous estimate from its size and its load.
     fn of(options: &SimulationOptions) -> Self {
@@ -92,7 +92,7 @@ impl Pace {
             workload.think.tenth_percentile()
         };
         let operation_time = think + 2 * options.network.fast_delay();
-        let operations =
+        let operations_per_second =
             1_000_000_000_u128.div_ceil(operation_time.max(OPERATION_TIME_MIN).as_nanos());
 
         let nodes = options.cluster.size() as u64;
@@ -100,10 +100,10 @@ impl Pace {
         // An allowance for one operation: its request and reply, and its replication to each node.
         let operation_events = 20 + 10 * nodes;
         // Each node may also exchange messages with each other one, a hundred times a second.
-        let of_nodes = nodes * (NODE_EVENTS_PER_SECOND + 200 * nodes);
+        let node_events = nodes * (NODE_EVENTS_PER_SECOND + 200 * nodes);
         Self {
             capacity: BURST_MIN + 4 * nodes * nodes + clients * operation_events,
-            per_second: of_nodes + clients * operations as u64 * operation_events,
+            per_second: node_events + clients * operations_per_second as u64 * operation_events,
             ..Self::default()
         }
     }
@@ -138,7 +138,7 @@ impl Budget {
                 .events
                 .unwrap_or(u64::MAX)
                 .min(options.events_max.unwrap_or(u64::MAX)),
-            pace: limits.events.is_none().then(|| Pace::of(options)),
+            pace: limits.events.is_none().then(|| LeakyBucket::of(options)),
             memory_max: limits.memory.unwrap_or(messages * MESSAGE_BYTES),
             trace_max: limits.trace.unwrap_or(TRACE_MIN + 20 * nodes * nodes),
         }
@@ -174,13 +174,13 @@ impl Budget {
 }
 
 /// The actions of nodes and clients since the run used half of a limit.
-pub(super) struct Tally {
+pub(super) struct ActionTally {
     /// The number of events before the first one that was counted.
     after: u64,
     counts: SortedMap<RepeatedAction, u64>,
 }
 
-impl Tally {
+impl ActionTally {
     #[cold]
     pub fn observe(&mut self, event: &Event) {
         match (&event.fact, event.node) {
@@ -213,10 +213,10 @@ impl Simulation {
     ) -> ControlFlow<()> {
         if on_progress(self.scenario_time()).is_break() {
             self.observer.set_tally(None);
-            return self.cut_off(StopCause::Interrupted);
+            return self.stop_at_limit(StopCause::Interrupted);
         }
 
-        let memory = self.memory();
+        let memory = self.estimated_memory();
         let budget = &mut self.budget;
         let events = budget.events;
         let pace = budget.pace.as_mut().map(|pace| {
@@ -230,23 +230,24 @@ impl Simulation {
         ];
 
         let is_counting = self.observer.tally.is_some();
-        let mut is_near = false;
+        let mut is_near_limit = false;
         for (cause, used, max) in usages.into_iter().flatten() {
             // A run that jumps over a limit goes on until the next check, so that the report can
             // name the cause. The number of events is exact.
             if used >= max && (is_counting || cause == StopCause::Events) {
-                return self.cut_off(cause);
+                return self.stop_at_limit(cause);
             }
-            is_near |= used >= max / 2;
+            is_near_limit |= used >= max / 2;
         }
 
         // A trace must not change where the other limits stop a run, so it starts no tally.
         if self.observer.trace.kept_count() as u64 >= budget.trace_max {
-            return self.cut_off(StopCause::Trace);
+            return self.stop_at_limit(StopCause::Trace);
         }
 
-        if is_near != is_counting {
-            let tally = is_near.then(|| Tally { after: events, counts: SortedMap::new() });
+        if is_near_limit != is_counting {
+            let tally =
+                is_near_limit.then(|| ActionTally { after: events, counts: SortedMap::new() });
             self.observer.set_tally(tally);
         }
 
@@ -260,7 +261,7 @@ impl Simulation {
     }
 
     /// The estimated memory of undelivered messages and queued events, in bytes.
-    fn memory(&self) -> u64 {
+    fn estimated_memory(&self) -> u64 {
         let at_machines =
             self.machines.iter().map(|machine| machine.mailbox.len() + machine.pending.len());
         let messages = self.packets.len() + at_machines.sum::<usize>();
@@ -269,10 +270,10 @@ impl Simulation {
 
     /// Stops the run at a limit, and notes the most frequent recent actions, which show what kept
     /// it busy. It always returns `Break`.
-    fn cut_off(&mut self, cause: StopCause) -> ControlFlow<()> {
+    fn stop_at_limit(&mut self, cause: StopCause) -> ControlFlow<()> {
         let tally = self.observer.tally.take();
         let counted_events = tally.as_ref().map_or(0, |tally| self.budget.events - tally.after);
-        let busiest = tally.map(Tally::busiest).unwrap_or_default();
+        let busiest = tally.map(ActionTally::busiest).unwrap_or_default();
         self.observer.outcome.cutoff = Some(Cutoff { cause, counted_events, busiest });
         ControlFlow::Break(())
     }

@@ -22,7 +22,7 @@ use crate::packets::PacketContent;
 use crate::world::fault::{HELLO, LinkChange};
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The time without a connection after which a node is notified that the link is down.
 const LINK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -99,7 +99,7 @@ impl Simulation {
         let has_expired = opened.is_some_and(|&opened| opened + LINK_TIMEOUT <= self.now);
         if has_expired && !self.is_connected(node, peer) {
             self.machines[node.index()].connections.remove(&peer);
-            let cause = self.record(0, Some(node), Fact::LinkDown { peer });
+            let cause = self.record(NO_CAUSE, Some(node), Fact::LinkDown { peer });
             self.deliver_input(node, cause, Input::Link(peer, LinkState::Down));
         }
     }

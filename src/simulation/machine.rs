@@ -16,6 +16,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::primitives::traced::Traced;
 use elara_base::trace::Moment;
 
+use crate::NO_CAUSE;
 use crate::faults::FaultId;
 use crate::options::SimulationOptions;
 use crate::panics::run_node_code;
@@ -49,7 +50,7 @@ pub(super) struct Outage {
     pub until: Instant,
 }
 
-/// A power failure that strikes after some more disk operations, to interrupt a recovery.
+/// A power failure that hits after some more disk operations, to interrupt a recovery.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PowerCountdown {
     pub operations_left: u64,
@@ -68,7 +69,7 @@ pub(super) struct Stopping {
 pub(super) struct Pause {
     pub fault: FaultId,
     /// Whether the kernel keeps running. Only a pause that halts it too stops the handlers.
-    pub kernel_goes_on: bool,
+    pub keeps_kernel_running: bool,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -161,11 +162,13 @@ impl SimulatedMachine {
         let stream = |purpose| Stream::new(options.seed, purpose, name, 0);
         let mut disk =
             SimulatedDisk::new(options.disk, stream(Purpose::Disk), stream(Purpose::Power));
-        if let Some((_, sync)) = options.added_sync.as_ref().filter(|(node, _)| *node == id) {
+        if let Some((node, sync)) = &options.added_sync
+            && *node == id
+        {
             disk.add_sync(sync.clone());
         }
         if let Some(kind) = options.server_kind(id) {
-            disk.spare(kind.files.iter().map(|(path, _)| path.clone()).collect());
+            disk.exempt_from_damage(kind.files.iter().map(|(path, _)| path.clone()).collect());
         }
 
         Self {
@@ -183,7 +186,7 @@ impl SimulatedMachine {
             timers: Timers::default(),
             mailbox: VecDeque::new(),
             pending: VecDeque::new(),
-            pending_cause: 0,
+            pending_cause: NO_CAUSE,
             busy_until: Instant::ZERO,
             unfinished_input: None,
             wake_at: None,
@@ -204,7 +207,7 @@ impl SimulatedMachine {
             stopping: None,
             version: INITIAL_VERSION,
             installed_version: INITIAL_VERSION,
-            last_stop_event: 0,
+            last_stop_event: NO_CAUSE,
             sync_causes: SortedMap::new(),
             power_countdown: None,
             repeated_outages: 0,

@@ -1,4 +1,4 @@
-//! Gives the meter of a run those facts that are no events.
+//! Passes the facts that are not trace events to the meter, which computes the metrics of a run.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SERVICE_CALLED;
@@ -27,7 +27,7 @@ fn is_endless(scheduled: &ScheduledFault) -> bool {
 }
 
 /// The nodes among which this leader needs a majority.
-fn members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId> {
+fn group_members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId> {
     if let Some(kind) = cluster.kinds.iter().find(|kind| kind.nodes.contains(&span.node)) {
         return kind.nodes.clone();
     }
@@ -39,7 +39,7 @@ fn members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId
 }
 
 /// A leader's time in office, with its members and the faults that stalled it.
-fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
+fn leader_term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
     let next =
         outcome.leaders.iter().find(|next| next.group == span.group && span.from < next.from);
 
@@ -49,9 +49,10 @@ fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
             && fault.nodes.contains(&span.node)
             && next.is_some_and(|next| (fault.from..fault.to).contains(&next.from))
     };
-    let stall = outcome.faults.iter().filter(has_stalled_leader).map(|fault| fault.from..fault.to);
+    let stalling_faults = outcome.faults.iter().filter(has_stalled_leader);
+    let stalls = stalling_faults.map(|fault| fault.from..fault.to).collect();
 
-    LeaderTerm { span, members: members(span, outcome, cluster), stalls: stall.collect() }
+    LeaderTerm { span, members: group_members(span, outcome, cluster), stalls }
 }
 
 /// The inputs of the metrics that are known only at the end of a run. Healing is *forced* if the
@@ -64,7 +65,11 @@ pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotal
     let is_healing_forced = healed.any(|fault| is_endless(options.fault(fault.index)));
 
     RunTotals {
-        terms: outcome.leaders.iter().map(|span| term(*span, outcome, &options.cluster)).collect(),
+        terms: outcome
+            .leaders
+            .iter()
+            .map(|span| leader_term(*span, outcome, &options.cluster))
+            .collect(),
         forced_healing: is_healing_forced.then_some(recovery),
         messages: outcome.node_messages + 2 * service_calls,
         fsyncs: outcome.disk.syncs,

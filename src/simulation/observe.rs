@@ -21,7 +21,7 @@ use elara_checkers::{
 use regex_lite::Regex;
 
 use crate::Simulation;
-use crate::limits::Tally;
+use crate::limits::ActionTally;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep};
 use crate::panics::{NodePanic, run_node_code};
@@ -34,8 +34,8 @@ const FIRST_TIMELINE_STEP: Duration = Duration::from_millis(100);
 /// A timeline that would need more steps doubles their length.
 const TIMELINE_STEPS_MAX: u32 = 4_096;
 
-/// A run that stops at a wrong answer lacks the verdicts of its other checkers. That pays only if
-/// this part of its `duration` is left: with slow events, and with fast ones.
+/// A run that stops at a wrong answer lacks the verdicts of its other checkers. So it stops only if
+/// that saves this much of its `duration`: with slow events, and with fast ones.
 const SLOW_SAVING_MIN: Duration = Duration::from_secs(5);
 const FAST_SAVING_MIN: Duration = Duration::from_secs(100);
 
@@ -74,7 +74,7 @@ pub(super) struct Observer {
     pub loopback: u64,
 
     /// Counts the actions of nodes and clients, while the run is near a limit.
-    pub tally: Option<Tally>,
+    pub tally: Option<ActionTally>,
     /// The checker whose first violation ends the run.
     stop_at: Option<String>,
     pub early_stop_until: Instant,
@@ -138,7 +138,7 @@ impl Observer {
 
     /// Begins to count the messages, timers and disk operations of nodes, or ends that with `None`.
     /// The counts explain a run that hits a limit.
-    pub fn set_tally(&mut self, tally: Option<Tally>) {
+    pub fn set_tally(&mut self, tally: Option<ActionTally>) {
         let needed =
             if tally.is_some() { Interest::SENT.and(Interest::DISK) } else { Interest::NONE };
         self.interest = self.usual_interest.and(needed);
@@ -287,7 +287,9 @@ impl Observer {
         steps[last].ended.add(event.phase);
         // A client that runs a command is working, not waiting.
         if event.operation.function != functions::RUN {
-            steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
+            for step in &mut steps[last.min(first + 1)..last] {
+                step.has_waited = true;
+            }
         }
 
         self.outcome.operations.add(event.phase);
@@ -332,8 +334,10 @@ impl Observer {
         }
 
         let NodePanic { node, message, location, .. } = panic;
-        let place = location.as_ref().map(|place| format!(", at {place}")).unwrap_or_default();
-        let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
+        let at_location = location.as_ref().map(|location| format!(", at {location}"));
+        let message = Text::from(format!("{node} panicked: "))
+            .quote(message)
+            .quote(at_location.unwrap_or_default());
         let violation = Violation::new(at, message);
         let violation =
             Violation { signature: location.clone(), ends_run: true, dump, ..violation };
@@ -448,7 +452,7 @@ impl Simulation {
     }
 
     /// Records a fact. Returns the number of its trace event, which later facts name as their
-    /// `cause`; 0 means no cause.
+    /// `cause`.
     #[inline]
     pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {
         self.observer.add(self.now, cause, node, GroupId(0), fact)

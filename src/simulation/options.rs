@@ -195,9 +195,12 @@ impl SimulationOptions {
     /// The region and the id of the random stream of each client, for the network. The extra
     /// clients for membership changes and commands come last, and have no region.
     pub(super) fn client_locations(&self) -> Vec<ClientLocation> {
-        let regions = self.workload.groups().map(|group| self.workload.clients[group].near);
+        let workload_regions =
+            self.workload.groups().map(|group| self.workload.clients[group].near);
+        let administrator_regions = std::iter::repeat_n(None, self.administrators());
+        let regions = workload_regions.chain(administrator_regions);
         (0..)
-            .zip(regions.chain(std::iter::repeat_n(None, self.administrators())))
+            .zip(regions)
             .map(|(stream_name, region)| ClientLocation { region, stream_name })
             .collect()
     }

@@ -40,11 +40,13 @@ impl Simulation {
     /// Resumes the panic that `enter_or_exit` has caught in the node's latest handler, unless a
     /// fault of its disk may be the cause.
     #[cold]
-    pub(super) fn judge_caught_panic(&mut self, node: NodeId) {
+    pub(super) fn resume_panic_unless_disk_fault(&mut self, node: NodeId) {
         let message = self.effects.caught_panic.take().expect("the handler has caught a panic");
 
+        // Only the errors before the node's decision to stop count.
         let effects = self.effects.list.iter().map(|(_, effect)| effect);
-        let has_new_error = effects.take_while(|effect| !matches!(effect, Effect::Stop(_))).any(
+        let mut before_stop = effects.take_while(|effect| !matches!(effect, Effect::Stop(_)));
+        let has_new_error = before_stop.any(
             |effect| matches!(effect, Effect::Disk { error: Some(error), .. } if error.is_fault()),
         );
         let has_error = has_new_error || self.machines[node.index()].has_seen_disk_error;

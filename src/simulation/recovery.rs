@@ -37,9 +37,9 @@ use crate::client::ListedOperation;
 use crate::client::recovery::Task;
 use crate::client::workload::Repair;
 use crate::recovery::convergence::ConvergenceWait;
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
-/// The shortest time between two questions to the checkers.
+/// The shortest time between two polls of the checkers.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A pause is at least the age of its step, divided by this, so that a long wait costs little.
@@ -47,24 +47,24 @@ const PAUSE_DIVISOR: u32 = 8;
 
 /// One seed in this many checks that the recovery lasts: it settles for a part of the limit, and
 /// then reads and probes again.
-const LINGERS_ONE_IN: u64 = 8;
-const LINGER_DIVISOR: u32 = 12;
+const RECHECK_ONE_IN: u64 = 8;
+const RECHECK_DIVISOR: u32 = 12;
 
 /// The id of the random stream that decides this. It cannot collide with the index of a generator.
-const LINGER_STREAM: u64 = u64::MAX - 1;
+const RECHECK_STREAM: u64 = u64::MAX - 1;
 
 /// The most keys that the probes of one function update. Of more keys, they take an even sample,
 /// and those whose updates have failed last.
 const PROBED_KEYS_MAX: u64 = 64;
 
 /// The number of failed updates that are remembered for the probes.
-const SUSPECTS_MAX: usize = 32;
+const FAILED_UPDATES_MAX: usize = 32;
 
 /// The index of a client, and a probe for it.
 type AssignedProbe = (usize, Probe);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum RecoveryStep {
     /// Waits for [`STEADY`].
     Rest,
     /// Waits until the nodes have converged, unless they need more traffic than this.
@@ -88,24 +88,24 @@ enum Step {
 #[derive(Default)]
 pub(super) struct Recovery {
     /// The steps that remain, the current one first.
-    steps: VecDeque<Step>,
+    steps: VecDeque<RecoveryStep>,
     step_began: Instant,
     /// When the first round of this step's reads ended, and when the next round is due.
     first_round_ended: Option<Instant>,
     next_round: Option<Instant>,
     probes: VecDeque<AssignedProbe>,
     /// The latest updates that have not succeeded.
-    suspects: VecDeque<AssignedProbe>,
+    failed_updates: VecDeque<AssignedProbe>,
     /// The first poll since which nothing has been awaited.
     settled_since: Option<Instant>,
-    has_unserved_client: bool,
+    has_client_given_up: bool,
     convergence: ConvergenceWait,
 }
 
 impl Simulation {
     /// Ends the load and the faults, and begins to test whether the system works again.
     pub(super) fn begin_recovery(&mut self) {
-        self.cause = self.record(0, None, Fact::PhaseBegan(Stage::Recovery));
+        self.cause = self.record(NO_CAUSE, None, Fact::PhaseBegan(Stage::Recovery));
         self.end_schedules();
         for slot in self.clients.iter_mut() {
             slot.client.begin_recovery(self.options.recovery);
@@ -116,15 +116,15 @@ impl Simulation {
         self.network.make_reliable();
         self.record_severed_links();
         self.end_faults();
-        self.end_backlog();
+        self.handle_fault_backlog();
         self.note_shortened_faults();
         // Idle nodes may never run a handler again.
         self.check_invariants(None, Moment { at: self.now, event: self.cause });
-        self.cause = 0;
+        self.cause = NO_CAUSE;
 
         let mut steps = self.plan_steps();
         if self.does_cut_prevent_convergence() {
-            steps.push(Step::HealCuts);
+            steps.push(RecoveryStep::HealCuts);
         } else {
             self.begin_judging_convergence();
         }
@@ -135,23 +135,23 @@ impl Simulation {
     /// The steps of the recovery phase: wait, read all data, send test updates (probes), read
     /// again, and wait until the checkers are satisfied. Some seeds do it twice, to see that
     /// recovery lasts.
-    fn plan_steps(&self) -> Vec<Step> {
-        let converge_idle = Step::Converge(Repair::Background);
-        let mut pass = vec![converge_idle, Step::Read];
+    fn plan_steps(&self) -> Vec<RecoveryStep> {
+        let converge_idle = RecoveryStep::Converge(Repair::Background);
+        let mut pass = vec![converge_idle, RecoveryStep::Read];
         if self.can_probe() {
-            pass.extend([Step::Converge(Repair::OnRead), Step::Probe]);
-            pass.extend([Step::Rest, converge_idle, Step::Read]);
+            pass.extend([RecoveryStep::Converge(Repair::OnRead), RecoveryStep::Probe]);
+            pass.extend([RecoveryStep::Rest, converge_idle, RecoveryStep::Read]);
         }
-        pass.push(Step::Converge(Repair::OnWrite));
+        pass.push(RecoveryStep::Converge(Repair::OnWrite));
 
-        let mut steps = vec![Step::Rest];
+        let mut steps = vec![RecoveryStep::Rest];
         steps.extend(&pass);
-        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, LINGER_STREAM, 0);
-        if stream.below(LINGERS_ONE_IN) == 0 {
-            steps.push(Step::Settle(self.options.recovery / LINGER_DIVISOR));
+        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, RECHECK_STREAM, 0);
+        if stream.below(RECHECK_ONE_IN) == 0 {
+            steps.push(RecoveryStep::Settle(self.options.recovery / RECHECK_DIVISOR));
             steps.extend(&pass);
         }
-        steps.push(Step::Settle(STEADY));
+        steps.push(RecoveryStep::Settle(STEADY));
         steps
     }
 
@@ -160,7 +160,7 @@ impl Simulation {
         let checks_progress = self.observer.checkers.names().any(|name| name == PROGRESS.name);
         (checks_progress || self.options.repair == Repair::OnWrite)
             && self.observer.outcome.has_updates
-            && !self.recovery.has_unserved_client
+            && !self.recovery.has_client_given_up
     }
 
     /// Advances the recovery phase, and queues the next poll.
@@ -168,18 +168,20 @@ impl Simulation {
         self.advance_recovery();
 
         // A short lapse must not go unnoticed while the cluster seems to have settled.
-        let is_settling =
-            matches!(self.recovery.steps.front(), Some(Step::Settle(_) | Step::LastSettle(_)));
+        let is_settling = matches!(
+            self.recovery.steps.front(),
+            Some(RecoveryStep::Settle(_) | RecoveryStep::LastSettle(_))
+        );
         let pause = if is_settling && self.recovery.settled_since.is_some() {
             POLL_INTERVAL
         } else {
-            self.grown_pause(POLL_INTERVAL)
+            self.stretch_pause(POLL_INTERVAL)
         };
         self.queue.push(self.now + pause, QueuedEvent::PollRecovery);
     }
 
-    /// A pause that grows with the age of the current step.
-    fn grown_pause(&self, least: Duration) -> Duration {
+    /// Lengthens a pause in proportion to the age of the current step.
+    fn stretch_pause(&self, least: Duration) -> Duration {
         least.max(self.now.since(self.recovery.step_began) / PAUSE_DIVISOR)
     }
 
@@ -190,10 +192,10 @@ impl Simulation {
             return;
         }
 
-        if self.clients.iter().any(|slot| slot.client.is_unserved())
-            && !self.recovery.has_unserved_client
+        if self.clients.iter().any(|slot| slot.client.has_given_up())
+            && !self.recovery.has_client_given_up
         {
-            self.recovery.has_unserved_client = true;
+            self.recovery.has_client_given_up = true;
             self.recovery.probes.clear();
             self.record_milestone(Milestone::LimitPassed);
             self.give_up_if_untested();
@@ -204,9 +206,9 @@ impl Simulation {
             // The other clients may still show that data is lost.
             self.end_diagnosis();
             self.continue_with(vec![
-                Step::Converge(Repair::Background),
-                Step::ReadOnce,
-                Step::Converge(Repair::OnWrite),
+                RecoveryStep::Converge(Repair::Background),
+                RecoveryStep::ReadOnce,
+                RecoveryStep::Converge(Repair::OnWrite),
             ]);
         }
 
@@ -220,11 +222,11 @@ impl Simulation {
     fn advance_recovery(&mut self) {
         let Some(&step) = self.recovery.steps.front() else { return };
         let mut awaited = self.observer.checkers.awaited(self.now);
-        if self.recovery.steps.back() == Some(&Step::HealCuts) {
+        if self.recovery.steps.back() == Some(&RecoveryStep::HealCuts) {
             self.note_lag();
             awaited = awaited.filter(|awaited| *awaited != Awaited::Convergence);
         }
-        if awaited.is_some() || self.is_administrator_at_work() {
+        if awaited.is_some() || self.is_command_running() {
             self.recovery.settled_since = None;
         } else {
             self.recovery.settled_since.get_or_insert(self.now);
@@ -233,57 +235,69 @@ impl Simulation {
         let age = self.now.since(self.recovery.step_began);
         let is_overdue = age >= self.options.recovery;
         match step {
-            Step::Rest => {
+            RecoveryStep::Rest => {
                 if age >= STEADY && (!self.lifecycle.is_setting_up() || is_overdue) {
                     self.next_step();
                 }
             }
-            Step::Converge(offered) => self.await_convergence(offered),
-            Step::HealCuts if self.is_convergence_in_doubt() => self.repeat_without_cuts(),
-            Step::Read | Step::ReadOnce | Step::Probe if !self.clients.are_done() => {}
-            Step::Read if awaited == Some(Awaited::Data) => self.wait_for_data(),
-            Step::Read | Step::ReadOnce | Step::HealCuts => self.next_step(),
-            Step::Probe => {
+            RecoveryStep::Converge(offered) => self.await_convergence(offered),
+            RecoveryStep::HealCuts if self.is_convergence_in_doubt() => self.repeat_without_cuts(),
+            RecoveryStep::Read | RecoveryStep::ReadOnce | RecoveryStep::Probe
+                if !self.clients.are_done() => {}
+            RecoveryStep::Read if awaited == Some(Awaited::Data) => self.wait_for_data(),
+            RecoveryStep::Read | RecoveryStep::ReadOnce | RecoveryStep::HealCuts => {
+                self.next_step();
+            }
+            RecoveryStep::Probe => {
                 self.record_milestone(Milestone::ProbesSucceeded);
                 self.next_step();
             }
-            Step::Settle(span) | Step::LastSettle(span) => match self.recovery.settled_since {
-                Some(since) if since + span <= self.now => self.next_step(),
-                None if step == Step::LastSettle(span) => self.next_step(),
-                None if is_overdue => {
-                    self.observer.checkers.settle_convergence_verdicts(self.now);
-                    self.record_milestone(Milestone::LimitPassed);
-                    self.continue_with(vec![Step::ReadOnce, Step::LastSettle(span)]);
+            RecoveryStep::Settle(span) | RecoveryStep::LastSettle(span) => {
+                match self.recovery.settled_since {
+                    Some(since) if since + span <= self.now => self.next_step(),
+                    None if step == RecoveryStep::LastSettle(span) => self.next_step(),
+                    None if is_overdue => {
+                        self.observer.checkers.settle_convergence_verdicts(self.now);
+                        self.record_milestone(Milestone::LimitPassed);
+                        self.continue_with(vec![
+                            RecoveryStep::ReadOnce,
+                            RecoveryStep::LastSettle(span),
+                        ]);
+                    }
+                    Some(_) | None => {}
                 }
-                Some(_) | None => {}
-            },
+            }
         }
     }
 
     /// Heals the cuts under which the system has shown progress, to see it converge.
     fn repeat_without_cuts(&mut self) {
         self.heal_cuts();
-        self.check_invariants(None, Moment { at: self.now, event: 0 });
+        self.check_invariants(None, Moment { at: self.now, event: NO_CAUSE });
         self.begin_judging_convergence();
         self.continue_with(self.plan_steps());
     }
 
     /// Repeats the final reads after a pause, and for the last time when the limit has passed.
     fn wait_for_data(&mut self) {
-        let due = self.now + self.grown_pause(STEADY);
+        let due = self.now + self.stretch_pause(STEADY);
         let since = *self.recovery.first_round_ended.get_or_insert(self.now);
 
         if since + self.options.recovery <= self.now {
             self.record_milestone(Milestone::LimitPassed);
-            self.recovery.steps[0] = Step::ReadOnce;
+            self.recovery.steps[0] = RecoveryStep::ReadOnce;
             self.begin_step();
-        } else if *self.recovery.next_round.get_or_insert(due) <= self.now {
+            return;
+        }
+
+        let next_round = *self.recovery.next_round.get_or_insert(due);
+        if next_round <= self.now {
             self.begin_reads();
         }
     }
 
     /// Replaces the steps that remain.
-    fn continue_with(&mut self, steps: Vec<Step>) {
+    fn continue_with(&mut self, steps: Vec<RecoveryStep>) {
         self.recovery.steps = steps.into();
         self.begin_step();
     }
@@ -300,14 +314,19 @@ impl Simulation {
 
         match self.recovery.steps.front() {
             None => self.lifecycle.end(),
-            Some(Step::Rest) => {}
-            Some(Step::Read | Step::ReadOnce) => self.begin_reads(),
-            Some(Step::Probe) => {
+            Some(RecoveryStep::Rest) => {}
+            Some(RecoveryStep::Read | RecoveryStep::ReadOnce) => self.begin_reads(),
+            Some(RecoveryStep::Probe) => {
                 self.record_milestone(Milestone::ProbesBegan);
                 self.recovery.probes = self.plan_probes();
                 self.assign_next_probe();
             }
-            Some(Step::Converge(_) | Step::Settle(_) | Step::LastSettle(_) | Step::HealCuts) => {
+            Some(
+                RecoveryStep::Converge(_)
+                | RecoveryStep::Settle(_)
+                | RecoveryStep::LastSettle(_)
+                | RecoveryStep::HealCuts,
+            ) => {
                 self.advance_recovery();
             }
         }
@@ -324,7 +343,7 @@ impl Simulation {
     /// one.
     fn assign_next_probe(&mut self) -> bool {
         let Some((index, probe)) = self.recovery.probes.pop_front() else { return false };
-        self.with_client(index, 0, |client, now, actions| {
+        self.with_client(index, NO_CAUSE, |client, now, actions| {
             client.assign(Task::Probe(probe), now, actions);
         });
         true
@@ -334,14 +353,14 @@ impl Simulation {
         if milestone == Milestone::LimitPassed {
             self.observer.outcome.limit_passed = Some(self.now);
         }
-        self.record(0, None, Fact::Recovery(milestone));
+        self.record(NO_CAUSE, None, Fact::Recovery(milestone));
     }
 }
 
 // The choice of the final reads and the probes, and of the client of each.
 impl Simulation {
     /// Remembers an update of the load that has not succeeded: its key may be stuck.
-    pub(crate) fn note_suspect(&mut self, client: usize, ended: &HistoryEvent) {
+    pub(crate) fn note_failed_update(&mut self, client: usize, ended: &HistoryEvent) {
         let operation = &ended.operation;
         if ended.phase == Phase::Ok
             || operation.is_read()
@@ -350,11 +369,11 @@ impl Simulation {
             return;
         }
 
-        let suspects = &mut self.recovery.suspects;
-        if suspects.len() == SUSPECTS_MAX {
-            suspects.pop_front();
+        let failed_updates = &mut self.recovery.failed_updates;
+        if failed_updates.len() == FAILED_UPDATES_MAX {
+            failed_updates.pop_front();
         }
-        suspects.push_back((client, Probe::Like(operation.clone())));
+        failed_updates.push_back((client, Probe::Like(operation.clone())));
     }
 
     /// Keeps the test updates of the recovery phase from writing a value that the workload's script
@@ -394,14 +413,18 @@ impl Simulation {
         for entry in workload.script.iter().flatten() {
             let client = entry.client as usize;
             let update = workload.resolved(entry).operation;
-            let home = self.clients[client].client.home();
+            let fixed_node = self.clients[client].client.fixed_node();
             if update.is_read() {
                 continue;
             }
 
             let is_new_caller = callers.insert((client, update.function));
-            let is_new_update =
-                seen.insert((update.function, update.key.clone(), update.final_reads(), home));
+            let is_new_update = seen.insert((
+                update.function,
+                update.key.clone(),
+                update.final_reads(),
+                fixed_node,
+            ));
             if is_new_caller || is_new_update {
                 probes.push_back((client, Probe::Like(update)));
             }
@@ -428,7 +451,7 @@ impl Simulation {
         }
 
         if is_sample {
-            probes.extend(self.recovery.suspects.iter().cloned());
+            probes.extend(self.recovery.failed_updates.iter().cloned());
         }
         probes
     }
@@ -437,13 +460,15 @@ impl Simulation {
     fn assign_final_reads(&mut self) {
         let reads = self.all_final_reads();
         let mut readers: Vec<usize> = self.clients.of_workload().collect();
-        readers.retain(|&index| !self.clients[index].client.is_unserved());
-        let homes: Vec<_> =
-            readers.iter().map(|&index| self.clients[index].client.home()).collect();
+        readers.retain(|&index| !self.clients[index].client.has_given_up());
+        let fixed_nodes: Vec<_> =
+            readers.iter().map(|&index| self.clients[index].client.fixed_node()).collect();
 
         for (rank, &index) in readers.iter().enumerate() {
-            let task = Task::Reads(share_of(&reads, rank, &homes));
-            self.with_client(index, 0, |client, now, actions| client.assign(task, now, actions));
+            let task = Task::Reads(share_of(&reads, rank, &fixed_nodes));
+            self.with_client(index, NO_CAUSE, |client, now, actions| {
+                client.assign(task, now, actions);
+            });
         }
     }
 
@@ -484,24 +509,25 @@ impl Simulation {
     }
 }
 
-/// The final operations of the client with this index. `homes` has the node to which each client is
-/// bound, if any. The clients of each home share all reads among them, because a replica that has
-/// diverged shows that only to its own clients. Other operations are shared by all. Each client
-/// gets at least one read, because its own session or connection may be stuck.
+/// The final operations of the client with this index. `fixed_nodes` has the node to which each
+/// client is bound, if any. The clients of each node share all reads among them, because a replica
+/// that has diverged shows that only to its own clients. Other operations are shared by all. Each
+/// client gets at least one read, because its own session or connection may be stuck.
 fn share_of(
     operations: &[ListedOperation],
     client: usize,
-    homes: &[Option<NodeId>],
+    fixed_nodes: &[Option<NodeId>],
 ) -> VecDeque<ListedOperation> {
-    let neighbours = |among: &[_]| among.iter().filter(|home| **home == homes[client]).count();
-    let rank = neighbours(&homes[..client]);
-    let sharers = neighbours(homes);
+    let count_on_same_node =
+        |among: &[_]| among.iter().filter(|node| **node == fixed_nodes[client]).count();
+    let rank = count_on_same_node(&fixed_nodes[..client]);
+    let sharers = count_on_same_node(fixed_nodes);
 
     let mut share = VecDeque::new();
     for (position, (operation, node)) in operations.iter().enumerate() {
         let is_own = match node {
             None if operation.is_read() => position % sharers == rank,
-            _ => position % homes.len() == client,
+            _ => position % fixed_nodes.len() == client,
         };
         if is_own {
             share.push_back((operation.clone(), *node));

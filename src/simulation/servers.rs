@@ -2,7 +2,7 @@
 //! supervisor.
 //!
 //! The machine of a client has the client's endpoint, so its packets take the client's links. No
-//! fault strikes it. Its disk and its timers are no part of the system under test, so they are not
+//! fault hits it. Its disk and its timers are no part of the system under test, so they are not
 //! in the trace.
 
 use elara_base::node::Reply;
@@ -14,7 +14,7 @@ use elara_checkers::Checkers;
 
 use crate::machine::SimulatedMachine;
 use crate::panics::run_node_code;
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The number of starts after which a server that keeps ending during the set-up ends the run. It
 /// may need its peers.
@@ -40,7 +40,7 @@ impl Simulation {
         for client in 0..self.clients.len() {
             let id = self.clients.machine(client);
             run_node_code(id, || self.host.start(id));
-            self.deliver_input(id, 0, Input::Start);
+            self.deliver_input(id, NO_CAUSE, Input::Start);
         }
     }
 

@@ -63,7 +63,7 @@ impl StateRecorder {
     }
 
     #[inline]
-    pub fn is_on(&self, now: Instant) -> bool {
+    pub fn is_recording(&self, now: Instant) -> bool {
         self.from.is_some_and(|from| from <= now)
     }
 
@@ -98,7 +98,7 @@ impl StateRecorder {
         nodes: &[NodeMemory<'_>],
         handled_by: Option<NodeId>,
     ) -> Option<Box<StateDump>> {
-        if !self.is_on(at) {
+        if !self.is_recording(at) {
             return None;
         }
 
@@ -137,17 +137,17 @@ impl Simulation {
     /// Saves the state of a node, in case its next handler panics or breaks an invariant.
     #[cold]
     pub(super) fn before_watched_handler(&mut self, node: NodeId) {
-        let mut resumes = self.states.kept_bytes == 0 && self.now > Instant::ZERO;
+        let mut needs_all_snapshots = self.states.kept_bytes == 0 && self.now > Instant::ZERO;
         let now = self.now;
         if self.states.takes_snapshots(now)
             && let Some(gap) = self.open_snapshot_gap()
         {
             gap.end = now;
-            resumes = true;
+            needs_all_snapshots = true;
         }
 
         // If snapshots begin in the middle of a run, an idle node may never get one.
-        if resumes {
+        if needs_all_snapshots {
             let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
             for other in running.map(|machine| machine.id).collect::<Vec<_>>() {
                 self.take_snapshot(other, self.now);

@@ -2,7 +2,7 @@
 //! says so.
 //!
 //! A consensus protocol claims to be safe under any order of messages and timeouts, and its famous
-//! bugs are such orders. Faults at chosen times reach them only by luck, so a stepped run chooses
+//! bugs are such orders. Faults at chosen times rarely reach them, so a stepped run chooses
 //! the order itself:
 //!
 //! ```text

@@ -129,11 +129,11 @@ impl Client {
 
     /// The pause after an attempt that has failed.
     pub(super) fn backoff(&self, now: Instant) -> Duration {
-        self.grown(self.options.backoff, now)
+        self.stretch_wait(self.options.backoff, now)
     }
 
     /// The node to which the client is bound, if its routing is `fixed`.
-    pub fn home(&self) -> Option<NodeId> {
+    pub fn fixed_node(&self) -> Option<NodeId> {
         (self.routing == Routing::Fixed).then(|| NodeId(self.id.0 % self.nodes.len() as u32))
     }
 
@@ -183,6 +183,7 @@ impl Client {
         let State::Waiting { invoked_at, request_state, .. } = &mut self.state else {
             unreachable!("only an operation that was invoked is retried");
         };
+
         let has_timed_out = !self.retries_forever && now >= *invoked_at + self.options.timeout;
 
         let unanswered = !std::mem::take(&mut self.backing_off);
@@ -254,7 +255,7 @@ impl Client {
             return Some(operation);
         }
 
-        self.pinned_node = self.home();
+        self.pinned_node = self.fixed_node();
         match &mut self.source {
             OperationSource::Random
                 if self.options.limit.is_some_and(|limit| self.invocations >= limit) =>
@@ -266,10 +267,14 @@ impl Client {
                 let ScriptedOperation { to, operation, .. } = script.pop_front()?;
                 let to = to.map(|name| name.fixed().expect("it has waited for the role"));
                 self.scripted_node = to;
-                self.pinned_node = self.pinned_node.map(|own| to.unwrap_or(own));
+                if self.pinned_node.is_some() && to.is_some() {
+                    self.pinned_node = to;
+                }
                 Some(operation)
             }
-            OperationSource::Single(request) => request.take().or_else(|| self.next_of_task()),
+            OperationSource::Single(request) => {
+                request.take().or_else(|| self.next_task_operation())
+            }
         }
     }
 
@@ -298,11 +303,13 @@ impl Client {
             work.on_attempt(now);
         }
 
-        let stated = if self.may_retry() { self.options.retry } else { self.update_timeout() };
-        let attempt_timeout = self.grown(stated, now);
+        let base_timeout =
+            if self.may_retry() { self.options.retry } else { self.update_timeout() };
+        let attempt_timeout = self.stretch_wait(base_timeout, now);
         let State::Waiting { operation, invoked_at, request_state } = &self.state else {
             unreachable!("only an operation that was invoked is attempted");
         };
+
         let remaining = (*invoked_at + self.options.timeout).since(now);
         let wait =
             if self.retries_forever { attempt_timeout } else { attempt_timeout.min(remaining) };
@@ -336,9 +343,12 @@ impl Client {
             Routing::ReadsNear => operation.is_read(),
             Routing::Roaming => true,
         };
-        // Drawn even if the script names the node, so that later draws are the same.
-        let random_index = (is_roaming && self.attempt == self.first_attempt)
-            .then(|| self.stream.below(self.near_count as u64) as usize);
+        // Draw even if the script names the node, so that later draws are the same.
+        let random_index = if is_roaming && self.attempt == self.first_attempt {
+            Some(self.stream.below(self.near_count as u64) as usize)
+        } else {
+            None
+        };
 
         if let Some(node) = self.scripted_node.take() {
             let near = &mut self.nodes[..self.near_count];
@@ -420,10 +430,10 @@ impl Client {
             Completion::Ok { .. } => (Phase::Ok, "", EndedBy::Answer),
             Completion::Fail(reason) => (Phase::Fail, reason, EndedBy::Answer),
             Completion::Info(reason) => (Phase::Info, reason, EndedBy::Answer),
-            Completion::GivenUp(reason, by) if request_state == RequestState::InDoubt => {
-                (Phase::Info, reason, by)
+            Completion::GivenUp(reason, ended_by) if request_state == RequestState::InDoubt => {
+                (Phase::Info, reason, ended_by)
             }
-            Completion::GivenUp(reason, by) => (Phase::Fail, reason, by),
+            Completion::GivenUp(reason, ended_by) => (Phase::Fail, reason, ended_by),
         };
 
         let argument = operation.value.clone();

@@ -9,8 +9,8 @@ use elara_base::primitives::time::Instant;
 
 use crate::client::{Action, Client, OperationSource, State};
 
-/// The longest pause of an eager client after an occasion.
-const HURRY: Duration = Duration::from_millis(1);
+/// The longest think time of an eager client that was woken early, or is in a burst.
+const EAGER_THINK_MAX: Duration = Duration::from_millis(1);
 
 /// The time without an answer after which the client of a real server slows down, and then the
 /// longest time between its operations.
@@ -29,10 +29,10 @@ const BURST_MIN: u32 = 8;
 /// The first key of the random streams of bursts. It is the id of no client.
 const BURST_STREAMS: u64 = u64::MAX;
 
-/// A moment at which eager clients stop thinking.
+/// The reason why eager clients skip their think time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
-    /// A fault is due. Any operation will do: the fault should meet some in flight.
+pub(crate) enum WakeReason {
+    /// A fault is due. Any operation will do: some should be in flight when the fault begins.
     FaultDue,
     /// A fault is due, and this many operations follow without a pause. Queues fill up, and the
     /// victim of the fault falls far behind.
@@ -45,34 +45,35 @@ pub(crate) enum Occasion {
     Restart,
 }
 
-impl Occasion {
+impl WakeReason {
     /// Decides at random how clients react to a fault that is due: with one immediate operation or,
     /// rarely, with a burst of them. `stream_id` identifies the fault's random numbers.
     pub fn of_fault(seed: u64, stream_id: u64) -> Self {
         let stream = |id| Stream::new(seed, Purpose::Client, BURST_STREAMS, id);
-        let mut of_run = stream(u64::MAX);
-        let mut of_fault = stream(stream_id);
+        let mut run_stream = stream(u64::MAX);
+        let mut fault_stream = stream(stream_id);
 
-        if of_run.below(BURSTS_ONE_IN) == 0 && of_fault.below(BURSTS_ONE_IN) == 0 {
-            Self::Burst(BURST_MIN << of_fault.below(3))
+        if run_stream.below(BURSTS_ONE_IN) == 0 && fault_stream.below(BURSTS_ONE_IN) == 0 {
+            Self::Burst(BURST_MIN << fault_stream.below(3))
         } else {
             Self::FaultDue
         }
     }
 }
 
+/// The state that shortens or lengthens a client's think time.
 #[derive(Debug, Default)]
 pub(super) struct ClientPace {
     /// Whether the client slows down during a long outage.
-    spares_attempts: bool,
+    has_outage_backoff: bool,
     /// Since when its operations have had no definite answer.
     unserved_since: Option<Instant>,
     /// The earliest start of the next random operation.
     pub backs_off_until: Instant,
-    /// The faults that are due before this time belong to the last one.
-    calm_until: Instant,
-    /// The occasion that decides its next operation.
-    occasion: Option<Occasion>,
+    /// The client does not react to further faults that are due before this time.
+    ignores_faults_until: Instant,
+    /// Why the client was last woken early. It decides the kind of the next operation.
+    wake_reason: Option<WakeReason>,
     /// Whether it has had no answer since a node restarted.
     awaits_recovery: bool,
     /// The operations that remain of a burst.
@@ -93,7 +94,7 @@ impl ClientPace {
         let since = *self.unserved_since.get_or_insert(invoked_at);
 
         // The attempts of a long outage would be most of a run's cost, and of its history.
-        if self.spares_attempts {
+        if self.has_outage_backoff {
             let beyond = invoked_at.since(since + LONG_OUTAGE);
             self.backs_off_until = invoked_at + (beyond / OUTAGE_DIVISOR).min(LONG_OUTAGE);
         }
@@ -102,8 +103,8 @@ impl ClientPace {
 
 impl Client {
     /// Makes the client slow down during a long outage, because each of its attempts is expensive.
-    pub(crate) const fn spare_attempts(&mut self) {
-        self.pace.spares_attempts = true;
+    pub(crate) const fn enable_outage_backoff(&mut self) {
+        self.pace.has_outage_backoff = true;
     }
 
     /// The time of the next random operation: by the fixed rate, or else after a think time.
@@ -116,48 +117,57 @@ impl Client {
         let mut think = self.options.think.draw(stream);
         if self.pace.burst > 0 {
             self.pace.burst -= 1;
-            think = think.min(HURRY);
+            think = think.min(EAGER_THINK_MAX);
         }
         self.pace.backs_off_until.max(now + think)
     }
 
     /// Cuts the pause before the next random operation short, so that it coincides with a fault, an
     /// election or a restart. A client with a fixed rate keeps its rate.
-    pub fn hurry(&mut self, occasion: Occasion, now: Instant, actions: &mut Vec<Action>) {
+    pub fn skip_think_time(
+        &mut self,
+        wake_reason: WakeReason,
+        now: Instant,
+        actions: &mut Vec<Action>,
+    ) {
         if self.schedule.is_some() {
             return;
         }
 
-        if let Occasion::Burst(operations) = occasion {
+        if let WakeReason::Burst(operations) = wake_reason {
             self.pace.burst = operations;
         }
-        if occasion == Occasion::FaultDue {
-            if now < self.pace.calm_until {
+        if wake_reason == WakeReason::FaultDue {
+            if now < self.pace.ignores_faults_until {
                 return;
             }
             // Further faults are ignored for one typical think time.
-            self.pace.calm_until = now + self.options.think.median();
+            self.pace.ignores_faults_until = now + self.options.think.median();
         }
-        self.pace.occasion = Some(occasion);
-        self.pace.awaits_recovery |= occasion == Occasion::Restart;
+
+        self.pace.wake_reason = Some(wake_reason);
+        self.pace.awaits_recovery |= wake_reason == WakeReason::Restart;
 
         let is_idle = self.state == State::Thinking && self.follow_up.is_none();
         if is_idle && self.source == OperationSource::Random {
-            let pause = self.workload_stream.duration(HURRY / 1_000, HURRY);
+            let pause = self.workload_stream.duration(EAGER_THINK_MAX / 1_000, EAGER_THINK_MAX);
             actions.push(Action::Wake(now + pause));
         }
     }
 
-    /// Chooses a random operation. After a restart or a fault it prefers a read (`true`), to see
-    /// stale or lost data. After an election it prefers an update, which the old leader misses.
+    /// Chooses a random operation. After a restart or a fault it prefers a read, to see stale or
+    /// lost data. After an election it prefers an update, which the old leader misses.
     pub(super) fn draw_operation(&mut self) -> Option<Operation> {
-        let stream = &mut self.workload_stream;
-        let preferred = match self.pace.occasion.take() {
-            _ if self.pace.awaits_recovery => self.generator.draw_access(stream, true),
-            Some(Occasion::NewLeader) => self.generator.draw_access(stream, false),
-            Some(Occasion::FaultEnded) => self.generator.draw_access(stream, true),
-            Some(Occasion::FaultDue | Occasion::Burst(_) | Occasion::Restart) | None => None,
+        let prefers_read = match self.pace.wake_reason.take() {
+            _ if self.pace.awaits_recovery => Some(true),
+            Some(WakeReason::FaultEnded) => Some(true),
+            Some(WakeReason::NewLeader) => Some(false),
+            Some(WakeReason::FaultDue | WakeReason::Burst(_) | WakeReason::Restart) | None => None,
         };
+
+        let stream = &mut self.workload_stream;
+        let preferred =
+            prefers_read.and_then(|is_read| self.generator.draw_access(stream, is_read));
         preferred.or_else(|| self.generator.draw(stream))
     }
 }

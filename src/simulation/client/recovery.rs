@@ -33,42 +33,52 @@ pub(crate) enum Task {
 
 /// The purpose of the current operation, and of its follow-ups.
 #[derive(Default)]
-enum Purpose {
+enum OperationPurpose {
     /// It is left over from the load, or comes from the generator. Any definite answer will do.
     #[default]
     Other,
     FinalRead,
     /// An attempt of the probe, in which nothing has failed so far.
     Attempt,
-    /// The attempt has failed. If the state has not allowed it, this is the operation.
+    /// The attempt has failed. Holds the operation if a node rejected it because of the current
+    /// data, as with a CAS mismatch.
     Failed(Option<Operation>),
     /// It changes the state, so that the next attempt may succeed.
     Unblock,
 }
 
+/// The start times of the first and the latest attempt since the client last made progress.
+#[derive(Clone, Copy)]
+struct AttemptTimes {
+    first: Instant,
+    latest: Instant,
+}
+
+/// The state of a client in the recovery phase.
 #[derive(Default)]
 pub(super) struct RecoveryWork {
+    /// How long the client keeps trying without progress.
     limit: Duration,
     task: Option<Task>,
-    purpose: Purpose,
-    /// The times of the first and the latest attempt since the client last made progress.
-    attempts: Option<(Instant, Instant)>,
+    purpose: OperationPurpose,
+    attempts: Option<AttemptTimes>,
     /// The least work that the client has had left in this task.
     least_left: usize,
     has_just_failed: bool,
-    is_unserved: bool,
+    has_given_up: bool,
 }
 
 impl RecoveryWork {
     /// Notes the time of the latest attempt, and of the first one since the client last made
     /// progress.
     pub fn on_attempt(&mut self, now: Instant) {
-        self.attempts.get_or_insert((now, now)).1 = now;
+        let first = self.attempts.map_or(now, |attempts| attempts.first);
+        self.attempts = Some(AttemptTimes { first, latest: now });
     }
 
     /// Whether an attempt has begun after the client had made no progress for the whole limit.
     pub fn is_overdue(&self) -> bool {
-        self.attempts.is_some_and(|(first, latest)| first + self.limit <= latest)
+        self.attempts.is_some_and(|attempts| attempts.first + self.limit <= attempts.latest)
     }
 }
 
@@ -88,7 +98,7 @@ impl Client {
     /// operations that it has begun.
     pub fn assign(&mut self, task: Task, now: Instant, actions: &mut Vec<Action>) {
         let work = self.recovery.as_mut().expect("only the recovery phase has tasks");
-        assert!(work.task.is_none() && !work.is_unserved, "the client has finished its last task");
+        assert!(work.task.is_none() && !work.has_given_up, "the client has finished its last task");
         work.task = Some(task);
         work.least_left = usize::MAX;
 
@@ -99,8 +109,8 @@ impl Client {
     }
 
     /// Whether the client has given up for good.
-    pub fn is_unserved(&self) -> bool {
-        self.recovery.as_ref().is_some_and(|work| work.is_unserved)
+    pub fn has_given_up(&self) -> bool {
+        self.recovery.as_ref().is_some_and(|work| work.has_given_up)
     }
 
     /// The number of final reads that the client has not finished. Reads that depend on answers
@@ -113,14 +123,14 @@ impl Client {
         reads.len() + generated_left.min(1)
     }
 
-    /// Lengthens the timeout or pause `stated` in proportion to the time without progress, so that
-    /// retries cannot overload a recovering system. Before the recovery phase, it stays as it is.
-    pub(super) fn grown(&self, stated: Duration, now: Instant) -> Duration {
+    /// Lengthens a timeout or a pause in proportion to the time without progress, so that retries
+    /// cannot overload a recovering system. Before the recovery phase, it stays as it is.
+    pub(super) fn stretch_wait(&self, wait: Duration, now: Instant) -> Duration {
         match self.recovery {
-            Some(RecoveryWork { attempts: Some((first, _)), .. }) => {
-                stated.max(now.since(first) / WAIT_DIVISOR)
+            Some(RecoveryWork { attempts: Some(attempts), .. }) => {
+                wait.max(now.since(attempts.first) / WAIT_DIVISOR)
             }
-            _ => stated,
+            _ => wait,
         }
     }
 
@@ -143,9 +153,9 @@ impl Client {
     /// The next operation in the recovery phase: a final read, or an attempt at a probe, an update
     /// that must succeed. If the data made the last attempt fail, an operation that changes the
     /// data may come first. `None` if the task is done.
-    pub(super) fn next_of_task(&mut self) -> Option<Operation> {
+    pub(super) fn next_task_operation(&mut self) -> Option<Operation> {
         let work = self.recovery.as_mut()?;
-        let before = std::mem::take(&mut work.purpose);
+        let previous_purpose = std::mem::take(&mut work.purpose);
         if work.has_just_failed {
             self.reinvoked_attempt = self.attempt + 1;
         }
@@ -153,7 +163,7 @@ impl Client {
         match work.task.as_ref()? {
             Task::Reads(reads) => {
                 if let Some((read, node)) = reads.front() {
-                    work.purpose = Purpose::FinalRead;
+                    work.purpose = OperationPurpose::FinalRead;
                     self.pinned_node = node.or(self.pinned_node);
                     return Some(read.clone());
                 }
@@ -166,15 +176,15 @@ impl Client {
                 operation
             }
             Task::Probe(probe) => {
-                if let Purpose::Failed(Some(failed)) = before
+                if let OperationPurpose::Failed(Some(failed)) = previous_purpose
                     && let Some(operation) =
                         self.generator.unblock(probe, &failed, &mut self.stream)
                 {
-                    work.purpose = Purpose::Unblock;
+                    work.purpose = OperationPurpose::Unblock;
                     return Some(operation);
                 }
 
-                work.purpose = Purpose::Attempt;
+                work.purpose = OperationPurpose::Attempt;
                 Some(self.generator.attempt(probe, &mut self.stream))
             }
         }
@@ -182,7 +192,7 @@ impl Client {
 
     /// Whether the client's task repeats the current operation if that does not succeed.
     pub(super) fn is_repeated_by_task(&self) -> bool {
-        self.recovery.as_ref().is_some_and(|work| !matches!(work.purpose, Purpose::Other))
+        self.recovery.as_ref().is_some_and(|work| !matches!(work.purpose, OperationPurpose::Other))
     }
 
     /// Notes the end of an operation in the recovery phase. If less work is left than ever before
@@ -193,25 +203,29 @@ impl Client {
         work.has_just_failed = !ended.is_served();
 
         match (&work.purpose, &mut work.task) {
-            (Purpose::FinalRead, Some(Task::Reads(reads))) if ended.is_served() => {
+            (OperationPurpose::FinalRead, Some(Task::Reads(reads))) if ended.is_served() => {
                 reads.pop_front();
-                work.purpose = Purpose::Other;
+                work.purpose = OperationPurpose::Other;
             }
-            (Purpose::Attempt, _) if !ended.is_served() => {
+            (OperationPurpose::Attempt, _) if !ended.is_served() => {
                 let is_conflict = ended.phase == Phase::Fail && ended.ended_by == EndedBy::Answer;
-                work.purpose = Purpose::Failed(is_conflict.then(|| ended.operation.clone()));
+                work.purpose =
+                    OperationPurpose::Failed(is_conflict.then(|| ended.operation.clone()));
             }
-            (Purpose::Attempt, _) if self.follow_up.is_none() => work.task = None,
+            (OperationPurpose::Attempt, _) if self.follow_up.is_none() => work.task = None,
             _ => {}
         }
 
         // A success alone is no progress: a queue may deliver the same message for ever.
-        let of_task = match &work.task {
-            Some(Task::Reads(reads)) => reads.len().saturating_add(self.generator.final_left().0),
+        let left_in_task = match &work.task {
+            Some(Task::Reads(reads)) => {
+                let (generated_left, _) = self.generator.final_left();
+                reads.len().saturating_add(generated_left)
+            }
             Some(Task::Probe(_)) => 1,
             None => 0,
         };
-        let left = if self.to_reinvoke.is_some() { of_task.saturating_add(1) } else { of_task };
+        let left = left_in_task.saturating_add(usize::from(self.to_reinvoke.is_some()));
 
         let is_answered = ended.ended_by == EndedBy::Answer && ended.phase != Phase::Info;
         if is_answered && left < work.least_left {
@@ -226,7 +240,7 @@ impl Client {
             self.end_with_refusal(now, actions);
         }
         self.state = State::Done;
-        self.recovery.as_mut().expect("only the recovery phase has a limit").is_unserved = true;
+        self.recovery.as_mut().expect("only the recovery phase has a limit").has_given_up = true;
         actions.push(Action::Retire);
     }
 }

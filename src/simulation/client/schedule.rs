@@ -58,7 +58,10 @@ impl Client {
         }
 
         for _ in self.invocations..self.options.limit.unwrap_or(u64::MAX) {
-            let Some(due) = schedule.advance().filter(|due| *due < now) else { break };
+            let Some(due) = schedule.advance() else { break };
+            if due >= now {
+                break;
+            }
             missed(self.id, due);
         }
     }

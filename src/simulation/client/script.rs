@@ -53,16 +53,21 @@ impl Client {
 
     /// Whether the next scripted operation must wait, because it is addressed to one of the
     /// scenario's `roles` whose node has not been chosen yet.
-    pub(super) fn needs_role(&mut self) -> bool {
-        self.script_mut().next().is_some_and(|next| matches!(next.to, Some(NodeName::Role(_))))
-            && self.to_reinvoke.is_none()
-            && self.follow_up.is_none()
+    pub(super) fn is_waiting_for_role(&mut self) -> bool {
+        let next = self.script_mut().next();
+        let is_for_role = next.is_some_and(|next| matches!(next.to, Some(NodeName::Role(_))));
+        is_for_role && self.to_reinvoke.is_none() && self.follow_up.is_none()
     }
 
     /// Fills in the node that was chosen for one of the scenario's `roles`, wherever the script has
     /// the index `role`. Wakes the client if it has waited for such a choice.
     pub fn bind(&mut self, role: u32, nodes: &[NodeId], now: Instant, actions: &mut Vec<Action>) {
-        self.script_mut().flat_map(|entry| &mut entry.to).for_each(|to| to.bind(role, nodes));
+        for entry in self.script_mut() {
+            if let Some(to) = &mut entry.to {
+                to.bind(role, nodes);
+            }
+        }
+
         if self.awaits_role {
             actions.push(Action::Wake(now));
         }
@@ -91,7 +96,10 @@ pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<S
         if history.phase != Phase::Invoke || history.client.0 >= clients || history.at >= until {
             continue;
         }
-        script.extend(ScriptedOperation::of(history, first_receivers.get(&event.number).copied()));
+        let first_receiver = first_receivers.get(&event.number).copied();
+        if let Some(entry) = ScriptedOperation::of(history, first_receiver) {
+            script.push(entry);
+        }
     }
     script
 }

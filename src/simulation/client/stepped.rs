@@ -50,7 +50,7 @@ impl Client {
 
         let is_follow_up = self.follow_up.is_some();
         if !is_follow_up {
-            self.pinned_node = self.home();
+            self.pinned_node = self.fixed_node();
             self.to_reinvoke = stated;
         }
         self.scripted_node = Some(to);

@@ -69,28 +69,28 @@ pub(crate) struct MoveWeights([(Move, u64); 12]);
 impl MoveWeights {
     /// The moves that keep a cluster going are in each walk. Any other is missing from a third.
     fn of_seed(allowed: StepFaults, random: &mut Stream) -> Self {
-        let mut always = |weight: u64| weight * random.one_of(&[1, 2, 4]);
-        let burst = always(4);
-        let ask_leader = always(16);
-        let resume = always(4);
-        let heal = always(6);
+        let mut required = |weight: u64| weight * random.one_of(&[1, 2, 4]);
+        let burst = required(4);
+        let ask_leader = required(16);
+        let resume = required(4);
+        let heal = required(6);
 
-        let mut perhaps = |weight: u64, is_allowed: bool| {
+        let mut optional = |weight: u64, is_allowed: bool| {
             let factor = random.one_of(&[0, 1, 4]);
             if is_allowed { weight * factor } else { 0 }
         };
         Self([
             (Move::Deliver, 800),
             (Move::Burst, burst),
-            (Move::TimeOut, perhaps(2, true)),
+            (Move::TimeOut, optional(2, true)),
             (Move::AskLeader, ask_leader),
-            (Move::AskAny, perhaps(8, true)),
-            (Move::DelayedMessage, perhaps(8, allowed.reordering)),
-            (Move::OldMessage, perhaps(6, allowed.reordering)),
-            (Move::Partition, perhaps(3, true)),
+            (Move::AskAny, optional(8, true)),
+            (Move::DelayedMessage, optional(8, allowed.reordering)),
+            (Move::OldMessage, optional(6, allowed.reordering)),
+            (Move::Partition, optional(3, true)),
             (Move::Heal, heal),
-            (Move::Restart, perhaps(1, allowed.has_restarts())),
-            (Move::Stall, perhaps(4, true)),
+            (Move::Restart, optional(1, allowed.has_restarts())),
+            (Move::Stall, optional(4, true)),
             (Move::Resume, resume),
         ])
     }
@@ -100,7 +100,7 @@ impl MoveWeights {
     }
 
     fn has(&self, wanted: Move) -> bool {
-        self.0.iter().any(|&(own, weight)| own == wanted && weight > 0)
+        self.0.iter().any(|&(listed, weight)| listed == wanted && weight > 0)
     }
 }
 
@@ -117,7 +117,7 @@ pub struct StepStrategy {
     pub(crate) load: Percent,
     /// Otherwise, the next timer is that of any node, and not the earliest.
     pub(crate) uneven_time: Percent,
-    /// The messages of a thousand at which a walk aims a fault, and the faults that it draws from.
+    /// How many messages in a thousand get a fault, and the faults from which each is chosen.
     pub(crate) disturb: u64,
     pub(crate) disturbances: [Disturbance; 3],
 
@@ -133,7 +133,7 @@ pub struct StepStrategy {
     pub(crate) cut_at_commit: Percent,
     /// Such a group is a minority.
     pub(crate) minority: Percent,
-    /// A majority has all nodes.
+    /// Such a group, if it is no minority, has all nodes; so do the voters of an election.
     pub(crate) everybody: Percent,
 
     /// The mean number of requests and heartbeats in a term.
@@ -152,11 +152,11 @@ pub struct StepStrategy {
     /// A step is followed by any old message to its node.
     pub(crate) old_message: Percent,
 
-    /// A new group is drawn after a step of no importance.
+    /// A new group is drawn after any other step.
     pub(crate) cut_at_any_step: Percent,
     /// A request or a heartbeat is for another node than the leader.
     pub(crate) bypass_leader: Percent,
-    /// A second node times out before anybody has heard of the first.
+    /// A second node times out before the messages of the first candidate have arrived.
     pub(crate) rival: Percent,
 
     /// A node restarts inside a rare handler.
@@ -319,8 +319,8 @@ impl fmt::Display for StepStrategy {
             ("cuts at any moment", self.cut_at_any_step > 0 || has_move(Move::Partition)),
             ("restarts", has_restarts || has_move(Move::Restart)),
         ];
-        let drawn = extras.iter().filter(|(_, is_drawn)| *is_drawn);
-        let drawn: Vec<&str> = drawn.map(|(name, _)| *name).collect();
+        let drawn: Vec<&str> =
+            extras.iter().filter(|(_, is_drawn)| *is_drawn).map(|(name, _)| *name).collect();
 
         let search = if self.is_walk() { "a random walk" } else { "leader churn" };
         write!(f, "a stepped run: {search}")?;

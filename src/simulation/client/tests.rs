@@ -38,8 +38,8 @@ fn at(millis: u64) -> Instant {
     Instant::ZERO + Duration::from_millis(millis)
 }
 
-/// The client has invoked a write and is opening a session for it.
-fn opening() -> (Client, Vec<Action>) {
+/// The client has invoked a write, and has asked for a session for it.
+fn client_opening_session() -> (Client, Vec<Action>) {
     let mut client = client();
     let mut actions = Vec::new();
     client.wake(at(0), &mut actions);
@@ -48,8 +48,8 @@ fn opening() -> (Client, Vec<Action>) {
 }
 
 /// The session is open and the write has been sent.
-fn invoking() -> (Client, Vec<Action>) {
-    let (mut client, mut actions) = opening();
+fn client_with_sent_write() -> (Client, Vec<Action>) {
+    let (mut client, mut actions) = client_opening_session();
     client.on_reply(sent(&actions).token, Reply::ok(0), at(1), &mut actions);
     (client, actions)
 }
@@ -67,10 +67,11 @@ fn refuse_three_times(client: &mut Client, begin: u64, actions: &mut Vec<Action>
 
 #[test]
 fn the_history_has_the_request_id() {
-    let (mut client, mut actions) = invoking();
+    let (mut client, mut actions) = client_with_sent_write();
     let invoked = recorded(&actions).request;
     let request = sent(&actions).clone();
     assert_eq!(request.id, invoked);
+
     client.on_reply(request.token, Reply::ok(0), at(2), &mut actions);
     assert_eq!((recorded(&actions).phase, recorded(&actions).request), (Phase::Ok, invoked));
 }
@@ -88,17 +89,19 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
     let workload = WorkloadOptions { script: Some(script.into()), ..WorkloadOptions::of(1, &[]) };
     let mut client = create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 0)
         .swap_remove(0);
+
     let mut actions = Vec::new();
     client.wake(at(0), &mut actions);
     let saw = Reply::Ok { value: Value::Nil, version: 17 };
     client.on_reply(sent(&actions).token, saw, at(1), &mut actions);
     client.wake(at(5), &mut actions);
+
     assert_eq!(sent(&actions).operation.value, Value::Int(17));
 }
 
 #[test]
-fn its_timeouts_grow_in_the_recovery_phase_and_its_last_attempt_begins_after_the_limit() {
-    let (mut client, mut actions) = invoking();
+fn timeouts_grow_during_recovery_and_the_last_attempt_begins_after_the_limit() {
+    let (mut client, mut actions) = client_with_sent_write();
     client.begin_recovery(LIMIT);
 
     let mut wakes = Vec::new();
@@ -115,14 +118,14 @@ fn its_timeouts_grow_in_the_recovery_phase_and_its_last_attempt_begins_after_the
 
 #[test]
 fn an_operation_that_every_node_refused_has_failed() {
-    let (mut client, mut actions) = invoking();
+    let (mut client, mut actions) = client_with_sent_write();
     refuse_three_times(&mut client, 10, &mut actions);
     assert_eq!((recorded(&actions).phase, recorded(&actions).reason), (Phase::Fail, "no-leader"));
 }
 
 #[test]
 fn an_operation_with_an_unanswered_attempt_is_unknown() {
-    let (mut client, mut actions) = invoking();
+    let (mut client, mut actions) = client_with_sent_write();
     client.wake(at(400), &mut actions); // the first attempt stays unanswered
     refuse_three_times(&mut client, 410, &mut actions);
     assert_eq!(recorded(&actions).phase, Phase::Info);
@@ -130,7 +133,7 @@ fn an_operation_with_an_unanswered_attempt_is_unknown() {
 
 #[test]
 fn an_operation_without_a_session_has_failed() {
-    let (mut client, mut actions) = opening();
+    let (mut client, mut actions) = client_opening_session();
     for wake in [301, 602, 903, 1_000] {
         client.wake(at(wake), &mut actions);
     }
@@ -139,12 +142,14 @@ fn an_operation_without_a_session_has_failed() {
 
 #[test]
 fn a_retry_has_the_same_id_and_a_new_token() {
-    let (mut client, mut actions) = invoking();
+    let (mut client, mut actions) = client_with_sent_write();
     let first = sent(&actions).clone();
+
     client.wake(at(400), &mut actions);
     let second = sent(&actions).clone();
     assert_eq!((first.id, first.operation), (second.id, second.operation));
     assert_ne!(first.token, second.token);
+
     // The answer to the first attempt still counts.
     client.on_reply(first.token, Reply::ok(0), at(410), &mut actions);
     assert_eq!(recorded(&actions).phase, Phase::Ok);
@@ -152,11 +157,14 @@ fn a_retry_has_the_same_id_and_a_new_token() {
 
 #[test]
 fn a_roaming_client_tries_every_node_before_repeating_one() {
-    let (mut client, mut actions) = (client(), Vec::new());
+    let mut client = client();
+    let mut actions = Vec::new();
     client.routing = Routing::Roaming;
+
     for attempt in 0..3 {
         client.wake(at(300 * attempt), &mut actions);
     }
+
     let to = |action: &Action| match action {
         Action::Send(to, _) => Some(*to),
         _ => None,
@@ -168,18 +176,21 @@ fn a_roaming_client_tries_every_node_before_repeating_one() {
 
 #[test]
 fn a_persistent_client_retries_until_it_is_answered() {
-    let (mut client, mut actions) = invoking();
+    let (mut client, mut actions) = client_with_sent_write();
     client.begin_recovery(LIMIT);
     let first = sent(&actions).clone();
+
     refuse_three_times(&mut client, 10, &mut actions);
     client.wake(at(200), &mut actions);
     client.on_reply(sent(&actions).token, Reply::Unknown("deposed"), at(201), &mut actions);
     for wake in [300, 600, 900, 1_200, 1_500] {
         client.wake(at(wake), &mut actions);
     }
+
     let last = sent(&actions).clone();
     assert_eq!((first.id, first.operation), (last.id, last.operation));
     assert_eq!(recorded(&actions).phase, Phase::Invoke, "it has not ended");
+
     client.on_reply(last.token, Reply::ok(0), at(1_501), &mut actions);
     assert_eq!(recorded(&actions).phase, Phase::Ok);
 }
@@ -187,9 +198,11 @@ fn a_persistent_client_retries_until_it_is_answered() {
 #[test]
 fn without_sessions_updates_are_never_retried() {
     for retries_forever in [false, true] {
-        let (mut client, mut actions) = (client(), Vec::new());
+        let mut client = client();
+        let mut actions = Vec::new();
         client.sessions = SessionSupport::None;
         client.retries_forever = retries_forever;
+
         client.wake(at(0), &mut actions);
         let first = sent(&actions).clone();
         assert_eq!(actions.last(), Some(&Action::Wake(at(1_000))));
@@ -204,11 +217,13 @@ fn without_sessions_updates_are_never_retried() {
 }
 
 /// A client of one node without sessions, which has sent its first operation with this token.
-fn waiting() -> (Client, ReplyToken) {
+fn client_without_session() -> (Client, ReplyToken) {
     let workload =
         WorkloadOptions { clients: vec![ClientGroup::of(1)], ..WorkloadOptions::default() };
     let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 1);
-    let (mut client, mut actions) = (clients.swap_remove(0), Vec::new());
+    let mut client = clients.swap_remove(0);
+
+    let mut actions = Vec::new();
     client.wake(at(0), &mut actions);
     assert_eq!(ended(&actions), (Phase::Invoke, EndedBy::Nothing));
     (client, sent(&actions).token)
@@ -229,7 +244,7 @@ fn the_history_distinguishes_answers_from_refusals() {
         (Reply::SessionExpired, Phase::Fail, EndedBy::Refusal),
     ];
     for (reply, phase, ended_by) in replies {
-        let (mut client, token) = waiting();
+        let (mut client, token) = client_without_session();
         let mut actions = Vec::new();
         client.on_reply(token, reply, at(0), &mut actions);
         assert_eq!(ended(&actions), (phase, ended_by));
@@ -238,7 +253,7 @@ fn the_history_distinguishes_answers_from_refusals() {
 
 #[test]
 fn a_timeout_is_neither_an_answer_nor_a_refusal() {
-    let (mut client, _) = waiting();
+    let (mut client, _) = client_without_session();
     let mut actions = Vec::new();
     client.wake(at(1_000), &mut actions);
     assert_eq!(ended(&actions), (Phase::Info, EndedBy::Timeout));
@@ -246,7 +261,7 @@ fn a_timeout_is_neither_an_answer_nor_a_refusal() {
 
 #[test]
 fn after_an_unanswered_attempt_a_refused_operation_is_unknown() {
-    let (mut client, token) = waiting();
+    let (mut client, token) = client_without_session();
     let mut actions = Vec::new();
     client.wake(at(300), &mut actions);
     let token = ReplyToken { attempt: token.attempt + 1, ..token };
@@ -314,6 +329,7 @@ fn a_consumer_commits_what_it_polled_and_keeps_its_offsets_until_it_crashes() {
         "poll []",
         "poll []",
     ];
+
     let invoked = consume(&mut consumer(script), 20, one_event);
     assert_eq!(invoked.iter().map(Operation::to_string).collect::<Vec<_>>(), expected);
 
@@ -332,14 +348,16 @@ fn final_polls_go_on_until_they_have_caught_up_or_stall() {
         client.begin_recovery(LIMIT);
         client.generator.begin_final();
         client.assign(Task::Reads(VecDeque::new()), at(0), &mut Vec::new());
+
         let invoked = consume(&mut client, 100, one_event);
         assert_eq!(client.unfinished_reads(), 0);
         invoked
             .iter()
             .map(Operation::to_string)
-            .filter(|it| it.starts_with("poll"))
+            .filter(|operation| operation.starts_with("poll"))
             .collect::<Vec<_>>()
     };
+
     assert_eq!(final_polls(2), ["poll [[7, 0]]", "poll [[7, 1]]"]);
     assert_eq!(final_polls(3)[2..], ["poll [[7, 3]]"; 15]);
 }

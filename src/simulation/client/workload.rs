@@ -94,24 +94,28 @@ impl WorkloadOptions {
     pub fn group_names(&self, cluster: &Cluster) -> Vec<String> {
         let groups = &self.clients;
         let regions = &cluster.regions;
-        let name =
-            |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
+        let name_of = |group: &ClientGroup| {
+            group.near.map_or("clients", |region| regions[region].name.as_str())
+        };
 
+        let mut names = Vec::new();
         let mut next_id = 0;
-        let names = groups.iter().map(|group| {
+        for group in groups {
             let first_id = ClientId(next_id);
             let last_id = ClientId(next_id + group.count.saturating_sub(1));
             next_id += group.count;
 
-            let is_unique =
-                groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
-            match name(group.near) {
-                name if is_unique => name.to_owned(),
-                name if first_id == last_id => format!("{name} {first_id}"),
-                name => format!("{name} {first_id}-{last_id}"),
-            }
-        });
-        names.collect()
+            let name = name_of(group);
+            let is_unique = groups.iter().filter(|other| name_of(other) == name).count() == 1;
+            names.push(if is_unique {
+                name.to_owned()
+            } else if first_id == last_id {
+                format!("{name} {first_id}")
+            } else {
+                format!("{name} {first_id}-{last_id}")
+            });
+        }
+        names
     }
 
     /// The time between two operations of one client, if they are sent at a fixed rate.
@@ -182,7 +186,8 @@ impl WorkloadOptions {
 
     /// An operation that a scenario states, with the definition of its function.
     pub(crate) fn define(&self, operation: Operation) -> Operation {
-        Operation { function: resolve(self.kind.as_ref(), &operation.function).1, ..operation }
+        let (_, function) = resolve(self.kind.as_ref(), &operation.function);
+        Operation { function, ..operation }
     }
 
     /// The defaults for a workload, with three clients.

@@ -19,9 +19,9 @@ use crate::client::Client;
 use crate::faults::FaultId;
 use crate::world::fault::Fault;
 
-/// The flag in the token of a command, whose other bits are its fault. The attempts of operations
-/// never reach it.
-const COMMAND: u64 = 1 << 63;
+/// Marks the reply token of a command. The other bits of the token's `attempt` are the fault's id.
+/// No operation has enough attempts to set this bit.
+const COMMAND_FLAG: u64 = 1 << 63;
 
 static RECONFIGURE: Function = Function {
     words: |operation| Phrases::new(operation, "membership change", "requests a membership change"),
@@ -48,13 +48,13 @@ impl Simulation {
     }
 
     /// Whether the command of a fault or of the key `check` is still running.
-    pub(crate) fn is_administrator_at_work(&self) -> bool {
+    pub(crate) fn is_command_running(&self) -> bool {
         self.lifecycle.checking.is_some()
             || self.faults.tasks.values().any(|&task| self.is_command(task))
     }
 
     /// Adds to the successes of the command of a fault, if it has one.
-    pub(super) fn count_command(&mut self, fault_id: FaultId, successes: u64) {
+    pub(super) fn add_command_successes(&mut self, fault_id: FaultId, successes: u64) {
         if let Some(command) = self.scheduled_fault(fault_id).fault.command().map(str::to_owned) {
             *self.observer.outcome.command_successes.entry(command).or_default() += successes;
         }
@@ -96,7 +96,7 @@ impl Simulation {
         let request = Request {
             id: RequestId { session: 0, sequence: u64::from(fault_id) },
             operation: Operation::new(functions::RUN, Value::Nil, command),
-            token: ReplyToken { client: machine.0, attempt: COMMAND | u64::from(fault_id) },
+            token: ReplyToken { client: machine.0, attempt: COMMAND_FLAG | u64::from(fault_id) },
         };
         self.deliver_input(machine, self.cause, Input::Invocation(server, Box::new(request)));
     }
@@ -125,11 +125,11 @@ impl Simulation {
     /// Records the result of the command of an `administer` fault. Returns false if the reply
     /// belongs to an ordinary operation instead, which the caller must pass to its client.
     pub(crate) fn take_command_result(&mut self, token: ReplyToken, reply: &Reply) -> bool {
-        if token.attempt & COMMAND == 0 {
+        if token.attempt & COMMAND_FLAG == 0 {
             return false;
         }
 
-        let fault_id = (token.attempt & !COMMAND) as FaultId;
+        let fault_id = (token.attempt & !COMMAND_FLAG) as FaultId;
         // A command without an administrator was given up a moment ago.
         if self.release_administrator(fault_id).is_some() {
             let end = match *reply {
@@ -137,7 +137,7 @@ impl Simulation {
                 _ => CommandEnd::Succeeded,
             };
             if end == CommandEnd::Succeeded {
-                self.count_command(fault_id, 1);
+                self.add_command_successes(fault_id, 1);
                 self.faults.mark_effective(fault_id);
             }
             self.record_command_end(fault_id, end);
@@ -167,7 +167,7 @@ impl Simulation {
     /// Frees the client that sends this fault's membership change or command, and returns its
     /// index; `None` if there is none any more.
     fn release_administrator(&mut self, fault_id: FaultId) -> Option<usize> {
-        let (&administrator, _) = self.faults.tasks.iter().find(|(_, task)| **task == fault_id)?;
+        let (&administrator, _) = self.faults.tasks.iter().find(|(_, id)| **id == fault_id)?;
         self.faults.tasks.remove(&administrator);
         Some(administrator)
     }

@@ -58,11 +58,11 @@ impl Simulation {
     /// Whether each kind stays within its limit `may_stop` if these nodes are down, besides those
     /// that are down or recovering now.
     pub(super) fn tolerates_stop_of(&self, is_stopped: impl Fn(NodeId) -> bool) -> bool {
-        let is_away = |node: &&NodeId| {
+        let is_unavailable = |node: &&NodeId| {
             self.machines[node.index()].is_down_or_recovering() || is_stopped(**node)
         };
         self.options.tolerance.iter().all(|kind| {
-            kind.nodes.iter().filter(is_away).count() <= kind.may_stop.of(kind.nodes.len())
+            kind.nodes.iter().filter(is_unavailable).count() <= kind.may_stop.of(kind.nodes.len())
         })
     }
 
@@ -73,8 +73,9 @@ impl Simulation {
         fault: &Fault,
         nodes: &[NodeId],
     ) -> Option<String> {
-        let mut all = FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
-        all.push(PastFault { fault, nodes, from: self.now, to: Instant::MAX });
-        assumptions.broken_by(&all).map(|broken| broken.reason)
+        let mut past_faults =
+            FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
+        past_faults.push(PastFault { fault, nodes, from: self.now, to: Instant::MAX });
+        assumptions.broken_by(&past_faults).map(|broken| broken.reason)
     }
 }

@@ -1,5 +1,5 @@
-//! The start of the recovery phase: which nodes are healed, and which stay unavailable (`recovery-heals` in a
-//! scenario).
+//! The start of the recovery phase: which nodes are healed, and which stay unavailable
+//! (`recovery-heals` in a scenario).
 //!
 //! A system states how many nodes of each kind it may lose, so the rest is enough to check
 //! liveness. A random *core* of that size is healed. Each other node is switched off with
@@ -7,9 +7,9 @@
 //! only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may
 //! wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
-//! With `"recovery-heals": "core"`, the faults that remain outlast the probes, and include each cut that spares
-//! the links within the core. That finds the leader that can send but not hear (Howard and
-//! Abraham, *Raft does not guarantee liveness in the face of network faults*, 2020).
+//! With `"recovery-heals": "core"`, the faults that remain outlast the probes, and include each cut
+//! that spares the links within the core. That finds the leader that can send but not receive
+//! (Howard and Abraham, *Raft does not guarantee liveness in the face of network faults*, 2020).
 //!
 //! If disks were damaged or members changed, all nodes are healed, because the simulator cannot
 //! tell which are needed.
@@ -41,10 +41,12 @@ const CORE_STREAM: u64 = u64::MAX;
 const SWITCH_OFF: Probability = Probability::per_million(500_000);
 
 impl Simulation {
-    /// Heals the cluster for the recovery phase. Depending on the scenario's `recovery-heals`, it heals only
-    /// the core, which must then make progress alone, and switches some other nodes off.
+    /// Heals the cluster for the recovery phase. Depending on the scenario's `recovery-heals`, it
+    /// heals only the core, which must then make progress alone, and switches some other nodes off.
     pub(crate) fn end_faults(&mut self) {
         self.faults.armed.clear();
+
+        // A disk error that is still pending comes from a fault before the recovery phase.
         for machine in &mut self.machines {
             let fails = |effect: &Effect| {
                 matches!(effect, Effect::Disk { error: Some(_), .. } | Effect::Stop(_))
@@ -79,17 +81,22 @@ impl Simulation {
         }
     }
 
-    /// Tells the meter about the scenario's own faults that the recovery phase has just ended
+    /// Informs the meter of the scenario's own faults that the recovery phase has just ended
     /// before their time. An outage that ends with them would have gone on.
     pub(crate) fn note_shortened_faults(&mut self) {
         for span in self.faults.spans.iter().filter(|span| span.to == self.now) {
             let scheduled = self.options.fault(span.index);
-            let length = match (scheduled.lasts, span.fault.clone().restart_mut()) {
-                (Some(length), _) | (_, Some(&mut Some(Distribution::Constant(length)))) => length,
-                _ if span.fault.traits().ends == FaultEnd::WhenUndone => Duration::MAX,
-                _ => continue,
+            let mut fault = span.fault.clone();
+            let planned_length = if let Some(lasts) = scheduled.lasts {
+                lasts
+            } else if let Some(&mut Some(Distribution::Constant(restart))) = fault.restart_mut() {
+                restart
+            } else if span.fault.traits().ends == FaultEnd::WhenUndone {
+                Duration::MAX
+            } else {
+                continue;
             };
-            if !scheduled.can_be_held_back && self.now.since(span.from) < length {
+            if !scheduled.can_be_held_back && self.now.since(span.from) < planned_length {
                 self.observer.checkers.meter().service.on_shortened_fault(span.from);
             }
         }
@@ -97,7 +104,7 @@ impl Simulation {
 
     /// Delivers the messages that faults have delayed for long, as a stalled link does when it is
     /// released. Work that has begun cannot be hurried, so the outcome only notes it.
-    pub(crate) fn end_backlog(&mut self) {
+    pub(crate) fn handle_fault_backlog(&mut self) {
         self.deliver_delayed_messages();
         self.note_slowed_work();
     }
@@ -134,7 +141,8 @@ impl Simulation {
     }
 
     /// Whether the faults that are still active stay so, whatever their schedule says. That holds
-    /// in the recovery phase with `"recovery-heals": "core"`, which tests that a majority works in spite of them.
+    /// in the recovery phase with `"recovery-heals": "core"`, which tests that a majority works in
+    /// spite of them.
     pub(crate) fn are_faults_permanent(&self) -> bool {
         self.lifecycle.is_in_recovery() && self.options.heal_scope == HealScope::Core
     }
@@ -194,7 +202,7 @@ impl Simulation {
         nodes.truncate(nodes.partition_point(|node| !is_byzantine(node)).max(needed));
 
         if self.options.heal_scope == HealScope::Core
-            && let Some(connected) = connected(&nodes, needed, &self.network.severed())
+            && let Some(connected) = find_connected(&nodes, needed, &self.network.severed())
         {
             return connected;
         }
@@ -256,9 +264,9 @@ impl Simulation {
     }
 }
 
-/// `count` of these nodes that all reach each other, if a greedy search finds so many. It prefers
-/// the nodes with the fewest severed links.
-fn connected(nodes: &[NodeId], count: usize, severed: &LinkSet) -> Option<Vec<NodeId>> {
+/// Searches greedily for `count` of these nodes that all reach each other. It prefers the nodes
+/// with the fewest severed links.
+fn find_connected(nodes: &[NodeId], count: usize, severed: &LinkSet) -> Option<Vec<NodeId>> {
     let is_cut = |one: NodeId, other: NodeId| severed.separates(one.into(), other.into());
     let mut candidates = nodes.to_vec();
     candidates.sort_by_cached_key(|&node| nodes.iter().filter(|&&peer| is_cut(node, peer)).count());

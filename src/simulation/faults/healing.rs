@@ -74,7 +74,7 @@ impl Simulation {
     /// would go down after the healing.
     pub(super) fn start_nodes(&mut self, nodes: &[NodeId]) {
         for &node in nodes {
-            self.end_grace(node, self.machines[node.index()].incarnation);
+            self.kill_if_stopping(node, self.machines[node.index()].incarnation);
             if !self.machines[node.index()].is_up {
                 self.start_node(node);
             }

@@ -11,25 +11,30 @@ use crate::world::fault::{Fault, MachineFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
-    /// Tells the simulated kernel of a running node to begin or end a fault, such as the pause of
+    /// Orders the simulated kernel of a running node to begin or end a fault, such as the pause of
     /// one process. The order overtakes the queued inputs, but not the current handler, whose
     /// effects may be only half done.
-    pub(super) fn order(&mut self, node: NodeId, fault_id: FaultId, order: InterventionOrder) {
+    pub(super) fn send_intervention(
+        &mut self,
+        node: NodeId,
+        fault_id: FaultId,
+        order: InterventionOrder,
+    ) {
         let machine = &mut self.machines[node.index()];
         if machine.is_up {
             let is_urgent = |queued: &&QueuedInput| {
                 matches!(queued.input, Input::Start | Input::Intervention(..))
             };
-            let place = machine.mailbox.iter().take_while(is_urgent).count();
+            let position = machine.mailbox.iter().take_while(is_urgent).count();
             let input = Input::Intervention(fault_id, Box::new(order));
-            machine.mailbox.insert(place, QueuedInput { cause: self.cause, input });
+            machine.mailbox.insert(position, QueuedInput { cause: self.cause, input });
             self.queue.push(self.now, QueuedEvent::Mailbox(node));
         }
     }
 
     /// Notes that a kernel has begun to carry out an order. A command counts as effective from its
     /// start until it fails, because it may end with its machine.
-    pub(crate) fn on_order_taken(&mut self, fault_id: FaultId, order: &InterventionOrder) {
+    pub(crate) fn on_intervention_started(&mut self, fault_id: FaultId, order: &InterventionOrder) {
         if matches!(order, InterventionOrder::Begin(Intervention::Execute(_), _))
             && self.faults.injected[fault_id as usize].handled_nodes.is_empty()
         {
@@ -45,7 +50,7 @@ impl Simulation {
         result: InterventionResult,
     ) {
         if result == InterventionResult::Executed(CommandEnd::Succeeded) {
-            self.count_command(fault_id, 1);
+            self.add_command_successes(fault_id, 1);
         }
 
         let fault = &self.faults.injected[fault_id as usize];

@@ -13,7 +13,7 @@ use crate::faults::FaultId;
 use crate::outcome::LingeringEffect;
 use crate::world::clock::Clocks;
 use crate::world::fault::{ClockEffect, Fault, MachineFault, ScheduledFault};
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 impl Simulation {
     /// Applies a fault of the processes, the processor, the disk or the clock to each of these
@@ -33,12 +33,12 @@ impl Simulation {
             match effect {
                 MachineFault::Kernel(intervention) => {
                     let order = InterventionOrder::Begin(*intervention, stream.word());
-                    self.order(node, fault_id, order);
+                    self.send_intervention(node, fault_id, order);
                 }
                 MachineFault::Pause | MachineFault::Freeze => {
-                    let kernel_goes_on =
+                    let keeps_kernel_running =
                         self.options.host.may_have_tcp() && *effect == MachineFault::Pause;
-                    if self.pause(node, fault_id, kernel_goes_on) {
+                    if self.pause(node, fault_id, keeps_kernel_running) {
                         self.faults.mark_effective(fault_id);
                     } else {
                         self.faults.mark_unaffected(fault_id, node);
@@ -81,7 +81,9 @@ impl Simulation {
             let machine = &mut self.machines[node.index()];
             match effect {
                 MachineFault::Kernel(intervention) if intervention.is_instantaneous() => {}
-                MachineFault::Kernel(_) => self.order(node, fault_id, InterventionOrder::End),
+                MachineFault::Kernel(_) => {
+                    self.send_intervention(node, fault_id, InterventionOrder::End);
+                }
                 MachineFault::Pause | MachineFault::Freeze => self.resume(node, fault_id),
                 MachineFault::SlowCpu(_) => {
                     machine.end_slowdown(fault_id, self.options.cpu.handler);
@@ -97,7 +99,7 @@ impl Simulation {
         }
     }
 
-    /// Sets the wall clocks right that faults have moved, as NTP does.
+    /// Corrects the wall clocks that faults have moved, as NTP does.
     pub(super) fn correct_clocks(&mut self) {
         for node in self.options.cluster.nodes() {
             let last = self.faults.spans.iter().rposition(|span| {
@@ -124,11 +126,11 @@ impl Simulation {
         }
     }
 
-    /// Tells a process that its wall clock was set, as an event of its own: a fault may begin in
+    /// Notifies a process that its wall clock was set, as an event of its own: a fault may begin in
     /// the middle of a handler.
     pub(crate) fn on_clock_step(&mut self, node: NodeId, incarnation: u32) {
         if self.machines[node.index()].is_running(incarnation) {
-            self.deliver_input(node, 0, Input::ClockStep);
+            self.deliver_input(node, NO_CAUSE, Input::ClockStep);
         }
     }
 
@@ -166,13 +168,14 @@ impl Simulation {
     /// The next time at which the schedule heals one of these nodes. Heals that target a role are
     /// ignored, because their nodes are not known yet.
     fn next_heal_time(&self, nodes: &[NodeId]) -> Option<Instant> {
-        let heals = |fault: &&ScheduledFault| match &fault.fault {
+        let heals_any = |fault: &&ScheduledFault| match &fault.fault {
             Fault::Heal { target } if fault.trigger.is_none() => target
                 .nodes(&self.options.cluster)
                 .is_some_and(|healed| healed.iter().any(|node| nodes.contains(node))),
             _ => false,
         };
-        let later = self.options.faults.iter().filter(|fault| fault.at > self.now).filter(heals);
+        let later =
+            self.options.faults.iter().filter(|fault| fault.at > self.now).filter(heals_any);
         later.map(|fault| fault.at).min()
     }
 }

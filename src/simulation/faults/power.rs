@@ -20,7 +20,7 @@ use elara_base::primitives::traced::Traced;
 use elara_base::system::RECOVERY_INTERRUPTED;
 use elara_base::trace::{Fact, Stop};
 
-use crate::client::pace::Occasion;
+use crate::client::pace::WakeReason;
 use crate::faults::{FaultId, FaultState};
 use crate::machine::{Outage, Pause, PowerCountdown, SimulatedMachine, Stopping};
 use crate::outcome::{FaultOrigin, NodePowerLoss};
@@ -122,9 +122,8 @@ impl Simulation {
         self.record_loss(self.cause, node, Some(fault_id), loss);
     }
 
-    /// Loses the page cache of a machine. The first time that a fault strikes a node, the disk
-    /// loses the data that the fault lists for it, if there is such a list. Otherwise the seed
-    /// decides.
+    /// Loses the page cache of a machine. The first time that a fault hits a node, the disk loses
+    /// the data that the fault lists for it, if there is such a list. Otherwise the seed decides.
     fn drop_cache(&mut self, node: NodeId, fault_id: Option<FaultId>) -> PowerLoss {
         let listed = fault_id.and_then(|fault_id| {
             let injected = &mut self.faults.injected[fault_id as usize];
@@ -184,10 +183,10 @@ impl Simulation {
         self.record(cause, Some(node), fact);
 
         if let Some(index) = fault {
-            let all = &mut self.faults.power_losses;
+            let power_losses = &mut self.faults.power_losses;
             let is_repeat =
-                all.iter().any(|earlier| (earlier.index, earlier.node) == (index, node));
-            all.push(NodePowerLoss { index, node, at: self.now, is_repeat, loss });
+                power_losses.iter().any(|earlier| earlier.index == index && earlier.node == node);
+            power_losses.push(NodePowerLoss { index, node, at: self.now, is_repeat, loss });
         }
     }
 
@@ -254,7 +253,7 @@ impl Simulation {
         if let Some(outage) = machine.outage.take() {
             self.maybe_fail_again(node, outage.fault);
         }
-        self.hurry_clients(Occasion::Restart);
+        self.wake_eager_clients(WakeReason::Restart);
         self.start_node(node);
     }
 
@@ -312,8 +311,8 @@ impl Simulation {
         let restart = self.power_failure(fault_id).restart;
         let restart = restart.map(|after| self.now + after.draw(&mut stream));
         let lasts = self.scheduled_fault(fault_id).lasts;
-        let ends = lasts.map(|lasts| self.faults.spans[fault_id as usize].from + lasts);
-        let until = restart.into_iter().chain(ends).min().unwrap_or(Instant::MAX);
+        let fault_end = lasts.map(|lasts| self.faults.spans[fault_id as usize].from + lasts);
+        let until = restart.unwrap_or(Instant::MAX).min(fault_end.unwrap_or(Instant::MAX));
         let has_longer_outage = machine.outage.is_some_and(|outage| outage.until >= until);
 
         self.faults.mark_effective(fault_id);
@@ -389,18 +388,23 @@ impl Simulation {
     }
 
     /// Pauses a process for this fault. Returns whether there is a running process. With
-    /// `kernel_goes_on`, the node's kernel still serves TCP, as after `SIGSTOP`. Otherwise the
-    /// whole machine freezes.
-    pub(crate) fn pause(&mut self, node: NodeId, fault_id: FaultId, kernel_goes_on: bool) -> bool {
+    /// `keeps_kernel_running`, the node's kernel still serves TCP, as after `SIGSTOP`. Otherwise
+    /// the whole machine freezes.
+    pub(crate) fn pause(
+        &mut self,
+        node: NodeId,
+        fault_id: FaultId,
+        keeps_kernel_running: bool,
+    ) -> bool {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {
             return false;
         }
 
         let is_first = machine.paused_by.is_empty();
-        machine.paused_by.push(Pause { fault: fault_id, kernel_goes_on });
-        if kernel_goes_on {
-            self.order(node, fault_id, InterventionOrder::PauseAll);
+        machine.paused_by.push(Pause { fault: fault_id, keeps_kernel_running });
+        if keeps_kernel_running {
+            self.send_intervention(node, fault_id, InterventionOrder::PauseAll);
         } else {
             machine.paused_since.get_or_insert(self.now);
         }
@@ -414,16 +418,18 @@ impl Simulation {
     /// Ends one pause of a process. The process continues, unless another fault still pauses it.
     pub(crate) fn resume(&mut self, node: NodeId, fault_id: FaultId) {
         let pauses = &mut self.machines[node.index()].paused_by;
-        let Some(place) = pauses.iter().position(|pause| pause.fault == fault_id) else { return };
-        let ended = pauses.remove(place);
+        let Some(position) = pauses.iter().position(|pause| pause.fault == fault_id) else {
+            return;
+        };
+        let ended = pauses.remove(position);
         if pauses.is_empty() {
             self.record(self.cause, Some(node), Fact::Resumed);
         }
 
         let machine = &mut self.machines[node.index()];
-        if ended.kernel_goes_on {
-            self.order(node, fault_id, InterventionOrder::End);
-        } else if machine.paused_by.iter().all(|pause| pause.kernel_goes_on) {
+        if ended.keeps_kernel_running {
+            self.send_intervention(node, fault_id, InterventionOrder::End);
+        } else if machine.paused_by.iter().all(|pause| pause.keeps_kernel_running) {
             machine.wake_at = None;
             machine.end_pause(self.now);
             self.resume_orphans(node);

@@ -12,7 +12,7 @@ use crate::faults::target::NodeChoice;
 use crate::faults::{TARGET_RETRY_INTERVAL, TARGET_RETRY_TIMEOUT, TARGET_STREAM};
 use crate::outcome::BoundRole;
 use crate::world::fault::{Target, Trigger};
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 impl Simulation {
     /// Queues one event for each time at which the scenario's `roles` get their nodes. A role is a
@@ -45,7 +45,7 @@ impl Simulation {
                 }
             }
             for client in 0..self.clients.len() {
-                self.with_client(client, 0, |client, now, actions| {
+                self.with_client(client, NO_CAUSE, |client, now, actions| {
                     client.bind(index, nodes, now, actions);
                 });
             }

@@ -35,7 +35,7 @@ pub(crate) struct Invocations {
 impl Simulation {
     /// Starts the scheduler that adds random faults during the run, in reaction to the state of the
     /// cluster. Does nothing unless the run has a swarm, a random mix of faults.
-    pub(crate) fn plan_rounds(&mut self) {
+    pub(crate) fn start_swarm(&mut self) {
         if let Some(swarm) = self.options.swarm.clone() {
             self.faults.scheduler = Some(Box::new(RoundScheduler::new(swarm)));
             self.queue.push(self.now, QueuedEvent::PollSwarm);
@@ -57,18 +57,18 @@ impl Simulation {
         if event.phase == Phase::Ok && !event.operation.is_read() {
             invocations.updated = Some(invoked);
         }
-        self.note_suspect(client, event);
+        self.note_failed_update(client, event);
 
         // A `drop-message` fault harms nothing while it waits for its message.
-        let harms =
+        let is_harmful =
             |fault: &Fault| fault.is_disturbance() && !matches!(fault, Fault::DropMessage(_));
-        let mut spans =
+        let mut scheduled =
             self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
-        let is_among_steps =
+        let is_during_steps =
             self.observer.outcome.played.steps.is_some() && !self.lifecycle.is_in_recovery();
-        if (is_among_steps || spans.any(|span| invoked < span.to && harms(&span.fault)))
-            && self.clients.of_workload().contains(&client)
-        {
+        let overlaps_fault =
+            is_during_steps || scheduled.any(|span| invoked < span.to && is_harmful(&span.fault));
+        if overlaps_fault && self.clients.of_workload().contains(&client) {
             self.observer.outcome.operations_in_faults += 1;
         }
     }
@@ -85,7 +85,7 @@ impl Simulation {
         let next = if self.lifecycle.is_setting_up() {
             self.now + IDLE_INTERVAL
         } else {
-            let delay = self.advance_rounds();
+            let delay = self.schedule_swarm_faults();
             (self.now + delay).min(self.options.recovery_start() + IDLE_INTERVAL)
         };
         self.queue.push(next, QueuedEvent::PollSwarm);
@@ -93,15 +93,15 @@ impl Simulation {
 
     /// Shows the cluster to the scheduler of random faults, and queues the faults that it chooses,
     /// if any. Returns the delay until the next poll.
-    fn advance_rounds(&mut self) -> Duration {
+    fn schedule_swarm_faults(&mut self) -> Duration {
         let mut scheduler = self.faults.scheduler.take().expect("only a swarm is polled");
         let (faults, delay) = scheduler.poll(&self.cluster_view());
 
         // The swarm may prolong the run. Its times do not include the set-up.
         let duration = scheduler.end().since(Instant::ZERO);
-        let in_run = duration + self.now.since(self.scenario_time());
-        if in_run > self.options.duration {
-            self.options.duration = in_run;
+        let run_duration = duration + self.now.since(self.scenario_time());
+        if run_duration > self.options.duration {
+            self.options.duration = run_duration;
             self.observer.outcome.played.duration = Some(duration);
             self.plan_recovery();
         }
@@ -111,16 +111,18 @@ impl Simulation {
             let now = self.now;
             let scenario_now = self.scenario_time();
             assert!(scenario_now < first, "a swarm schedules no fault in the past");
-            let in_run = |at: Instant| now + at.since(scenario_now);
+            let to_run_time = |at: Instant| now + at.since(scenario_now);
 
             self.faults.last_swarm_fault = Some(self.options.faults.len() as ScheduleIndex);
             for fault in &faults {
                 let index = self.options.faults.len() as ScheduleIndex;
-                self.options.faults.push(ScheduledFault { at: in_run(fault.at), ..fault.clone() });
+                self.options
+                    .faults
+                    .push(ScheduledFault { at: to_run_time(fault.at), ..fault.clone() });
                 self.plan_fault(index);
             }
 
-            self.queue.push(in_run(first), QueuedEvent::Phase(Stage::Chaos));
+            self.queue.push(to_run_time(first), QueuedEvent::Phase(Stage::Chaos));
             self.observer.outcome.played.faults.extend(faults);
         }
         delay
@@ -144,7 +146,8 @@ impl Simulation {
     /// The state of the cluster for the swarm's scheduler, with times as a scenario states them.
     fn cluster_view(&self) -> ClusterView<'_> {
         let outcome = &self.observer.outcome;
-        let time = |at: Instant| Instant::ZERO + at.since(outcome.setup_end.unwrap_or_default());
+        let setup_end = outcome.setup_end.unwrap_or_default();
+        let to_scenario_time = |at: Instant| Instant::ZERO + at.since(setup_end);
         let leader = self.leader();
         let last_fault =
             self.faults.spans.iter().rfind(|span| Some(span.index) == self.faults.last_swarm_fault);
@@ -156,18 +159,26 @@ impl Simulation {
         let successor = outcome.leaders.iter().enumerate().rfind(follows_another);
 
         ClusterView {
-            now: time(self.now),
+            now: to_scenario_time(self.now),
             leader,
             former_leader: outcome
                 .leaders
                 .iter()
                 .map(|span| span.node)
                 .rfind(|node| Some(*node) != leader),
-            elected: outcome.leaders.last().map(|span| time(span.from)),
-            failed_over: successor.map(|(_, span)| time(span.from)),
-            updated: self.invocations().filter_map(|client| client.updated).max().map(time),
-            served: self.invocations().filter_map(|client| client.answered).min().map(time),
-            last_fault: last_fault.map(|span| (time(span.from), &span.nodes[..])),
+            elected: outcome.leaders.last().map(|span| to_scenario_time(span.from)),
+            failed_over: successor.map(|(_, span)| to_scenario_time(span.from)),
+            updated: self
+                .invocations()
+                .filter_map(|client| client.updated)
+                .max()
+                .map(to_scenario_time),
+            served: self
+                .invocations()
+                .filter_map(|client| client.answered)
+                .min()
+                .map(to_scenario_time),
+            last_fault: last_fault.map(|span| (to_scenario_time(span.from), &span.nodes[..])),
             longest_timer: self.longest_timer(),
             is_armed: !self.faults.armed.is_empty(),
             has_taken_effect: self.nemesis_took_effect(),

@@ -27,7 +27,7 @@ impl Simulation {
                 if self.faults.running_scripts.insert(script) {
                     self.plan_recovery();
                 }
-                let fault_id = self.begin_script_fault(ordinary(fault));
+                let fault_id = self.begin_script_fault(to_scenario_fault(fault));
                 self.faults.of_scripts.insert((script, number), fault_id);
             }
             ScriptOrder::End(number) => self.end_fault(self.faults.of_scripts[&(script, number)]),
@@ -58,7 +58,7 @@ impl Simulation {
 }
 
 /// The fault of a script, as a scenario would state it.
-fn ordinary(fault: ScriptFault) -> Fault {
+fn to_scenario_fault(fault: ScriptFault) -> Fault {
     let sides = |groups: [Vec<NodeId>; 2]| {
         PartitionShape::Sides(groups.iter().map(|nodes| Target::of(nodes)).collect())
     };

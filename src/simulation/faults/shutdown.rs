@@ -4,7 +4,7 @@
 //!   is asked to stop -- runs on --> shuts down, or is killed after the grace -- restart --> starts
 //! ```
 //!
-//! A process that is stopping still runs, so other faults may strike it. One that stops the node
+//! A process that is stopping still runs, so other faults may hit it. One that stops the node
 //! takes over from this one.
 
 use std::time::Duration;
@@ -65,11 +65,11 @@ impl Simulation {
             let incident = Incident::new(IncidentKind::Overdue, text.clone(), text);
             self.record(cause, Some(node), Fact::Incident(Box::new(incident)));
         }
-        self.end_grace(node, incarnation);
+        self.kill_if_stopping(node, incarnation);
     }
 
     /// Kills a process that has been asked to stop, if it still runs.
-    pub(crate) fn end_grace(&mut self, node: NodeId, incarnation: u32) {
+    pub(crate) fn kill_if_stopping(&mut self, node: NodeId, incarnation: u32) {
         if let Some(cause) = self.cause_of_stop(node, incarnation) {
             self.finish_stop(node, cause, Stop::Killed);
         }
@@ -143,7 +143,8 @@ impl Simulation {
         };
 
         let installed = self.machines[node.index()].installed_version;
-        let next = versions.iter().position(|name| *name == installed).map_or(0, |own| own + 1);
+        let installed_index = versions.iter().position(|name| *name == installed);
+        let next = installed_index.map_or(0, |index| index + 1);
         let version = upgrade.version.unwrap_or(versions[next % versions.len()]);
         (versions.len() > 1 && versions.contains(&version)).then_some(version)
     }

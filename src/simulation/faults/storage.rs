@@ -57,10 +57,12 @@ impl Simulation {
 
         let faults = FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
         let budget = self.options.budget.as_ref();
+        let is_repaired =
+            |past| budget.is_some_and(|budget| budget.is_repaired(past, &faults, self.now));
         faults.iter().any(|past| {
             past.nodes.contains(&node)
                 && past.fault.traits().data != DataEffect::Kept
-                && !budget.is_some_and(|budget| budget.is_repaired(past, &faults, self.now))
+                && !is_repaired(past)
         })
     }
 

@@ -96,7 +96,7 @@ impl Simulation {
 
     /// Whether `fault`, the entry `index` of the schedule, would have an effect on this node now.
     fn can_hit(&self, index: ScheduleIndex, fault: &Fault, node: NodeId) -> bool {
-        // A power failure that has waited for the unsynced data of some nodes strikes those.
+        // A power failure that has waited for the unsynced data of some nodes hits those.
         if let Some(nodes) = self.faults.aimed.get(&index) {
             return nodes.contains(&node);
         }
@@ -116,8 +116,8 @@ impl Simulation {
             Fault::PowerFailure(_) => machine.outage.is_none(),
             Fault::Upgrade(upgrade) => self.new_version(node, upgrade).is_some(),
             Fault::Damage(damage) => machine.disk.has_file_to_damage(damage),
-            Fault::Partition(_) | Fault::Link(_) => !self.is_one_end(fault, node),
-            Fault::DropMessage(_) => machine.is_up && !self.is_one_end(fault, node),
+            Fault::Partition(_) | Fault::Link(_) => !self.is_sole_link_end(fault, node),
+            Fault::DropMessage(_) => machine.is_up && !self.is_sole_link_end(fault, node),
             Fault::Machine { .. }
             | Fault::Wipe { .. }
             | Fault::Restore { .. }
@@ -156,7 +156,7 @@ impl Simulation {
 
     /// Whether this node alone is one end of a network fault. It has no link to itself, so it
     /// cannot be the other end too.
-    fn is_one_end(&self, fault: &Fault, node: NodeId) -> bool {
+    fn is_sole_link_end(&self, fault: &Fault, node: NodeId) -> bool {
         fault.targets().into_iter().any(|end| match end {
             Target::Leader => self.leader() == Some(node),
             Target::TriggerNode => self.faults.trigger_node == Some(node),
@@ -238,13 +238,13 @@ impl Simulation {
         }
     }
 
-    /// The members of the cluster that faults may strike.
+    /// The members of the cluster that faults may hit.
     fn exposed_members(&self) -> Vec<NodeId> {
         let cluster = &self.options.cluster;
         cluster.members().filter(|node| !cluster.spared.contains(node)).collect()
     }
 
-    /// Picks `count` random members that faults may strike and that are not taken, or none if too
+    /// Picks `count` random members that faults may hit and that are not taken, or none if too
     /// few are left.
     fn random_nodes(
         &self,

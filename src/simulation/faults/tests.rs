@@ -32,7 +32,7 @@ use crate::world::fault::{
     ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
 use crate::world::nemesis::HealScope;
-use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, Network};
+use crate::world::network::{ArrivalOutcome, Envelope, Frame, Network, SendOutcome};
 
 const NODES: u32 = 5;
 
@@ -68,9 +68,9 @@ const KINDS: [FaultKind; 24] = [
 ];
 
 /// Writes and talks regularly, answers orders as a kernel would, and gives up at a disk error.
-struct Busy;
+struct BusyNode;
 
-impl Node for Busy {
+impl Node for BusyNode {
     type Message = ();
     type Timer = ();
 
@@ -97,7 +97,7 @@ impl Node for Busy {
     }
 }
 
-impl KernelHooks<Self> for Busy {
+impl KernelHooks<Self> for BusyNode {
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -144,7 +144,7 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
             Fault::Partition(Partition {
                 shape: shapes[variant % 4].clone(),
                 mode: [PartitionMode::Cut, PartitionMode::Stalled, slowed][variant % 3],
-                flapping: delay.filter(|_| variant < 30),
+                flapping: if variant < 30 { delay } else { None },
                 keeps_in_flight: variant.is_multiple_of(5),
             })
         }
@@ -268,11 +268,11 @@ fn delivers_any(network: &mut Network, now: Instant, envelope: Envelope) -> bool
     for _ in 0..ATTEMPTS {
         let sent = network.send(now, envelope);
         // Only random losses are worth another attempt.
-        match sent.fate {
-            Fate::Lost(LossReason::Cut) => return false,
-            Fate::Deliver { frame: Frame::Intact, .. } => {
+        match sent.outcome {
+            SendOutcome::Lost(LossReason::Cut) => return false,
+            SendOutcome::Deliver { frame: Frame::Intact, .. } => {
                 let arrival = network.arrives(envelope.from, envelope.to, sent.epoch);
-                return arrival == ArrivalFate::Received;
+                return arrival == ArrivalOutcome::Received;
             }
             _ => {}
         }
@@ -328,7 +328,8 @@ impl Simulation {
     }
 
     fn assert_health_is_true(&self) {
-        let (health, now) = (&self.observer.outcome.health, self.now);
+        let health = &self.observer.outcome.health;
+        let now = self.now;
         for machine in &self.machines {
             let absence = health.absence(machine.id, now);
             let is_down = matches!(absence, Some(Absence::Down(_)));
@@ -362,7 +363,7 @@ fn health_agrees_with_the_machines_and_the_network_after_every_event() {
 }
 
 fn compare_health(options: SimulationOptions) {
-    let host = Box::new(NodeHost::with_kernel_hooks(|_| Busy));
+    let host = Box::new(NodeHost::with_kernel_hooks(|_| BusyNode));
     let mut simulation = Simulation::with_host(options, host, Checkers::default());
     let mut answers = Vec::new();
     simulation.run_to(Instant::MAX, &mut |simulation| {

@@ -13,10 +13,10 @@ use elara_base::primitives::ids::NodeId;
 use regex_lite::Regex;
 
 use crate::Simulation;
-use crate::client::pace::Occasion;
+use crate::client::pace::WakeReason;
 use crate::faults::ScheduleIndex;
 use crate::world::fault::{EventFilter, Target, Trigger};
-use crate::world::path_pattern::{self, known_path};
+use crate::world::path_pattern::{self, visible_path};
 
 /// A fault that waits for its trigger.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ impl ArmedFault {
         Self { index, trigger: Some(trigger), operations_left }
     }
 
-    /// A power failure that strikes after the `nth` action that leaves unsynced data on its nodes.
+    /// A power failure that hits after the `nth` action that leaves unsynced data on its nodes.
     pub const fn aimed(index: ScheduleIndex, nth: u64) -> Self {
         Self { index, trigger: None, operations_left: nth }
     }
@@ -66,7 +66,9 @@ impl Simulation {
             }
             _ => None,
         };
-        self.faults.patterns.extend(pattern.map(|pattern| (index, pattern)));
+        if let Some(pattern) = pattern {
+            self.faults.patterns.insert(index, pattern);
+        }
         self.faults.armed.push(ArmedFault::new(index, trigger));
     }
 
@@ -97,7 +99,7 @@ impl Simulation {
             (EventFilter::File(_, kind), NodeEvent::File(file, action)) => {
                 let paths = [&file.path].into_iter().chain(&file.new_path);
                 kind.is_none_or(|kind| kind == action)
-                    && paths.filter_map(|path| known_path(path)).any(matches)
+                    && paths.filter_map(|path| visible_path(path)).any(matches)
             }
             _ => false,
         }
@@ -115,7 +117,7 @@ impl Simulation {
                     return;
                 }
                 self.faults.newest_leader_generation = Some(generation);
-                self.hurry_clients(Occasion::NewLeader);
+                self.wake_eager_clients(WakeReason::NewLeader);
                 Trigger::Leadership
             }
             Claim::Role { role: Role::Candidate, .. } => Trigger::Election,
@@ -170,7 +172,7 @@ impl Simulation {
     fn counts_actions_of(&self, armed: &ArmedFault, actor: NodeId) -> bool {
         match armed.trigger {
             Some(trigger) => matches!(trigger, Trigger::Action { node, .. } if node == actor),
-            None => self.is_moment_of(armed.index, actor),
+            None => self.can_lose_data_on(armed.index, actor),
         }
     }
 

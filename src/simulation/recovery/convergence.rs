@@ -16,7 +16,7 @@ use elara_checkers::STEADY;
 use crate::Simulation;
 use crate::client::workload::Repair;
 use crate::outcome::Outcome;
-use crate::recovery::{Recovery, Step};
+use crate::recovery::{Recovery, RecoveryStep};
 
 /// The pause between two rounds of traffic. It is long enough for a condition to become steady.
 const TRAFFIC_PAUSE: Duration = STEADY.saturating_mul(2);
@@ -99,12 +99,15 @@ impl Simulation {
         }
     }
 
-    /// Advances [`Step::Converge`], which follows the traffic that `offered` stands for.
-    pub(super) fn await_convergence(&mut self, offered: Repair) {
+    /// Advances [`RecoveryStep::Converge`]. `traffic_sent` is the kind of traffic that the clients
+    /// have sent before this step.
+    pub(super) fn await_convergence(&mut self, traffic_sent: Repair) {
         let operations = self.observer.outcome.operations.total();
         let wait = &mut self.recovery.convergence;
         let repair = match wait.repair {
-            Some(repair) if repair <= offered && wait.failed_after != Some(operations) => repair,
+            Some(repair) if repair <= traffic_sent && wait.failed_after != Some(operations) => {
+                repair
+            }
             _ => return self.next_step(),
         };
 
@@ -113,7 +116,8 @@ impl Simulation {
             limit /= DIAGNOSIS_DIVISOR;
         }
         let is_new_wait = wait.since.is_none();
-        let is_overdue = *wait.since.get_or_insert(self.now) + limit <= self.now;
+        let since = *wait.since.get_or_insert(self.now);
+        let is_overdue = since + limit <= self.now;
         if is_new_wait && wait.checked_after != Some(operations) {
             wait.checked_after = Some(operations);
             wait.has_check_failed = false;
@@ -126,22 +130,23 @@ impl Simulation {
             unconverged.push(CHECK);
         }
 
+        // End the wait, or else send another round of the traffic that may repair the replicas.
         let pause = self.now.since(self.recovery.step_began);
         let has_rested = pause >= limit / LAST_PAUSE_DIVISOR;
         if !is_checking && (unconverged.is_empty() || (is_overdue && has_rested)) {
-            self.end_wait(&unconverged, offered);
+            self.end_wait(&unconverged, traffic_sent);
         } else if repair != Repair::Background && !is_overdue && pause >= TRAFFIC_PAUSE {
-            self.recovery.steps.push_front(Step::ReadOnce);
+            self.recovery.steps.push_front(RecoveryStep::ReadOnce);
             // Updates could make the replicas differ while the check compares them.
             if repair == Repair::OnWrite && !is_checking && self.can_probe() {
-                self.recovery.steps.push_front(Step::Probe);
+                self.recovery.steps.push_front(RecoveryStep::Probe);
             }
             self.begin_step();
         }
     }
 
     /// Ends a wait in which these properties have not come true.
-    fn end_wait(&mut self, unconverged: &[&'static str], offered: Repair) {
+    fn end_wait(&mut self, unconverged: &[&'static str], traffic_sent: Repair) {
         let wait = &mut self.recovery.convergence;
         wait.since = None;
         for (name, repaired_by) in &mut wait.failures {
@@ -150,13 +155,14 @@ impl Simulation {
             }
         }
 
+        // After a failure, try the next kind of traffic, to suggest a value for `repair`.
         if !unconverged.is_empty() {
             if wait.failed_after.is_none() {
                 wait.failures = unconverged.iter().map(|&name| (name, None)).collect();
                 self.observer.checkers.settle_convergence_verdicts(self.now);
             }
             wait.failed_after = Some(self.observer.outcome.operations.total());
-            wait.repair = match offered {
+            wait.repair = match traffic_sent {
                 Repair::Background => Some(Repair::OnRead),
                 Repair::OnRead => Some(Repair::OnWrite),
                 Repair::OnWrite => None,

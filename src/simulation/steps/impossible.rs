@@ -1,4 +1,4 @@
-//! Says why a listed step cannot happen, and what could happen in its place.
+//! Explains why a listed step cannot happen, and what could happen instead.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
@@ -13,18 +13,18 @@ use crate::steps::stepper::Stepper;
 const NAMED_MAX: usize = 12;
 
 impl Stepper<'_> {
-    /// Counts a step that cannot happen. `number` is its place in the list, from 1.
+    /// Counts a step that cannot happen. `number` is its position in the list, from 1.
     pub fn skip(&mut self, number: usize, step: &Step) {
         let played = &mut self.simulation.observer.outcome.played;
         played.skipped_steps += 1;
         if played.first_skipped.is_none() {
-            let text = format!("step {number} cannot happen: {}", self.obstacle(step));
+            let text = format!("step {number} cannot happen: {}", self.why_impossible(step));
             self.simulation.observer.outcome.played.first_skipped = Some(text);
         }
     }
 
     /// Why a step that the scenario lists cannot happen now, such as `n2 is down`.
-    fn obstacle(&mut self, step: &Step) -> String {
+    fn why_impossible(&mut self, step: &Step) -> String {
         match *step {
             Step::Deliver(MessageName { from, to, kind, .. }) => {
                 self.missing_message(MessageGroup { from, to, kind })
@@ -73,7 +73,7 @@ impl Stepper<'_> {
         }
     }
 
-    /// Says that a message is not in flight, and lists those that are, the most similar first.
+    /// Reports that a message is not in flight, and lists those that are, the most similar first.
     fn missing_message(&self, MessageGroup { from, to, kind }: MessageGroup) -> String {
         let mut in_flight: Vec<&HeldMessage> = self.messages.all.iter().rev().collect();
         in_flight.retain(|message| message.can_arrive() && !message.has_arrived);
@@ -91,8 +91,8 @@ impl Stepper<'_> {
         }
 
         let is_ordered = self.simulation.options.network.ordered;
-        let place = if is_ordered { "next on its connection" } else { "in flight" };
-        format!("no {} is {place}. In flight: {}", describe(kind, from, to), list_or_none(names))
+        let state = if is_ordered { "next on its connection" } else { "in flight" };
+        format!("no {} is {state}. In flight: {}", describe(kind, from, to), list_or_none(names))
     }
 
     fn name(&self, node: NodeId) -> &str {

@@ -7,11 +7,11 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::LossReason;
 
-use crate::QueuedEvent;
 use crate::client::step::{MessageGroup, MessageName, Step};
 use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
+use crate::{NO_CAUSE, QueuedEvent};
 
 /// An index into [`HeldMessages::all`].
 pub(super) type MessageId = usize;
@@ -152,7 +152,7 @@ impl Stepper<'_> {
 
         let key = self.simulation.packets.insert(self.messages.hellos.remove(position));
         self.simulation.on_arrival(key);
-        self.hold_choices();
+        self.hold_step_events();
         true
     }
 
@@ -179,8 +179,8 @@ impl Stepper<'_> {
         }
 
         self.lose_messages(|from, to| ends.contains(&from) && ends.contains(&to));
-        self.simulation.send_hello(one, other, 0);
-        self.simulation.send_hello(other, one, 0);
+        self.simulation.send_hello(one, other, NO_CAUSE);
+        self.simulation.send_hello(other, one, NO_CAUSE);
         true
     }
 

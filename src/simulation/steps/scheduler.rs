@@ -51,7 +51,7 @@ pub(super) fn play(stepper: &mut Stepper<'_>, strategy: &StepStrategy) {
 
     // A node may lead from the start, and its first messages may decide everything.
     if scheduler.chance(strategy.cut_at_election) {
-        scheduler.cut_around(scheduler.leader);
+        scheduler.partition_around(scheduler.leader);
     }
 
     scheduler.search(strategy.steps / 3);
@@ -70,30 +70,30 @@ struct Scheduler<'a, 'b> {
     random: Stream,
     /// The budget of the current part of the run.
     steps_left: u64,
-    /// The most silent ticks after which a node has reacted.
+    /// The most timers that a node has needed before it reacted visibly.
     longest_silence: u32,
-    /// The silent ticks that still cost no step.
+    /// The number of further timers without a visible reaction that cost no step.
     free_ticks: u32,
     /// The nodes that take part.
     participants: Vec<NodeId>,
     /// Those of them that have actions.
     actors: Vec<NodeId>,
-    /// The nodes that hear each other now.
+    /// The nodes that can reach each other now.
     group: Vec<NodeId>,
     leader: NodeId,
     former_leader: NodeId,
-    /// A node whose restart has ended the term. It stands next.
+    /// A node whose restart has ended the term. It is the next candidate.
     restarted: Option<NodeId>,
     elections_won: u64,
     /// Whether any node has claimed a role.
     sees_roles: bool,
-    /// The scheduler's memory of each node.
+    /// The scheduler's notes on each node.
     views: Vec<NodeView>,
     traffic: Traffic,
     handlers: HandlerCounts,
 }
 
-/// The scheduler's memory of a node. It tells time by the ids of messages.
+/// The scheduler's notes on a node. Its times are logical: the ids of messages.
 #[derive(Clone)]
 struct NodeView {
     /// When it last led, or heard the leader.
@@ -111,7 +111,7 @@ struct NodeView {
 enum Reaction {
     /// The step could not happen.
     Impossible,
-    /// A timer has fired, and neither the other nodes nor the clients can tell.
+    /// A timer has fired, but the node has sent nothing and has kept its role.
     Silent,
     Visible,
 }
@@ -259,7 +259,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         };
 
         if self.chance(chance_of_cut) {
-            self.cut_around(node);
+            self.partition_around(node);
         }
         self.maybe_restart(node, has_new_role);
         self.maybe_stall(node, has_new_role);
@@ -276,7 +276,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
     /// Partitions the network anew: only this node and some random others, often a minority, still
     /// reach each other.
-    fn cut_around(&mut self, node: NodeId) {
+    fn partition_around(&mut self, node: NodeId) {
         let quorum = self.quorum_sizes(&self.participants);
         let quorum_size = quorum.iter().sum::<usize>().max(2);
         let size = if self.chance(self.strategy.minority) {
@@ -294,7 +294,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             Some(size) => group.truncate(size),
             None => group = self.first_quorum(group, quorum),
         }
-        self.regroup(group);
+        self.set_partition(group);
     }
 
     /// Lets the whole cluster work until an update succeeds. Faults on empty logs test little.
@@ -305,7 +305,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
         while self.lacks_update() && self.spend_step() {
             self.resume_all_work();
-            self.regroup(self.stepper.simulation.options.cluster.nodes().collect());
+            self.set_partition(self.stepper.simulation.options.cluster.nodes().collect());
 
             // Each new request makes a client give up, unless it has had its answer.
             let clients = &self.stepper.simulation.clients;

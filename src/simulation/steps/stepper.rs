@@ -1,7 +1,7 @@
 //! Carries out steps.
 //!
-//! [`Stepper::hold_choices`] is the only seam between stepped and timed runs. The network, the
-//! timers and the clients queue their events as always, and it takes them out again.
+//! [`Stepper::hold_step_events`] is the only difference between stepped and timed runs. The
+//! network, the timers and the clients queue their events as always, and it takes them out again.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
 use crate::steps::work::PendingWork;
 use crate::world::fault::{Fault, PowerFailure, Target};
-use crate::{QueuedEvent, Simulation};
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The time for which a restarted node is down.
 const DOWNTIME: Duration = Duration::from_millis(1);
@@ -63,7 +63,7 @@ impl<'a> Stepper<'a> {
             before_event,
             is_stopped: false,
         };
-        stepper.hold_choices();
+        stepper.hold_step_events();
         stepper.settle();
         stepper
     }
@@ -83,6 +83,7 @@ impl<'a> Stepper<'a> {
 
     /// How often the node will still wait for its disk in the current step, at least.
     pub fn disk_waits_left(&self, node: NodeId) -> u32 {
+        // Each later effect follows a blocking call, and each background sync is a wait too.
         let mut waits = 0;
         let mut last = self.simulation.now;
         for pending in &self.simulation.machines[node.index()].pending {
@@ -150,7 +151,7 @@ impl<'a> Stepper<'a> {
                 self.record(step)
             }
         };
-        self.hold_choices();
+        self.hold_step_events();
         has_happened
     }
 
@@ -190,7 +191,7 @@ impl<'a> Stepper<'a> {
     }
 
     /// Takes the events out of the queue that only a step may cause.
-    pub fn hold_choices(&mut self) {
+    pub fn hold_step_events(&mut self) {
         let Simulation { queue, packets, machines, .. } = &mut *self.simulation;
         if queue.is_empty() {
             return;
@@ -269,7 +270,7 @@ impl<'a> Stepper<'a> {
         self.simulation.now = self.simulation.now.max(time);
     }
 
-    /// Runs the next event that needs no choice, if there is one.
+    /// Runs the next event that needs no step, if there is one.
     fn run_event(&mut self) -> Option<QueuedEvent> {
         if self.simulation.queue.is_empty() || !self.count_event() {
             return None;
@@ -280,7 +281,7 @@ impl<'a> Stepper<'a> {
             self.work.note_kind(node, SYNC_WORK);
         }
         self.simulation.dispatch(at, event);
-        self.hold_choices();
+        self.hold_step_events();
         Some(event)
     }
 
@@ -349,29 +350,29 @@ impl<'a> Stepper<'a> {
             Step::Request { client, to, operation } => {
                 let operation = operation.map(|stated| simulation.options.workload.define(stated));
                 let mut chosen = None;
-                simulation.with_client(client as usize, 0, |client, now, actions| {
+                simulation.with_client(client as usize, NO_CAUSE, |client, now, actions| {
                     chosen = client.invoke_now(to, operation, now, actions);
                 });
                 self.played().last_mut().expect("it was recorded").chosen = chosen;
             }
             Step::Retry { client, to } => {
-                simulation.with_client(client as usize, 0, |client, now, actions| {
+                simulation.with_client(client as usize, NO_CAUSE, |client, now, actions| {
                     client.resend_now(to, now, actions);
                 });
             }
             Step::Reconfigure { to, members } => {
                 let administrator = simulation.clients.administrators().start;
-                simulation.with_client(administrator, 0, Client::give_up);
+                simulation.with_client(administrator, NO_CAUSE, Client::give_up);
                 simulation
                     .begin_fault_of_step(Fault::Reconfigure { members: Target::of(&members) });
-                simulation.with_client(administrator, 0, |client, now, actions| {
+                simulation.with_client(administrator, NO_CAUSE, |client, now, actions| {
                     client.invoke_now(to, None, now, actions);
                 });
             }
             _ => unreachable!("no other step is a request"),
         }
 
-        self.hold_choices();
+        self.hold_step_events();
         self.run_event();
         true
     }

@@ -71,7 +71,7 @@ impl Stepper<'_> {
             Firings::UntilSend => SILENT_TICKS_MAX,
         };
         for _ in 1..limit {
-            self.hold_choices();
+            self.hold_step_events();
             self.settle();
 
             let is_done = times == Firings::UntilSend && self.messages.all.len() > sent_before;
@@ -93,7 +93,7 @@ impl Stepper<'_> {
         self.fold_ticks();
 
         while self.simulation.fire_timer_before(node, timer.deadline) {
-            self.hold_choices();
+            self.hold_step_events();
             self.settle();
             if !self.count_event() {
                 return true;
@@ -107,18 +107,18 @@ impl Stepper<'_> {
         true
     }
 
-    /// The node's timer with this name, or else its last one with the same first word; with its own
-    /// name.
+    /// Finds the node's timer with this name, or else its last one with the same first word. Also
+    /// returns the timer's full name.
     fn find_timer(&mut self, node: NodeId, name: &str) -> Option<(HeldTimer, Arc<str>)> {
         let mut similar = None;
         for position in 0.. {
             let Some(timer) = self.timers_of(node).nth(position) else { break };
-            let own = self.name_of(node, timer.key);
-            if *own == *name {
-                return Some((timer, own));
+            let full_name = self.name_of(node, timer.key);
+            if *full_name == *name {
+                return Some((timer, full_name));
             }
-            if first_word(&own) == first_word(name) {
-                similar = Some((timer, own));
+            if first_word(&full_name) == first_word(name) {
+                similar = Some((timer, full_name));
             }
         }
         similar

@@ -28,19 +28,20 @@ pub(super) struct PendingWork {
     pub kinds: Vec<WorkKind>,
     /// The kinds that are stalled, each with the incarnation of its node's process.
     stalls: Vec<(WorkKind, u32)>,
-    /// The pieces whose events are out of the queue, oldest first.
-    pieces: Vec<Piece>,
+    /// The items whose events are out of the queue, oldest first.
+    items: Vec<WorkItem>,
 }
 
-struct Piece {
+/// One background sync or one piece of deferred work, which waits for its turn.
+struct WorkItem {
     /// An index into [`PendingWork::kinds`].
     kind: usize,
     incarnation: u32,
-    input: PieceInput,
+    input: WorkInput,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum PieceInput {
+enum WorkInput {
     /// The end of a sync, which the disk cannot reach before this time.
     Sync(DiskTicket, Instant),
     Deferred(TimerKey),
@@ -77,43 +78,43 @@ impl Stepper<'_> {
 
     /// Keeps the end of a sync whose event was taken out of the queue.
     pub fn hold_sync(&mut self, node: NodeId, ticket: DiskTicket, due: Instant) {
-        self.hold_piece(node, SYNC_WORK, PieceInput::Sync(ticket, due));
+        self.hold_item(node, SYNC_WORK, WorkInput::Sync(ticket, due));
     }
 
     /// Keeps deferred work whose event was taken out of the queue.
     pub fn hold_deferred_work(&mut self, node: NodeId, key: TimerKey) {
         // The node may have withdrawn earlier work with this key.
-        let PendingWork { kinds, pieces, .. } = &mut self.work;
-        pieces.retain(|old| (kinds[old.kind].node, old.input) != (node, PieceInput::Deferred(key)));
+        let PendingWork { kinds, items, .. } = &mut self.work;
+        items.retain(|old| (kinds[old.kind].node, old.input) != (node, WorkInput::Deferred(key)));
 
         let name = self.name_of(node, key);
-        self.hold_piece(node, first_word(&name), PieceInput::Deferred(key));
+        self.hold_item(node, first_word(&name), WorkInput::Deferred(key));
     }
 
-    fn hold_piece(&mut self, node: NodeId, name: &str, input: PieceInput) {
+    fn hold_item(&mut self, node: NodeId, name: &str, input: WorkInput) {
         let kind = self.work.note_kind(node, name);
         let incarnation = self.simulation.machines[node.index()].incarnation;
-        self.work.pieces.push(Piece { kind, incarnation, input });
+        self.work.items.push(WorkItem { kind, incarnation, input });
     }
 
-    /// Runs the oldest piece of deferred work that is not stalled. Returns whether there was one.
+    /// Runs the oldest item of deferred work that is not stalled. Returns whether there was one.
     pub fn run_deferred_work(&mut self) -> bool {
-        if self.work.pieces.is_empty() {
+        if self.work.items.is_empty() {
             return false;
         }
 
-        self.forget_lost_pieces();
-        let is_free = |piece: &Piece| {
-            let kind = &self.work.kinds[piece.kind];
+        self.forget_lost_items();
+        let can_run = |item: &WorkItem| {
+            let kind = &self.work.kinds[item.kind];
             !self.is_stalled(kind.node, &kind.name)
         };
-        let Some(position) = self.work.pieces.iter().position(is_free) else { return false };
+        let Some(position) = self.work.items.iter().position(can_run) else { return false };
         if !self.count_event() {
             return false;
         }
 
-        self.run_piece(position);
-        self.hold_choices();
+        self.run_item(position);
+        self.hold_step_events();
         true
     }
 
@@ -136,12 +137,12 @@ impl Stepper<'_> {
         true
     }
 
-    /// Ends a stall, or only the oldest piece that it holds. Returns false if the step cannot
+    /// Ends a stall, or only the oldest item that it holds. Returns false if the step cannot
     /// happen.
     pub fn resume(&mut self, node: NodeId, name: &Arc<str>, is_once: bool) -> bool {
-        self.forget_lost_pieces();
-        let is_own = |piece: &Piece| self.work.kinds[piece.kind].is(node, name);
-        let oldest = self.work.pieces.iter().position(is_own);
+        self.forget_lost_items();
+        let is_named = |item: &WorkItem| self.work.kinds[item.kind].is(node, name);
+        let oldest = self.work.items.iter().position(is_named);
         if !self.is_stalled(node, name) || (is_once && oldest.is_none()) {
             return false;
         }
@@ -150,7 +151,7 @@ impl Stepper<'_> {
         }
 
         match oldest {
-            Some(position) if is_once => self.run_piece(position),
+            Some(position) if is_once => self.run_item(position),
             _ => {
                 self.work.stalls.retain(|(kind, _)| !kind.is(node, name));
                 if **name == *SYNC_WORK {
@@ -163,15 +164,15 @@ impl Stepper<'_> {
 
     /// After the last step: all work goes on.
     pub fn release_work(&mut self) {
-        self.forget_lost_pieces();
+        self.forget_lost_items();
         for node in self.simulation.options.cluster.nodes() {
             self.queue_held_syncs(node);
         }
 
         let now = self.simulation.now;
-        for Piece { kind, incarnation, input } in self.work.pieces.drain(..) {
+        for WorkItem { kind, incarnation, input } in self.work.items.drain(..) {
             let node = self.work.kinds[kind].node;
-            let PieceInput::Deferred(timer) = input else { unreachable!("the syncs are queued") };
+            let WorkInput::Deferred(timer) = input else { unreachable!("the syncs are queued") };
             let timers = &mut self.simulation.machines[node.index()].timers;
             timers.schedule_work(timer, now);
             self.simulation.queue.push(now, QueuedEvent::Timer { node, incarnation, timer });
@@ -183,10 +184,10 @@ impl Stepper<'_> {
         let simulation = &mut *self.simulation;
         simulation.machines[node.index()].disk.resume_syncs(simulation.now);
 
-        let PendingWork { kinds, pieces, .. } = &mut self.work;
-        pieces.retain(|piece| match piece.input {
-            PieceInput::Sync(ticket, due) if kinds[piece.kind].node == node => {
-                let event = QueuedEvent::Disk { node, incarnation: piece.incarnation, ticket };
+        let PendingWork { kinds, items, .. } = &mut self.work;
+        items.retain(|item| match item.input {
+            WorkInput::Sync(ticket, due) if kinds[item.kind].node == node => {
+                let event = QueuedEvent::Disk { node, incarnation: item.incarnation, ticket };
                 simulation.queue.push(due.max(simulation.now), event);
                 false
             }
@@ -194,17 +195,17 @@ impl Stepper<'_> {
         });
     }
 
-    fn run_piece(&mut self, position: usize) {
-        let Piece { kind, incarnation, input } = self.work.pieces.remove(position);
+    fn run_item(&mut self, position: usize) {
+        let WorkItem { kind, incarnation, input } = self.work.items.remove(position);
         let node = self.work.kinds[kind].node;
         match input {
-            PieceInput::Sync(ticket, due) => {
+            WorkInput::Sync(ticket, due) => {
                 self.advance_to(due);
                 let simulation = &mut *self.simulation;
                 simulation.machines[node.index()].disk.release_syncs(simulation.now, ticket.number);
                 simulation.on_background_sync_end(node, incarnation, ticket);
             }
-            PieceInput::Deferred(key) => {
+            WorkInput::Deferred(key) => {
                 let simulation = &mut *self.simulation;
                 simulation.machines[node.index()].timers.schedule_work(key, simulation.now);
                 simulation.fire_held_timer(node, key);
@@ -213,14 +214,14 @@ impl Stepper<'_> {
     }
 
     /// Drops the work of processes that have stopped, and the work that a node has withdrawn.
-    fn forget_lost_pieces(&mut self) {
-        let PendingWork { kinds, pieces, .. } = &mut self.work;
-        pieces.retain(|piece| {
-            let machine = &self.simulation.machines[kinds[piece.kind].node.index()];
-            machine.is_running(piece.incarnation)
-                && match piece.input {
-                    PieceInput::Sync(..) => true,
-                    PieceInput::Deferred(key) => machine.timers.is_deferred(key),
+    fn forget_lost_items(&mut self) {
+        let PendingWork { kinds, items, .. } = &mut self.work;
+        items.retain(|item| {
+            let machine = &self.simulation.machines[kinds[item.kind].node.index()];
+            machine.is_running(item.incarnation)
+                && match item.input {
+                    WorkInput::Sync(..) => true,
+                    WorkInput::Deferred(key) => machine.timers.is_deferred(key),
                 }
         });
     }

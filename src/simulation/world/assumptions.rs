@@ -280,11 +280,14 @@ mod tests {
         let nodes = |nodes: &[u32]| nodes.iter().map(|&node| NodeId(node)).collect::<Vec<_>>();
         let damaged: Vec<Vec<NodeId>> =
             faults.iter().map(|(_, damaged, _)| nodes(damaged)).collect();
+
         let mut all = Vec::new();
         for (index, (fault, _, lasts)) in faults.iter().enumerate() {
-            let (from, to) = (seconds(index as u64), seconds(index as u64 + lasts));
+            let from = seconds(index as u64);
+            let to = seconds(index as u64 + lasts);
             all.push(PastFault { fault, nodes: &damaged[index], from, to });
         }
+
         let voters = (0..5).map(NodeId).collect();
         let repair = Duration::from_secs(2);
         Assumptions { voters, repair, ..Assumptions::default() }.broken_by(&all)
@@ -309,6 +312,7 @@ mod tests {
     #[test]
     fn only_a_majority_of_damaged_disks_violates_an_assumption() {
         assert_eq!(broken(&[(misdirecting(), &[0, 1], 9)]), None);
+
         let found = broken(&[(misdirecting(), &[0, 1, 2], 9)]).expect("a majority");
         let names = "the disks of 3 of 5 voters (node#0, node#1, node#2)";
         assert!(found.reason.contains(names), "{}", found.reason);
@@ -320,6 +324,7 @@ mod tests {
         let rot = disk(DiskFault { bit_rot: Some(1), ..DiskFault::default() });
         let twice = [(misdirecting(), &[0][..], 0), (rot.clone(), &[0], 0), (wipe(), &[0, 4], 9)];
         assert_eq!(broken(&twice), None);
+
         let found = broken(&[(misdirecting(), &[0], 0), (rot, &[1], 0), (wipe(), &[4], 9)]);
         let found = found.expect("a majority");
         assert_eq!(found.at, seconds(2));
@@ -342,9 +347,11 @@ mod tests {
         let nothing = || disk(DiskFault::default());
         assert!(third_wipe(3, nothing(), 0).is_some());
         assert_eq!(third_wipe(4, nothing(), 0), None);
+
         // A pause from 2 s to 5 s: repaired at 7 s.
         assert!(third_wipe(6, pause(), 3).is_some());
         assert_eq!(third_wipe(7, pause(), 3), None);
+
         // A node that got a disk error may stay down.
         let reported = disk(DiskFault { full: Some(true), ..DiskFault::default() });
         assert!(third_wipe(60, reported, 3).is_some());
@@ -357,9 +364,12 @@ mod tests {
             PastFault { fault: &clock, nodes: &[NodeId(0)], from: seconds(3), to: seconds(4) };
         let trusting =
             Assumptions { relies_on: &[Assumption::BoundedClockError], ..Assumptions::default() };
-        let broken = |assumptions: &Assumptions| assumptions.broken_by(&[fault]).map(|it| it.at);
+        let broken =
+            |assumptions: &Assumptions| assumptions.broken_by(&[fault]).map(|broken| broken.at);
+
         assert_eq!(broken(&trusting), Some(seconds(3)));
         assert_eq!(broken(&Assumptions::default()), None);
+
         let understating = Assumptions { clocks_understate: true, ..trusting };
         assert_eq!(broken(&understating), Some(seconds(0)));
     }
@@ -385,6 +395,7 @@ mod tests {
             bit_rot: Some(0),
             ..DiskFault::default()
         };
+
         let all: &[u32] = &[0, 1, 2, 3, 4];
         assert_eq!(broken(&[(disk(reported), all, 9), (disk(never), all, 9)]), None);
     }
@@ -394,6 +405,7 @@ mod tests {
         let damaged = (misdirecting(), &[1, 2, 5][..], 1);
         let found = broken(&[(reconfigure(), &[0, 1, 2], 0), damaged.clone()]).expect("a majority");
         assert!(found.reason.contains("2 of 3 voters (node#1, node#2)"), "{}", found.reason);
+
         let after = broken(&[damaged, (reconfigure(), &[0, 1, 2], 0)]).expect("a majority");
         assert_eq!(after.at, seconds(1), "earlier damage counts too");
     }

@@ -251,6 +251,10 @@ mod tests {
     const MILLI: i64 = 1_000_000;
     const NODE: NodeId = NodeId(1);
 
+    // The values of `boots` in `Clocks::start`.
+    const MACHINE_BOOTS: bool = true;
+    const PROCESS_RESTARTS: bool = false;
+
     fn options() -> ClockOptions {
         ClockOptions {
             offset: (-20 * MILLI, 10 * MILLI),
@@ -275,7 +279,7 @@ mod tests {
         }
     }
 
-    fn shown(clocks: &Clocks, at: Instant) -> i64 {
+    fn wall_reading(clocks: &Clocks, at: Instant) -> i64 {
         clocks.line(NODE).wall(at).time.as_nanos()
     }
 
@@ -288,12 +292,14 @@ mod tests {
 
     #[test]
     fn offsets_and_drifts_fill_their_ranges() {
-        let (mut offsets, mut rates) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
+        let mut rates = Vec::new();
         for seed in 0..1_000 {
             let clocks = Clocks::new(seed, &Cluster::of_size(2), &options());
-            offsets.push(shown(&clocks, Instant::ZERO));
+            offsets.push(wall_reading(&clocks, Instant::ZERO));
             rates.push(clocks.line(NODE).rate as i64 - RATE_TRUE as i64);
         }
+
         let ends = |values: &[i64]| (*values.iter().min().unwrap(), *values.iter().max().unwrap());
         let (low, high) = ends(&offsets);
         assert!((-20 * MILLI..-19 * MILLI).contains(&low), "{low}");
@@ -308,6 +314,7 @@ mod tests {
         let mut cluster = Cluster::of_size(3);
         cluster.names.remove(0);
         let smaller = Clocks::new(7, &cluster, &options());
+
         assert_eq!(full.line(NodeId(1)), smaller.line(NodeId(0)));
         assert_eq!(full.line(NodeId(2)), smaller.line(NodeId(1)));
         assert_ne!(full.line(NodeId(1)), full.line(NodeId(2)));
@@ -317,38 +324,45 @@ mod tests {
     fn a_clock_step_is_permanent_and_moves_only_the_wall_clock() {
         let mut clocks = perfect();
         let step = ClockFault { step: Some(-5_000 * MILLI), ..ClockFault::default() };
+
         clocks.begin_fault(9, NODE, &step, seconds(10));
-        assert_eq!(shown(&clocks, seconds(10)), 5_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(10)), 5_000 * MILLI);
         assert_eq!(clocks.line(NODE).local(seconds(10)).as_nanos(), 10_000_000_000);
         assert!(!clocks.is_honest(NODE, seconds(11)));
         assert!(clocks.is_honest(NodeId(0), seconds(11)), "the others are not touched");
+
         clocks.end_fault(9, NODE, seconds(20));
-        assert_eq!(shown(&clocks, seconds(20)), 15_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(20)), 15_000 * MILLI);
     }
 
     #[test]
     fn a_drift_ends_with_its_fault_and_causes_no_jump() {
         let mut clocks = perfect();
         let fast = ClockFault { drift_ppm: Some(100_000), ..ClockFault::default() };
+
         clocks.begin_fault(1, NODE, &fast, seconds(10));
-        assert_eq!(shown(&clocks, seconds(10)), 10_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(10)), 10_000 * MILLI);
         // 10 % fast for 10 s: 1 s ahead.
-        assert_eq!(shown(&clocks, seconds(20)), 21_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(20)), 21_000 * MILLI);
+
         clocks.end_fault(1, NODE, seconds(20));
-        assert_eq!(shown(&clocks, seconds(20)), 21_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(20)), 21_000 * MILLI);
         assert_eq!(clocks.line(NODE).local(seconds(20)).as_nanos(), 21_000_000_000);
-        assert_eq!(shown(&clocks, seconds(30)), 31_000 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(30)), 31_000 * MILLI);
     }
 
     #[test]
     fn overlapping_drifts_add_up_and_end_separately() {
         let mut clocks = perfect();
         let drift = |ppm| ClockFault { drift_ppm: Some(ppm), ..ClockFault::default() };
+
         clocks.begin_fault(1, NODE, &drift(100), seconds(1));
         clocks.begin_fault(2, NODE, &drift(-300), seconds(2));
         assert_eq!(clocks.line(NODE).rate, RATE_TRUE - 200_000);
+
         clocks.end_fault(1, NODE, seconds(3));
         assert_eq!(clocks.line(NODE).rate, RATE_TRUE - 300_000);
+
         clocks.end_fault(2, NODE, seconds(4));
         clocks.end_fault(2, NODE, seconds(4));
         assert_eq!(clocks.line(NODE).rate, RATE_TRUE);
@@ -368,7 +382,7 @@ mod tests {
         for seed in 0..200 {
             let mut clocks = Clocks::new(seed, &Cluster::of_size(2), &options());
             assert_eq!(clocks.line(NODE).bound_at(Instant::ZERO), 20_000_000 + ROUNDING_NANOS);
-            clocks.start(NODE, true, seconds(50));
+            clocks.start(NODE, MACHINE_BOOTS, seconds(50));
             // 50 ppm of 100 s are 5 ms, no matter how many lines there were.
             assert_eq!(clocks.line(NODE).bound_at(seconds(100)), 25_000_000 + ROUNDING_NANOS);
             assert!((0..10).all(|hour| clocks.is_honest(NODE, seconds(100 + hour * 3_600))));
@@ -381,9 +395,11 @@ mod tests {
         let mut clocks =
             Clocks::new(3, &Cluster::of_size(2), &ClockOptions { bound: tight, ..options() });
         assert!(!clocks.is_honest(NODE, seconds(1)));
+
         let wide = ClockFault { bound: Some(Duration::from_secs(1)), ..ClockFault::default() };
         clocks.begin_fault(1, NODE, &wide, seconds(2));
         assert!(clocks.is_honest(NODE, seconds(2)));
+
         clocks.end_fault(1, NODE, seconds(3));
         assert!(!clocks.is_honest(NODE, seconds(3)));
     }
@@ -391,10 +407,11 @@ mod tests {
     #[test]
     fn a_reboot_resets_only_the_monotonic_clock() {
         let mut clocks = Clocks::new(3, &Cluster::of_size(2), &options());
-        let before = shown(&clocks, seconds(40));
-        clocks.start(NODE, true, seconds(40));
+        let before = wall_reading(&clocks, seconds(40));
+
+        clocks.start(NODE, MACHINE_BOOTS, seconds(40));
         assert_eq!(clocks.line(NODE).local(seconds(40)), LocalTime::ZERO);
-        assert_eq!(shown(&clocks, seconds(40)), before);
+        assert_eq!(wall_reading(&clocks, seconds(40)), before);
     }
 
     #[test]
@@ -403,11 +420,12 @@ mod tests {
         let mut clocks = Clocks::new(3, &Cluster::of_size(2), &reset);
         let step = ClockFault { step: Some(-5_000 * MILLI), ..ClockFault::default() };
         clocks.begin_fault(1, NODE, &step, seconds(1));
+
         let mut offsets = Vec::new();
         for boot in 1..20 {
             let now = seconds(boot * 1_000);
-            clocks.start(NODE, true, now);
-            offsets.push(shown(&clocks, now) - now.as_nanos() as i64);
+            clocks.start(NODE, MACHINE_BOOTS, now);
+            offsets.push(wall_reading(&clocks, now) - now.as_nanos() as i64);
             assert!(clocks.is_honest(NODE, now), "the clock was set at boot, after the step");
             assert_eq!(
                 clocks.line(NODE).bound,
@@ -415,9 +433,11 @@ mod tests {
                 "its uncertainty began anew"
             );
         }
-        let before = shown(&clocks, seconds(20_000));
-        clocks.start(NODE, false, seconds(20_000));
-        assert_eq!(shown(&clocks, seconds(20_000)), before, "only the process started");
+
+        let before = wall_reading(&clocks, seconds(20_000));
+        clocks.start(NODE, PROCESS_RESTARTS, seconds(20_000));
+        assert_eq!(wall_reading(&clocks, seconds(20_000)), before, "only the process started");
+
         assert!(offsets.iter().all(|offset| (-20 * MILLI..=10 * MILLI).contains(offset)));
         offsets.sort_unstable();
         offsets.dedup();
@@ -428,11 +448,13 @@ mod tests {
     fn a_node_may_boot_before_its_interrupted_handler_would_end() {
         let mut clocks = perfect();
         let step = ClockFault { step: Some(MILLI), ..ClockFault::default() };
+
         // A handler ran until 10 s; the node crashed at 6 s and boots at 7 s.
         clocks.begin_fault(1, NODE, &step, seconds(10));
         clocks.begin_fault(2, NODE, &step, seconds(6));
-        clocks.start(NODE, true, seconds(7));
+        clocks.start(NODE, MACHINE_BOOTS, seconds(7));
+
         assert_eq!(clocks.line(NODE).local(seconds(8)).as_nanos(), 1_000_000_000);
-        assert_eq!(shown(&clocks, seconds(8)), 8_002 * MILLI);
+        assert_eq!(wall_reading(&clocks, seconds(8)), 8_002 * MILLI);
     }
 }

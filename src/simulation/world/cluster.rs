@@ -99,7 +99,8 @@ impl Cluster {
     /// A cluster of `size` nodes without regions, whose names have the numbers from `first` on.
     #[must_use]
     pub fn numbered_from(first: usize, size: usize) -> Self {
-        Self { names: (first..first + size).map(|n| format!("n{n}")).collect(), ..Self::default() }
+        let names = (first..first + size).map(|number| format!("n{number}")).collect();
+        Self { names, ..Self::default() }
     }
 
     /// The cluster of these servers, without regions. It has a node for each server, and groups the

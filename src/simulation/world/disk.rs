@@ -180,7 +180,7 @@ pub struct SimulatedDisk {
 
     tree: FileTree,
     /// The initial content, which a wipe restores; `None` for an empty disk.
-    first: Option<DiskImage>,
+    initial_image: Option<DiskImage>,
     /// The paths of the files that random damage leaves alone.
     spared: Vec<String>,
 
@@ -243,7 +243,7 @@ impl SimulatedDisk {
             power_stream,
             operations: 0,
             tree: FileTree::default(),
-            first: None,
+            initial_image: None,
             spared: Vec::new(),
             journal: JournalMarks::default(),
             inode_marks: SortedMap::new(),
@@ -268,10 +268,10 @@ impl SimulatedDisk {
     }
 
     /// Gives an unused disk its content, which it also has after each wipe.
-    pub(crate) fn install(&mut self, first: &DiskImage) {
+    pub(crate) fn install(&mut self, image: &DiskImage) {
         assert_eq!(self.operations, 0, "the disk is unused");
-        self.tree = FileTree::clone(&first.0);
-        self.first = Some(first.clone());
+        self.tree = FileTree::clone(&image.0);
+        self.initial_image = Some(image.clone());
     }
 
     /// Makes the content durable and takes it, as the initial content of other disks. All
@@ -352,10 +352,9 @@ impl SimulatedDisk {
 
         let position =
             self.sync_results.iter().position(|(completed, _)| completed.number == ticket.number);
-        match position {
-            Some(position) => self.sync_results.swap_remove(position).1,
-            None => Err(DiskError::Sync),
-        }
+        let Some(position) = position else { return Err(DiskError::Sync) };
+        let (_, result) = self.sync_results.swap_remove(position);
+        result
     }
 
     fn running_sync(&self, ticket: DiskTicket) -> Option<&BackgroundSync> {

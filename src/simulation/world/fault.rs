@@ -24,7 +24,7 @@ pub use crate::world::fault::traits::{
     RepairDelay,
 };
 pub use crate::world::fault::trigger::{EventFilter, HELLO, Trigger};
-use crate::world::path_pattern::{compile, known_path};
+use crate::world::path_pattern::{compile, visible_path};
 
 /// One entry of the fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -487,7 +487,7 @@ impl FileDamage {
 
     /// Whether the pattern ends in a bare wildcard, as `data/*` does and `*.conf` does not. Such a
     /// pattern skips a server's configuration: the `files` that the scenario gives it.
-    pub(crate) fn spares_settings(&self) -> bool {
+    pub(crate) fn skips_config_files(&self) -> bool {
         matches!(self.file.rsplit('/').next(), Some("*" | "**"))
     }
 
@@ -495,8 +495,8 @@ impl FileDamage {
     #[must_use]
     #[doc(hidden)]
     pub fn can_hit_settings(&self, path: &str) -> bool {
-        !self.spares_settings()
-            && known_path(path).is_some_and(|path| compile(self.file).is_match(path))
+        !self.skips_config_files()
+            && visible_path(path).is_some_and(|path| compile(self.file).is_match(path))
     }
 }
 

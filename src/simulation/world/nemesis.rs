@@ -229,7 +229,7 @@ mod tests {
         to: Instant::from_nanos(31_000_000_000),
     };
 
-    fn paused_by(every: u64) -> Generator {
+    fn pauses_every(every: u64) -> Generator {
         Generator {
             every: Distribution::Exponential(Duration::from_secs(every)),
             in_turn: false,
@@ -247,11 +247,12 @@ mod tests {
     fn faults_have_the_stated_rate_and_begin_in_the_window() {
         let mut count = 0;
         for seed in 0..100 {
-            let schedule = drawn(seed, &[paused_by(2)]);
+            let schedule = drawn(seed, &[pauses_every(2)]);
             assert!(schedule.iter().all(|fault| WINDOW.from <= fault.at && fault.at < WINDOW.to));
             assert!(schedule.is_sorted_by_key(|fault| fault.at));
             count += schedule.len();
         }
+
         // One every 2 s in 30 s, 100 times: 1,500, with a standard deviation of 39.
         assert!((1_350..1_650).contains(&count), "{count}");
     }
@@ -259,7 +260,7 @@ mod tests {
     #[test]
     fn faults_in_turn_begin_at_once_and_never_overlap() {
         for seed in 0..20 {
-            let schedule = drawn(seed, &[Generator { in_turn: true, ..paused_by(1) }]);
+            let schedule = drawn(seed, &[Generator { in_turn: true, ..pauses_every(1) }]);
             assert_eq!(schedule[0].at, WINDOW.from);
             let end = |fault: &ScheduledFault| fault.at + fault.lasts.expect("it lasts");
             assert!(
@@ -270,8 +271,8 @@ mod tests {
 
     #[test]
     fn generators_draw_independently() {
-        let alone = drawn(7, &[paused_by(3)]);
-        let both = drawn(7, &[paused_by(3), paused_by(1)]);
+        let alone = drawn(7, &[pauses_every(3)]);
+        let both = drawn(7, &[pauses_every(3), pauses_every(1)]);
         let first =
             both.into_iter().filter(|fault| fault.stream_id < Some(2 * STREAM_IDS_PER_GENERATOR));
         assert_eq!(first.collect::<Vec<_>>(), alone);
@@ -280,8 +281,9 @@ mod tests {
     #[test]
     fn a_generator_of_too_many_faults_is_refused() {
         let busy =
-            Generator { every: Distribution::Constant(Duration::from_nanos(1)), ..paused_by(1) };
-        let error = draw(1, &[paused_by(1), busy], WINDOW).expect_err("30 s are 30,000,000,000 ns");
+            Generator { every: Distribution::Constant(Duration::from_nanos(1)), ..pauses_every(1) };
+        let error =
+            draw(1, &[pauses_every(1), busy], WINDOW).expect_err("30 s are 30,000,000,000 ns");
         assert_eq!(error, TooManyFaults { generator: 1 });
     }
 }

@@ -49,15 +49,15 @@ pub(crate) struct SendResult {
     pub number: u64,
     /// The link's epoch at the send, for [`Network::arrives`]. The module `link` explains epochs.
     pub epoch: u32,
-    pub fate: Fate,
+    pub outcome: SendOutcome,
     /// When an intact second copy arrives, if there is one. Its delivery is checked like that of
     /// the first.
     pub duplicate: Option<Instant>,
 }
 
-/// The fate of a message, as far as it is known at the send.
+/// The outcome of a message, as far as it is known at the send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum SendOutcome {
     /// The message arrives, unless a fault affects the link first.
     Deliver {
         at: Instant,
@@ -81,9 +81,9 @@ pub(crate) enum Frame {
     Lost,
 }
 
-/// The fate of a message when it is due.
+/// The outcome of a message when it is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ArrivalFate {
+pub(crate) enum ArrivalOutcome {
     Received,
     Lost(LossReason),
     /// A stalled link holds the message.
@@ -114,7 +114,7 @@ pub(crate) struct Network {
     /// For each pair of endpoints: the index of its link plus 1, or 0 if it has none yet.
     table: Vec<u32>,
     links: Vec<Link>,
-    /// Explicit fates for links that were not used yet.
+    /// The losses and delays that the scenario prescribes, for links that were not used yet.
     fates: SortedMap<(Endpoint, Endpoint), LinkFates>,
     /// The active faults, in the order in which they began.
     faults: Vec<(u32, LinkEffect)>,
@@ -178,7 +178,7 @@ impl Network {
 
         self.statistics.sent += 1;
         self.statistics.duplicated += u64::from(sent.duplicate.is_some());
-        if let Fate::Lost(reason) = sent.fate {
+        if let SendOutcome::Lost(reason) = sent.outcome {
             self.count_loss(reason);
         }
         sent
@@ -188,9 +188,9 @@ impl Network {
     /// often the link had lost all messages in flight. If that has happened again, the message is
     /// lost, even if the cut has ended. A stalled link holds it until the stall ends.
     #[inline]
-    pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> ArrivalFate {
+    pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> ArrivalOutcome {
         let arrival = self.link(from, to).arrives(epoch);
-        if let ArrivalFate::Lost(reason) = arrival {
+        if let ArrivalOutcome::Lost(reason) = arrival {
             self.count_loss(reason);
         }
         arrival

@@ -31,7 +31,7 @@ pub(crate) fn compile(pattern: &str) -> Regex {
 
 /// Converts a path on the simulated disk to the one that the node uses: `%root/etc/hosts` becomes
 /// `/etc/hosts`. `None` for the simulated kernel's own records of removed files.
-pub(crate) fn known_path(path: &str) -> Option<&str> {
+pub(crate) fn visible_path(path: &str) -> Option<&str> {
     if path.starts_with(REMOVED) {
         return None;
     }
@@ -56,7 +56,7 @@ mod tests {
             assert!(compile(pattern).is_match(matching), "{pattern}");
             assert!(!compile(pattern).is_match(other), "{pattern}");
         }
-        assert_eq!(known_path("%root/var/x"), Some("/var/x"));
-        assert_eq!(known_path("%removed/%2Fetc"), None);
+        assert_eq!(visible_path("%root/var/x"), Some("/var/x"));
+        assert_eq!(visible_path("%removed/%2Fetc"), None);
     }
 }

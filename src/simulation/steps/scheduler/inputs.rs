@@ -38,15 +38,16 @@ impl Scheduler<'_, '_> {
         if count == 0 {
             return;
         }
-        let any = self.random.below(count.into()) as u32;
-        let is_retry = self.stepper.client(any).can_resend() && self.chance(RETRY);
+        let drawn = self.random.below(count.into()) as u32;
+        let is_retry = self.stepper.client(drawn).can_resend() && self.chance(RETRY);
 
-        // A client that gives up leaves an unknown outcome, which says little to the checkers.
-        let mut clients = (any..count).chain(0..any);
+        // Prefer an idle client. A busy one would give up, and the checkers learn little from an
+        // unknown outcome.
+        let mut clients = (drawn..count).chain(0..drawn);
         let idle = clients.find(|&client| !self.stepper.client(client).awaits_reply());
-        let client = if is_retry { any } else { idle.unwrap_or(any) };
+        let client = if is_retry { drawn } else { idle.unwrap_or(drawn) };
 
-        let to = self.stepper.client(client).home().unwrap_or_else(|| self.server_for(node));
+        let to = self.stepper.client(client).fixed_node().unwrap_or_else(|| self.server_for(node));
         if is_retry {
             self.step(to, Step::Retry { client, to });
         } else {
@@ -89,7 +90,7 @@ impl Scheduler<'_, '_> {
 
         let undisturbed = self.strategy.undisturbed();
         let strategy = std::mem::replace(&mut self.strategy, undisturbed);
-        self.regroup(self.participants.clone());
+        self.set_partition(self.participants.clone());
         let to = self.server_for(self.leader);
         self.step(to, Step::Reconfigure { to, members: self.servers() });
         self.advance(self.leader, Advance::ToNextTimer);
@@ -99,7 +100,7 @@ impl Scheduler<'_, '_> {
         for view in &mut self.views {
             view.members.clone_from(&self.participants);
         }
-        self.cut_around(self.leader);
+        self.partition_around(self.leader);
         self.run_term();
     }
 

@@ -9,7 +9,7 @@
 //! # The idea
 //!
 //! At any moment, only the nodes of one *group* hear each other. The scheduler gives a candidate a
-//! majority, and **takes it away at the moment of victory**:
+//! majority, and **takes it away as soon as the candidate wins**:
 //!
 //! ```text
 //!                election      term       election      term       election
@@ -95,7 +95,7 @@ impl Scheduler<'_, '_> {
         let won_before = self.elections_won;
         let candidate = self.choose_candidate();
         let voters = self.choose_voters(candidate);
-        self.regroup(voters);
+        self.set_partition(voters);
 
         if !self.sees_roles {
             self.set_leader(candidate);

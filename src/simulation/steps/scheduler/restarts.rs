@@ -72,11 +72,11 @@ impl Scheduler<'_, '_> {
         self.stepper.begin(Step::Restart { node, loses_power, after_disk_waits });
         self.collect_sent();
 
-        // The leader would repair what the node has lost. So it hears the node's last words, but
-        // nobody hears the leader any more.
+        // The leader would repair what the node has lost. So the leader still gets the node's last
+        // messages, but is then isolated.
         if self.chance(self.strategy.restart_ends_term) {
             self.restarted = Some(node);
-            self.regroup(vec![node, self.leader]);
+            self.set_partition(vec![node, self.leader]);
             self.group = vec![self.leader];
         }
         true

@@ -37,9 +37,9 @@ impl Scheduler<'_, '_> {
             return;
         }
 
-        let own = self.stepper.work.kinds.iter().filter(|kind| kind.node == node);
-        let own: Vec<&WorkKind> = own.collect();
-        if let Some(kind) = self.random.pick(&own) {
+        let node_kinds = self.stepper.work.kinds.iter().filter(|kind| kind.node == node);
+        let node_kinds: Vec<&WorkKind> = node_kinds.collect();
+        if let Some(kind) = self.random.pick(&node_kinds) {
             let work = Arc::clone(&kind.name);
             self.stepper.begin(Step::Stall { node, work });
         }

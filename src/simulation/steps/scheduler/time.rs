@@ -1,4 +1,4 @@
-//! Chooses whose time advances.
+//! Chooses the timers that fire.
 //!
 //! The scheduler does not know what a timer is for. It lets the time of one node pass until that
 //! node reacts: a leader then sends a heartbeat, and a follower starts an election. This costs one

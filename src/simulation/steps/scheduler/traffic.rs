@@ -13,10 +13,10 @@ use crate::steps::scheduler::Scheduler;
 const EXCHANGE_MAX: usize = 40;
 
 /// A message can come back while it is among this many latest ones to its receiver.
-const MEMORY: usize = 64;
+const REDELIVERY_WINDOW: usize = 64;
 
-/// An old message is drawn from a window of one of this many sizes: [`MEMORY`], its half, and so
-/// on.
+/// An old message is drawn from a window of one of this many sizes: [`REDELIVERY_WINDOW`], its
+/// half, and so on.
 const WINDOW_SIZES: u64 = 5;
 
 /// A delayed message is lost when this many later ones wait too.
@@ -79,7 +79,7 @@ impl Scheduler<'_, '_> {
 
     /// Changes the partition, so that only these nodes reach each other. The messages between them
     /// that the old partition has held up become deliverable, or are lost.
-    pub(super) fn regroup(&mut self, group: Vec<NodeId>) {
+    pub(super) fn set_partition(&mut self, group: Vec<NodeId>) {
         self.group = group;
 
         let mut waiting = std::mem::take(&mut self.traffic.stalled);
@@ -123,8 +123,8 @@ impl Scheduler<'_, '_> {
     /// How much rarer the kind of this message is than the average kind, in percent.
     pub(super) fn rarity(&self, id: MessageId) -> Percent {
         let by_kind = &self.traffic.by_kind;
-        let own = by_kind.iter().find(|(kind, _)| *kind == self.message(id).kind);
-        let (_, ids) = own.expect("it has been collected");
+        let same_kind = by_kind.iter().find(|(kind, _)| *kind == self.message(id).kind);
+        let (_, ids) = same_kind.expect("it has been collected");
         (100 * self.messages_sent() / (ids.len() * by_kind.len())) as Percent
     }
 
@@ -145,7 +145,11 @@ impl Scheduler<'_, '_> {
     /// Takes one of the messages that are delayed.
     pub(super) fn take_delayed(&mut self) -> Option<MessageId> {
         let count = self.traffic.delayed.len() as u64;
-        (count > 0).then(|| self.traffic.delayed.remove(self.random.below(count) as usize))
+        if count == 0 {
+            return None;
+        }
+        let position = self.random.below(count) as usize;
+        Some(self.traffic.delayed.remove(position))
     }
 
     /// Perhaps takes a delayed message of the same kind and for the same node as this one.
@@ -161,8 +165,8 @@ impl Scheduler<'_, '_> {
     /// messages such as snapshots come back as often as heartbeats.
     pub(super) fn pick_old_of_any_kind(&mut self) -> Option<MessageId> {
         let (_, ids) = self.random.pick(&self.traffic.by_kind)?;
-        let reach = self.random.one_of(&KIND_WINDOWS).min(ids.len());
-        Some(self.random.one_of(&ids[ids.len() - reach..]))
+        let window = self.random.one_of(&KIND_WINDOWS).min(ids.len());
+        Some(self.random.one_of(&ids[ids.len() - window..]))
     }
 
     /// Perhaps delivers one of the latest messages to this node late or again, even across the
@@ -172,8 +176,8 @@ impl Scheduler<'_, '_> {
             return;
         }
 
-        let reach = MEMORY >> self.random.below(WINDOW_SIZES);
-        let mut latest: Vec<MessageId> = self.latest_to(to).take(reach).collect();
+        let window = REDELIVERY_WINDOW >> self.random.below(WINDOW_SIZES);
+        let mut latest: Vec<MessageId> = self.latest_to(to).take(window).collect();
         if self.chance(UNDELIVERED_ONLY) {
             latest.retain(|&id| !self.message(id).has_arrived);
         }
@@ -256,7 +260,7 @@ impl Scheduler<'_, '_> {
 
     /// The messages to a node that can come back, the latest first.
     fn latest_to(&self, node: NodeId) -> impl Iterator<Item = MessageId> {
-        self.traffic.inboxes[node.index()].iter().rev().take(MEMORY).copied()
+        self.traffic.inboxes[node.index()].iter().rev().take(REDELIVERY_WINDOW).copied()
     }
 
     /// Whether a message can arrive now. In a walk, the nodes outside the group reach each other

@@ -47,7 +47,7 @@ impl Scheduler<'_, '_> {
 
         let node = self.any_participant();
         match chosen {
-            Move::Deliver => self.end_silence(node),
+            Move::Deliver => self.request_or_fire_timer(node),
             Move::Burst => {
                 for _ in 0..=self.random.below(BURST_MAX) {
                     self.fire_next_timer(node);
@@ -67,16 +67,16 @@ impl Scheduler<'_, '_> {
                 }
             }
             Move::Partition => self.partition_at_random(),
-            Move::Heal => self.regroup(self.participants.clone()),
+            Move::Heal => self.set_partition(self.participants.clone()),
             Move::Restart => _ = self.restart(node, None),
             Move::Stall => self.stall_work_of(node),
             Move::Resume => self.resume_any_work(),
         }
     }
 
-    /// No message is in flight. A leader gets work, or else time passes. Heartbeats alone would
-    /// test little.
-    fn end_silence(&mut self, node: NodeId) {
+    /// The move for an idle network: sends a request to a leader, or else fires a timer. Heartbeats
+    /// alone would test little.
+    fn request_or_fire_timer(&mut self, node: NodeId) {
         let leader = self.leader_from(node);
         if (self.leads(leader) || !self.sees_roles) && self.chance(self.strategy.load) {
             self.request(leader);
@@ -111,7 +111,7 @@ impl Scheduler<'_, '_> {
             }
             Disturbance::Cut => {
                 self.deliver(id);
-                self.cut_around(receiver);
+                self.partition_around(receiver);
             }
         }
     }
@@ -127,6 +127,6 @@ impl Scheduler<'_, '_> {
         let mut side = self.participants.clone();
         self.random.shuffle(&mut side);
         side.truncate(1 + self.random.below(side.len() as u64 - 1) as usize);
-        self.regroup(side);
+        self.set_partition(side);
     }
 }

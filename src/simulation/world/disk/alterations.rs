@@ -11,7 +11,7 @@ use crate::world::disk::sparse::SparseBytes;
 use crate::world::disk::tree::{FileTree, InodeId};
 use crate::world::disk::undo_log::Interruption;
 use crate::world::fault::FileDamage;
-use crate::world::path_pattern::{compile, known_path};
+use crate::world::path_pattern::{compile, visible_path};
 
 /// The content of a disk at an earlier time.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ impl SimulatedDisk {
     /// Replaces the disk by a new one. Open files are closed, and running syncs never end. Active
     /// faults continue.
     pub fn wipe(&mut self) {
-        let tree = self.first.as_ref().map(|first| FileTree::clone(&first.0));
+        let tree = self.initial_image.as_ref().map(|image| FileTree::clone(&image.0));
         self.restore(DiskCopy(tree.unwrap_or_default()));
     }
 
@@ -53,7 +53,7 @@ impl SimulatedDisk {
     }
 
     /// Keeps random damage away from the files with these paths.
-    pub(crate) fn spare(&mut self, paths: Vec<String>) {
+    pub(crate) fn exempt_from_damage(&mut self, paths: Vec<String>) {
         self.spared = paths;
     }
 
@@ -106,7 +106,7 @@ impl SimulatedDisk {
         }
 
         self.alterations += 1;
-        let path = known_path(path).expect("the pattern has matched it").to_owned();
+        let path = visible_path(path).expect("the pattern has matched it").to_owned();
         Some(DamagedFile { path, kind: damage.kind, bytes: range.start as u64..range.end as u64 })
     }
 
@@ -118,8 +118,8 @@ impl SimulatedDisk {
         let mut candidates = Vec::new();
         for (file, content) in self.tree.files() {
             let Some(path) = paths.of(file) else { continue };
-            let matches = known_path(&path).is_some_and(|known| pattern.is_match(known));
-            let is_spared = damage.spares_settings() && self.spared.contains(&path);
+            let matches = visible_path(&path).is_some_and(|known| pattern.is_match(known));
+            let is_spared = damage.skips_config_files() && self.spared.contains(&path);
             if !matches || is_spared {
                 continue;
             }

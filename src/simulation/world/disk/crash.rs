@@ -33,6 +33,7 @@ impl SimulatedDisk {
             }
         }
 
+        // Background syncs move too, whether they are still running or have ended in the handler.
         let done = self.undo_log.completed.iter_mut().map(|completed| &mut completed.sync);
         for background in done.chain(&mut self.background_syncs).filter(|sync| is_later_call(sync))
         {
@@ -68,6 +69,7 @@ impl SimulatedDisk {
             records.iter().skip_while(|record| record.is_complete(interruption));
         let mut later_syncs = completed.iter().filter(|later| later.sync.ended > interruption.at);
 
+        // Find the journal's marks as they were at the interruption.
         let mut journal = self.journal;
         for record in later_records.clone() {
             if let Undo::Commit(_, old_marks) = record.undo {
@@ -83,23 +85,23 @@ impl SimulatedDisk {
             has_happened(stamp)
                 && !(self.has_journal() && journal.has_committed(stamp, interruption.at))
         };
-        let has_names = |changes: &[DirectoryChange]| {
+        let has_pending_names = |changes: &[DirectoryChange]| {
             changes.iter().rev().any(|change| is_pending(change.stamp))
         };
         // The journal makes a resize durable, but not the data of a write.
-        let has_edits = |differences: &Differences| {
+        let has_pending_edits = |differences: &Differences| {
             differences.history.iter().any(|edit| {
                 if edit.is_resize() { is_pending(edit.stamp) } else { has_happened(edit.stamp) }
             })
         };
 
-        has_names(self.tree.pending())
+        has_pending_names(self.tree.pending())
             || self.tree.attribute_changes().iter().any(|change| is_pending(change.stamp))
-            || self.tree.files().any(|(_, content)| has_edits(content.unsynced()))
-            || later_syncs.any(|later| has_edits(&later.old_differences))
+            || self.tree.files().any(|(_, content)| has_pending_edits(content.unsynced()))
+            || later_syncs.any(|later| has_pending_edits(&later.old_differences))
             || later_records.any(|record| match &record.undo {
-                Undo::Sync(_, old) => has_edits(old),
-                Undo::SyncDirectory(Some(sync)) => has_names(&sync.pending),
+                Undo::Sync(_, old) => has_pending_edits(old),
+                Undo::SyncDirectory(Some(sync)) => has_pending_names(&sync.pending),
                 _ => false,
             })
     }

@@ -73,7 +73,7 @@ impl Differences {
 
 /// The offset from which these edits have cut off the file's earlier content; `usize::MAX` if they
 /// have no resize.
-pub fn cut_by(edits: &[PastEdit]) -> usize {
+pub fn truncated_at(edits: &[PastEdit]) -> usize {
     let resizes = edits.iter().filter(|edit| edit.is_resize());
     resizes.map(|edit| edit.bytes.end).min().unwrap_or(usize::MAX)
 }

@@ -26,7 +26,7 @@ use crate::world::disk::undo_log::Undo;
 pub(super) struct DiskCall {
     pub began: Instant,
     pub ended: Instant,
-    /// Word 0 decides the latency, word 1 whether a fault strikes, and word 2 the fault's details.
+    /// Word 0 decides the latency, word 1 whether a fault hits, and word 2 the fault's details.
     draws: Draws,
 }
 
@@ -400,7 +400,7 @@ impl SimulatedDisk {
     }
 
     /// Queues a sync. It begins when the device has finished all earlier ones.
-    pub(super) fn occupy_device(&mut self, now: Instant) -> DiskCall {
+    pub(super) fn queue_on_device(&mut self, now: Instant) -> DiskCall {
         let draws = self.next_draws();
         let began = now.max(self.device_free_at);
         let took = self.options.sync.sample(draws[0]);

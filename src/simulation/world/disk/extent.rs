@@ -36,7 +36,7 @@ impl Extent {
         self.stored & bit(sector) != 0
     }
 
-    /// The place in `bytes` that a sector has, or would get.
+    /// The offset in `bytes` that a sector has, or would get.
     const fn position(&self, sector: Sector) -> usize {
         (self.stored & (bit(sector) - 1)).count_ones() as usize * SECTOR_BYTES
     }

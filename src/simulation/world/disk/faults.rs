@@ -174,12 +174,15 @@ mod tests {
         faults.begin(1, 0, slow(2), Instant::MAX);
         faults.begin(2, 0, slow(5), Instant::MAX);
         faults.apply_queued();
+
         let took = Duration::from_nanos(10);
         // 10 ns * 5, then 10 ns * 2, then 10 ns.
         assert_eq!(faults.end_time(Instant::ZERO, took), Instant::from_nanos(50));
+
         faults.end(2);
         faults.apply_queued();
         assert_eq!(faults.end_time(Instant::ZERO, took), Instant::from_nanos(20));
+
         faults.end(1);
         faults.apply_queued();
         assert_eq!(faults.end_time(Instant::ZERO, took), Instant::from_nanos(10));
@@ -191,9 +194,11 @@ mod tests {
         let stalled = DiskFault { stalled: Some(true), ..DiskFault::default() };
         faults.begin(1, 0, stalled, Instant::from_nanos(500));
         faults.apply_queued();
+
         let took = Duration::from_nanos(10);
         assert_eq!(faults.end_time(Instant::from_nanos(100), took), Instant::from_nanos(500));
         assert_eq!(faults.end_time(Instant::from_nanos(495), took), Instant::from_nanos(505));
+
         faults.end(1);
         faults.apply_queued();
         assert_eq!(faults.end_time(Instant::ZERO, took), Instant::from_nanos(10));

@@ -23,7 +23,7 @@ use std::ops::Range;
 
 use elara_base::node::unsynced::BLOCK;
 
-use crate::world::disk::differences::{Capture, Differences, cut_by};
+use crate::world::disk::differences::{Capture, Differences, truncated_at};
 pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
 use crate::world::disk::sectors::{Sector, SectorEntry, SectorState};
 use crate::world::disk::sparse::SparseBytes;
@@ -75,7 +75,8 @@ impl FileContent {
         // No sync writes an abandoned sector, so it still differs from the platter.
         for entry in old.sectors.entries() {
             if entry.state == SectorState::Abandoned && entry.sector.start() < self.bytes.len() {
-                let image = entry.sector.before(old.sectors.bytes_of(entry), cut_by(&old.history));
+                let image =
+                    entry.sector.before(old.sectors.bytes_of(entry), truncated_at(&old.history));
                 self.unsynced.sectors.push(entry.sector, SectorState::Abandoned, image);
             }
         }
@@ -91,7 +92,7 @@ impl FileContent {
         spare.history.clear();
 
         let old = &self.unsynced;
-        let kept_len = old.platter_len.min(cut_by(&old.history));
+        let kept_len = old.platter_len.min(truncated_at(&old.history));
         let appends = kept_len < platter_len;
         spare.len_before_append = if appends { kept_len } else { old.len_before_append };
         spare.platter_len = platter_len;
@@ -208,7 +209,7 @@ impl FileContent {
         // A captured sector stays dirty if the cache has changed since. It also stays dirty if a
         // truncation or a running sync will still change the platter: the next sync must then write
         // the newer content of the cache.
-        let later_cut = cut_by(newer);
+        let later_cut = truncated_at(newer);
         let write_to_platter = |file: &mut Self, entry: &SectorEntry| {
             let content = capture.sectors.bytes_of(entry);
             let is_clean = file.bytes.sector(entry.sector) == content
@@ -220,14 +221,16 @@ impl FileContent {
         };
 
         // The new list must be sorted, so we merge the captured sectors with the listed ones.
-        let cut = cut_by(synced);
+        let cut = truncated_at(synced);
         let mut captured = capture.sectors.entries().iter().peekable();
         for entry in old.sectors.entries() {
             while let Some(early) = captured.next_if(|early| early.sector < entry.sector) {
                 write_to_platter(self, early);
             }
             let found = captured.next_if(|found| found.sector == entry.sector);
-            if let (Some(found), SectorState::Dirty) = (found, entry.state) {
+            if entry.state == SectorState::Dirty
+                && let Some(found) = found
+            {
                 write_to_platter(self, found);
             } else {
                 let image = entry.sector.before(old.sectors.bytes_of(entry), cut);

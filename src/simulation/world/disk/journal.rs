@@ -2,9 +2,9 @@
 //! write-back of old data.
 //!
 //! The journal is not stored. Its entries are the pending changes of the tree and the resizes in
-//! the files' histories, in the order of their calls, and a commit only moves a mark. Time is lazy
-//! too: a change is durable if it is old when somebody asks, and old data are written back before
-//! the next operation on their file.
+//! the files' histories, in the order of their calls, and a commit only moves a high-water mark.
+//! There are no timers either: a change counts as durable if it is old enough when it is checked,
+//! and old data are written back before the next operation on their file.
 //!
 //! `posix` has no journal. There, each inode has marks of its own, which apply only to the changes
 //! of its attributes.
@@ -56,7 +56,7 @@ impl InodeMarks {
     }
 }
 
-/// The marks of the journal. Each is the number of a call.
+/// The high-water marks of the journal. Each is the number of a disk call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalMarks {
     /// The changes up to this call are durable.

@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     fn listed(list: &SectorList) -> Vec<(u32, Vec<u8>)> {
-        list.entries().iter().map(|e| (e.sector.0, list.bytes_of(e).to_vec())).collect()
+        list.entries().iter().map(|entry| (entry.sector.0, list.bytes_of(entry).to_vec())).collect()
     }
 
     #[test]
@@ -193,7 +193,9 @@ mod tests {
         list.push(Sector(2), SectorState::Abandoned, b"two");
         list.push(Sector(5), SectorState::Dirty, b"five");
         let listed_entries = list.entries()[..1].to_vec();
+
         list.make_dirty((Sector(1), Sector(3)), (1..=3).map(Sector), &listed_entries, |_| b"new");
+
         let expected = [(1, &b"new"[..]), (2, b"two"), (3, b"new"), (5, b"five")];
         assert_eq!(listed(&list), expected.map(|(n, bytes)| (n, bytes.to_vec())));
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Dirty);
@@ -203,8 +205,10 @@ mod tests {
     fn restore_undoes_make_dirty() {
         let mut list = SectorList::default();
         list.push(Sector(2), SectorState::Abandoned, b"two");
-        let (before, buffer_len) = (listed(&list), list.buffer_len());
+        let before = listed(&list);
+        let buffer_len = list.buffer_len();
         let listed_entries = list.entries().to_vec();
+
         list.make_dirty(
             (Sector(0), Sector(9)),
             [0, 2, 9].into_iter().map(Sector),
@@ -212,6 +216,7 @@ mod tests {
             |_| b"new",
         );
         list.restore((Sector(0), Sector(9)), &listed_entries, buffer_len);
+
         assert_eq!(listed(&list), before);
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Abandoned);
     }

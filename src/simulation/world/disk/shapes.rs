@@ -8,7 +8,7 @@
 //!   all        ########|===============
 //! ```
 //!
-//! Two coins decide for each file, and for a journal. If both lose, nothing survives, and if both
+//! Two coin tosses decide for each file, and for a journal. If both lose, nothing survives; if both
 //! keep, all does. Otherwise it is something between. So a survival of 0 or 1 is certain, and with
 //! even odds each shape is frequent, whatever the amount of data.
 
@@ -39,19 +39,19 @@ pub struct Tear {
 }
 
 /// Chooses at random which unsynced changes and data a power failure loses. `survival` is the
-/// chance that each coin toss keeps something, and `tear` is the half-written sector, if any.
+/// chance of survival in each coin toss, and `tear` is the half-written sector, if any.
 pub fn draw_losses(
     unsynced: &Unsynced,
     mut tear: Option<Tear>,
     survival: Probability,
     stream: &mut Stream,
 ) -> Vec<Loss> {
-    let mut coins = Coins { survival, stream };
-    let mut losses = coins.lost_changes(unsynced);
+    let mut sampler = LossSampler { survival, stream };
+    let mut losses = sampler.lost_changes(unsynced);
     for file in &unsynced.files {
         let parts = match tear.take_if(|tear| tear.inode == file.inode) {
-            Some(tear) => coins.torn(unsynced, file, tear.lost),
-            None => coins.shape(unsynced, file),
+            Some(tear) => sampler.torn(unsynced, file, tear.lost),
+            None => sampler.shape(unsynced, file),
         };
         losses.extend(parts.into_iter().map(|part| file.loss(part)));
     }
@@ -59,14 +59,14 @@ pub fn draw_losses(
 }
 
 /// The random choices of one power failure.
-struct Coins<'a> {
+struct LossSampler<'a> {
     survival: Probability,
     stream: &'a mut Stream,
 }
 
-impl Coins<'_> {
+impl LossSampler<'_> {
     /// Tosses a coin for something unsynced. Returns whether it survives.
-    fn keeps(&mut self) -> bool {
+    fn survives(&mut self) -> bool {
         self.stream.chance(self.survival)
     }
 
@@ -74,11 +74,11 @@ impl Coins<'_> {
         self.stream.below(count) == 0
     }
 
-    /// Tosses two coins. Returns `Some(true)` if everything survives, `Some(false)` if nothing
-    /// does, and `None` if the coins disagree, so that the caller chooses a partial loss.
+    /// Tosses a coin twice. Returns `Some(true)` if everything survives, `Some(false)` if nothing
+    /// does, and `None` if the tosses disagree, so that the caller chooses a partial loss.
     fn all_or_nothing(&mut self) -> Option<bool> {
-        let first = self.keeps();
-        (self.keeps() == first).then_some(first)
+        let first = self.survives();
+        (self.survives() == first).then_some(first)
     }
 
     /// Draws the lost changes. Without a journal, a coin decides for each. A journal loses all
@@ -86,7 +86,13 @@ impl Coins<'_> {
     fn lost_changes(&mut self, unsynced: &Unsynced) -> Vec<Loss> {
         let changes = &unsynced.changes;
         if unsynced.file_system == FileSystem::Posix || changes.len() < 2 {
-            return changes.iter().filter(|_| !self.keeps()).map(PendingChange::loss).collect();
+            let mut losses = Vec::new();
+            for change in changes {
+                if !self.survives() {
+                    losses.push(change.loss());
+                }
+            }
+            return losses;
         }
 
         let kept = match self.all_or_nothing() {
@@ -101,8 +107,8 @@ impl Coins<'_> {
     /// (the tail from offset 0), or a part. A partial loss leaves a prefix, zeros at the end, or
     /// holes, with equal odds.
     fn shape(&mut self, unsynced: &Unsynced, file: &PendingFile) -> Vec<LostPart> {
-        if let Some(keeps) = self.all_or_nothing() {
-            return if keeps { Vec::new() } else { vec![LostPart::Tail(0)] };
+        if let Some(survives) = self.all_or_nothing() {
+            return if survives { Vec::new() } else { vec![LostPart::Tail(0)] };
         }
 
         let cuts = boundaries(unsynced, file);
@@ -139,9 +145,8 @@ impl Coins<'_> {
         self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
     }
 
-    /// Loses the data from some offset on, while the file keeps all or some of its new length. So
-    /// lost appends read as zeros. `cuts` are the offsets at which lost and surviving data can
-    /// meet.
+    /// Loses the data from some offset on, but not all of the file's new length. So lost appends
+    /// read as zeros. `cuts` are the offsets at which lost and surviving data can meet.
     fn zeros(&mut self, file: &PendingFile, cuts: &[u64]) -> Vec<LostPart> {
         let Range { start, end } = span(file);
         let loses_all = self.one_in(2);
@@ -162,9 +167,13 @@ impl Coins<'_> {
     /// Splits the unsynced data at the offsets `cuts`, tosses a coin for each piece, and returns
     /// the lost ones.
     fn holes(&mut self, file: &PendingFile, cuts: Vec<u64>) -> Vec<LostPart> {
-        let pieces = self.pieces(file, cuts, &[]);
-        let lost = joined(pieces.into_iter().filter(|_| !self.keeps()));
-        lost.into_iter().map(LostPart::Bytes).collect()
+        let mut lost_pieces = Vec::new();
+        for piece in self.pieces(file, cuts, &[]) {
+            if !self.survives() {
+                lost_pieces.push(piece);
+            }
+        }
+        joined(lost_pieces.into_iter()).into_iter().map(LostPart::Bytes).collect()
     }
 
     /// Returns the parts that a file loses if the power fails in the middle of writing a sector.
@@ -181,7 +190,7 @@ impl Coins<'_> {
         let pieces = self.pieces(file, boundaries(unsynced, file), &[sector_start, unwritten.end]);
         let mut lost_pieces = Vec::new();
         for piece in pieces {
-            if piece.start != sector_start && !self.keeps() {
+            if piece.start != sector_start && !self.survives() {
                 lost_pieces.push(piece);
             }
         }

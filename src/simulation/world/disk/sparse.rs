@@ -89,7 +89,9 @@ impl SparseBytes {
 
     /// The stored bytes from `offset` up to the next hole or the end of their extent.
     fn run(&self, offset: usize) -> &[u8] {
-        self.find(offset).map_or(&[], |index| self.extents[index].1.run(offset))
+        let Ok(index) = self.find(offset) else { return &[] };
+        let (_, extent) = &self.extents[index];
+        extent.run(offset)
     }
 
     /// The bytes of a sector. They are fewer at the end of the file, and none beyond it.
@@ -198,7 +200,7 @@ impl SparseBytes {
             // Drop whole extents, then whole sectors, and zero the rest of the last sector.
             self.remove_extents(len.next_multiple_of(EXTENT_BYTES));
             let end = len.next_multiple_of(SECTOR_BYTES);
-            self.punch(&self.stored_from(Sector::containing(end)).collect::<Vec<_>>());
+            self.punch_holes(&self.stored_from(Sector::containing(end)).collect::<Vec<_>>());
             self.store(len, &ZEROS[..self.run(len).len()]);
         }
 
@@ -214,7 +216,7 @@ impl SparseBytes {
             Replaced::Bytes { offset, saved_at, holes } => {
                 self.store(offset, &saved[saved_at..]);
                 saved.truncate(saved_at);
-                self.punch(&holes);
+                self.punch_holes(&holes);
             }
             Replaced::Tail(extents) => {
                 for (number, extent) in extents {
@@ -235,7 +237,8 @@ impl SparseBytes {
                 index
             });
 
-            let extent = Arc::make_mut(&mut self.extents[index].1);
+            let (_, shared) = &mut self.extents[index];
+            let extent = Arc::make_mut(shared);
             self.size -= extent.size();
             extent.bytes_mut(offset..offset + count).copy_from_slice(&data[..count]);
             self.size += extent.size();
@@ -246,10 +249,11 @@ impl SparseBytes {
     }
 
     /// Turns stored sectors into holes.
-    fn punch(&mut self, sectors: &[Sector]) {
+    fn punch_holes(&mut self, sectors: &[Sector]) {
         for &sector in sectors.iter().rev() {
             let index = self.find(sector.start()).expect("the sector is stored");
-            let extent = Arc::make_mut(&mut self.extents[index].1);
+            let (_, shared) = &mut self.extents[index];
+            let extent = Arc::make_mut(shared);
             extent.remove(sector);
             self.size -= SECTOR_BYTES;
             if extent.size() == 0 {

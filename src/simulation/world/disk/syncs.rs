@@ -183,7 +183,7 @@ impl SimulatedDisk {
         if let Some(file) = file {
             self.write_back_if_old(now, file);
         }
-        self.occupy_device(now)
+        self.queue_on_device(now)
     }
 
     /// Starts the sync of a file, or of a part of it. Returns the ticket with which the node gets
@@ -216,7 +216,7 @@ impl SimulatedDisk {
         let snapshot =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
 
-        let call = self.occupy_device(now);
+        let call = self.queue_on_device(now);
         self.background_syncs.push_back(BackgroundSync {
             ticket,
             file,

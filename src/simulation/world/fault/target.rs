@@ -49,15 +49,15 @@ impl Target {
         self.contains(&|target| *target == Self::TriggerNode)
     }
 
-    /// Whether it is or contains a target for which `is_such` holds.
+    /// Whether it is or contains a target for which `predicate` holds.
     #[must_use]
-    pub fn contains(&self, is_such: &dyn Fn(&Self) -> bool) -> bool {
-        if is_such(self) {
+    pub fn contains(&self, predicate: &dyn Fn(&Self) -> bool) -> bool {
+        if predicate(self) {
             return true;
         }
         match self {
-            Self::List(parts) => parts.iter().any(|part| part.contains(is_such)),
-            Self::LeaderOf(nodes) | Self::FollowerOf(nodes) => nodes.contains(is_such),
+            Self::List(parts) => parts.iter().any(|part| part.contains(predicate)),
+            Self::LeaderOf(nodes) | Self::FollowerOf(nodes) => nodes.contains(predicate),
             _ => false,
         }
     }

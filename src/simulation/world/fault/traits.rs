@@ -214,7 +214,8 @@ impl Fault {
                 outage(Class::Restart, Kept, restart.is_some())
             }
             Self::Upgrade(_) => {
-                FaultTraits { may_miss: false, ..outage(Class::Restart, Kept, true) }
+                let restarts = true;
+                FaultTraits { may_miss: false, ..outage(Class::Restart, Kept, restarts) }
             }
             Self::PowerFailure(failure) => {
                 outage(Class::PowerFailure, Kept, failure.restart.is_some())

@@ -158,7 +158,7 @@ impl SwarmScope {
     /// Whether the simulator can tell which node has this role, such as leader, and has more than
     /// one node to aim faults at. Simulated nodes report their roles and servers may log them, but
     /// other programs rarely do.
-    fn shows(&self, role: Role) -> bool {
+    fn reports_role(&self, role: Role) -> bool {
         let is_shown = match &self.servers {
             Some(deployment) => {
                 deployment.servers.iter().any(|kind| !kind.is_spared && kind.logs_role(role))
@@ -170,7 +170,7 @@ impl SwarmScope {
 
     /// Whether a fault can find the leader, and leave a majority without it.
     fn can_isolate_leaders(&self) -> bool {
-        self.shows(Role::Leader) && self.cluster.exposed().len() >= 3
+        self.reports_role(Role::Leader) && self.cluster.exposed().len() >= 3
     }
 
     /// The name of the replica group in which this server may become the leader; `None` unless it
@@ -391,6 +391,7 @@ impl Swarm {
         let stream = &mut stream_of(self.seed, "the fixed faults");
         let victim = [stream.one_of(&self.pool)];
 
+        // The kinds that cannot be added during the run.
         let mut faults = Vec::new();
         let prescheduled = || self.steps().filter(|step| step.fault.must_be_prescheduled());
         // Each command starts a process, so the commands divide `PRESCHEDULED_FAULTS` among them.
@@ -405,6 +406,7 @@ impl Swarm {
             }
         }
 
+        // A link or a disk that is always slow.
         let mut slowdowns = self.choices.clone();
         slowdowns.retain(|choice| matches!(choice.kind, SwarmKind::SlowLink | SwarmKind::Slower));
         if let Some(slow) = stream.pick(&slowdowns)
@@ -419,7 +421,8 @@ impl Swarm {
 
             // A disk fault must know its end when it begins, and overtime may move the recovery
             // phase.
-            let lasts = if self.may_probe() { scope.span().checked_sub(millis(1)) } else { None };
+            let lasts =
+                if self.may_force_failover() { scope.span().checked_sub(millis(1)) } else { None };
             faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }
 
@@ -452,7 +455,7 @@ impl Swarm {
     /// Whether the run may be prolonged with *probes*: ever longer faults of the leader, until a
     /// failover happens. That takes a server whose log shows when it leads, another that could take
     /// over, and a kind of fault that silences a node.
-    fn may_probe(&self) -> bool {
+    fn may_force_failover(&self) -> bool {
         let scope = &self.scope;
         let has_rival = |&node: &NodeId| {
             let group = scope.group_of(node);
@@ -483,8 +486,12 @@ impl Swarm {
         if self.pace == Pace::Independent {
             lines.push("the rounds come in any order, and overlap".to_owned());
         }
-        lines.extend(self.bad_network.map(|network| format!("all links: {network}")));
-        lines.extend(self.outage.iter().map(|(round, _)| format!("once: {round}")));
+        if let Some(network) = self.bad_network {
+            lines.push(format!("all links: {network}"));
+        }
+        if let Some((round, _)) = &self.outage {
+            lines.push(format!("once: {round}"));
+        }
 
         if self.pool != self.scope.cluster.exposed() {
             let names: Vec<_> =

@@ -70,7 +70,7 @@ pub struct PendingDrop {
     pub links: LinkSet,
     /// The type of the message; `None`: any.
     pub kind: Option<String>,
-    /// Which matching message to drop, from 1. All sent messages count, whatever their fate.
+    /// Which matching message to drop, from 1. All sent messages count, even those that are lost.
     pub nth: u64,
 }
 

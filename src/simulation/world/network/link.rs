@@ -1,8 +1,8 @@
-//! One direction of a link: decides the fate of each message on it.
+//! One direction of a link: decides whether and when each message on it arrives.
 //!
 //! Message `k` uses the `k`-th [`Draws`] of the link's stream, whether it needs them or not. So its
-//! random fate depends only on the link and on `k`, not on other links, earlier faults or earlier
-//! messages. The words are used like this:
+//! random outcome depends only on the link and on `k`, not on other links, earlier faults or
+//! earlier messages. The words are used like this:
 //!
 //! ```text
 //!     word 0, low half    loss                 word 1, low half    corruption
@@ -10,7 +10,8 @@
 //!     word 2              delay                word 3              the duplicate's delay
 //! ```
 //!
-//! For a message with an explicit fate, the stream only decides an unspecified delay.
+//! If the scenario prescribes the outcome ([`ExplicitFate`]), the stream only decides an
+//! unspecified delay.
 //!
 //! A slowdown draws from the delay's word, mixed with the slowdown's index on the link. The steps
 //! of a message:
@@ -34,7 +35,7 @@ use elara_base::trace::LossReason;
 use crate::world::fault::LinkChange;
 use crate::world::network::effect::{Impairment, InFlight};
 use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkFates};
-use crate::world::network::{ArrivalFate, Fate, Frame, SendResult};
+use crate::world::network::{ArrivalOutcome, Frame, SendOutcome, SendResult};
 use crate::world::options::LinkOptions;
 
 /// The maximum number of messages that a stalled link holds. Further ones are lost, as with a full
@@ -67,8 +68,8 @@ pub(super) struct Link {
     busy_until: Instant,
 }
 
-/// The random or explicit fate of one message, before faults apply.
-struct PlannedFate {
+/// The random or prescribed outcome of one message, before faults apply.
+struct PlannedOutcome {
     lost: bool,
     /// Whether a connection must retransmit it.
     retransmitted: bool,
@@ -85,7 +86,7 @@ enum Delay {
     Explicit(Duration),
 }
 
-impl PlannedFate {
+impl PlannedOutcome {
     /// Decides by four random words whether a message is lost, corrupted or duplicated. The halves
     /// of the first word decide loss and duplication; the last two become delays later.
     #[inline]
@@ -200,8 +201,8 @@ impl Link {
         Self { stream, condition, fates, next_number: 0, ordered, epoch: 0, held: 0, busy_until }
     }
 
-    /// Numbers a message of `size` bytes, and decides its *fate*: whether and when it arrives.
-    /// Chance decides unless the scenario prescribes the fate. Active faults apply in both cases.
+    /// Numbers a message of `size` bytes, and decides whether and when it arrives. That is random,
+    /// unless the scenario prescribes it. Active faults apply in both cases.
     #[inline]
     pub(super) fn send(&mut self, now: Instant, size: usize) -> SendResult {
         let number = self.next_number;
@@ -209,20 +210,20 @@ impl Link {
 
         let draws = self.stream.draws(number);
         let planned = match self.take_explicit_fate(number) {
-            None => PlannedFate::random(&self.condition.options, draws),
-            Some(fate) => PlannedFate::explicit(fate, draws),
+            None => PlannedOutcome::random(&self.condition.options, draws),
+            Some(fate) => PlannedOutcome::explicit(fate, draws),
         };
         let planned = if self.ordered { planned.on_connection() } else { planned };
 
-        let (fate, duplicate) = self.decide_fate(now, size as u64, &planned);
-        SendResult { number, epoch: self.epoch, fate, duplicate }
+        let (outcome, duplicate) = self.decide_outcome(now, size as u64, &planned);
+        SendResult { number, epoch: self.epoch, outcome, duplicate }
     }
 
     /// Sends a message that a `drop-message` fault drops. A connection retransmits it.
     pub(super) fn send_dropped(&mut self, now: Instant, size: usize) -> SendResult {
         if self.ordered {
             let mut sent = self.send(now, size);
-            if let Fate::Deliver { at, .. } = &mut sent.fate {
+            if let SendOutcome::Deliver { at, .. } = &mut sent.outcome {
                 *at = *at + RETRANSMISSION;
             }
             return sent;
@@ -233,7 +234,7 @@ impl Link {
         SendResult {
             number,
             epoch: self.epoch,
-            fate: Fate::Lost(LossReason::Aimed),
+            outcome: SendOutcome::Lost(LossReason::Aimed),
             duplicate: None,
         }
     }
@@ -257,54 +258,54 @@ impl Link {
     /// bandwidth to the outcome that chance or the scenario has `planned`. Also returns the arrival
     /// time of its second copy, if it has one.
     #[inline]
-    fn decide_fate(
+    fn decide_outcome(
         &mut self,
         now: Instant,
         size: u64,
-        planned: &PlannedFate,
-    ) -> (Fate, Option<Instant>) {
+        planned: &PlannedOutcome,
+    ) -> (SendOutcome, Option<Instant>) {
         if self.condition.cut {
-            return (Fate::Lost(LossReason::Cut), None);
+            return (SendOutcome::Lost(LossReason::Cut), None);
         }
 
         let stalled = self.condition.stalled;
         let departs = if stalled { Some(now) } else { self.enqueue(now, size) };
         let Some(departs) = departs else {
-            return (Fate::Lost(LossReason::QueueFull), None);
+            return (SendOutcome::Lost(LossReason::QueueFull), None);
         };
         let departs = if planned.retransmitted { departs + RETRANSMISSION } else { departs };
         if planned.lost {
-            return (Fate::Lost(LossReason::Loss), None);
+            return (SendOutcome::Lost(LossReason::Loss), None);
         }
 
         let frame = planned.frame;
         if stalled {
-            let fate = if self.try_hold() {
-                Fate::Held { frame }
+            let outcome = if self.try_hold() {
+                SendOutcome::Held { frame }
             } else {
-                Fate::Lost(LossReason::QueueFull)
+                SendOutcome::Lost(LossReason::QueueFull)
             };
-            return (fate, None);
+            return (outcome, None);
         }
 
         let arrival = |delay: &Delay| self.condition.arrival(now, departs, delay);
         let duplicate = planned.duplicate.as_ref().map(arrival);
-        (Fate::Deliver { at: arrival(&planned.delay), frame }, duplicate)
+        (SendOutcome::Deliver { at: arrival(&planned.delay), frame }, duplicate)
     }
 
     /// Whether a message that is due now arrives. `epoch` is the link's epoch at the send: it
     /// increases whenever all messages in flight are lost, as at the start of a cut.
     #[inline]
-    pub(super) fn arrives(&mut self, epoch: u32) -> ArrivalFate {
+    pub(super) fn arrives(&mut self, epoch: u32) -> ArrivalOutcome {
         assert!(epoch <= self.epoch, "a message is sent before it arrives");
         if epoch != self.epoch {
-            ArrivalFate::Lost(LossReason::CutInFlight)
+            ArrivalOutcome::Lost(LossReason::CutInFlight)
         } else if !self.condition.holds_arrivals {
-            ArrivalFate::Received
+            ArrivalOutcome::Received
         } else if self.try_hold() {
-            ArrivalFate::Held
+            ArrivalOutcome::Held
         } else {
-            ArrivalFate::Lost(LossReason::QueueFull)
+            ArrivalOutcome::Lost(LossReason::QueueFull)
         }
     }
 

@@ -205,8 +205,8 @@ mod tests {
         Endpoints::new(&Cluster::of_size(size), &[client])
     }
 
-    fn cut(endpoints: &Endpoints, shape: &PartitionShape, name: u64) -> LinkSet {
-        let mut stream = Stream::new(1, Purpose::Fault, name, 0);
+    fn cut(endpoints: &Endpoints, shape: &PartitionShape, stream_id: u64) -> LinkSet {
+        let mut stream = Stream::new(1, Purpose::Fault, stream_id, 0);
         let cluster = Cluster::of_size(endpoints.nodes().count());
         partition_links(endpoints, &draw_shape(shape, &cluster, &mut stream))
     }
@@ -232,6 +232,7 @@ mod tests {
     fn regions_are_separated_with_their_clients() {
         let links =
             cut(&coasts(), &PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]), 0);
+
         // 4 endpoints in the east, 3 in the west, both directions; client 7 reaches everybody.
         assert_eq!(links.len(), 2 * 4 * 3);
         assert!(is_symmetric(&links));
@@ -270,8 +271,8 @@ mod tests {
     fn random_sides_are_never_empty() {
         let endpoints = of_size(5);
         let mut sizes = [0; 6];
-        for name in 0..1_000 {
-            let links = cut(&endpoints, &PartitionShape::RandomSides, name);
+        for stream_id in 0..1_000 {
+            let links = cut(&endpoints, &PartitionShape::RandomSides, stream_id);
             let side = reached(&endpoints, &links, Endpoint(0));
             sizes[side.len()] += 1;
             for &member in &side {
@@ -279,6 +280,7 @@ mod tests {
             }
             assert_eq!(links.len(), 2 * side.len() * (5 - side.len()));
         }
+
         assert_eq!((sizes[0], sizes[5]), (0, 0));
         assert!(sizes[1..5].iter().all(|&count| count > 100), "{sizes:?}");
     }
@@ -303,6 +305,7 @@ mod tests {
             let endpoints = of_size(size);
             let links = cut(&endpoints, &PartitionShape::RingMajority, size as u64);
             assert!(is_symmetric(&links));
+
             let mut sets: Vec<Vec<Endpoint>> =
                 endpoints.nodes().map(|node| reached(&endpoints, &links, node)).collect();
             assert!(sets.iter().all(|set| set.len() > size / 2), "{size} nodes: {sets:?}");
@@ -337,9 +340,9 @@ mod tests {
             PartitionShape::Bridge(node(0)),
         ] {
             assert_eq!(cut(&endpoints, &shape, 5), cut(&endpoints, &shape, 5));
-            assert!(
-                (0..20).any(|name| cut(&endpoints, &shape, name) != cut(&endpoints, &shape, 5))
-            );
+            let differs =
+                |stream_id| cut(&endpoints, &shape, stream_id) != cut(&endpoints, &shape, 5);
+            assert!((0..20).any(differs));
         }
     }
 
@@ -353,6 +356,7 @@ mod tests {
         };
         let links = fault_links(&coasts(), &fault);
         assert_eq!(listed(&links), [(0, 3), (0, 4), (0, 6)]);
+
         fault.both_ways = true;
         let links = fault_links(&coasts(), &fault);
         assert_eq!(listed(&links), [(0, 3), (0, 4), (0, 6), (3, 0), (4, 0), (6, 0)]);

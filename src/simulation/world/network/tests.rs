@@ -45,8 +45,8 @@ fn send(network: &mut Network, now: Instant, from: Endpoint, to: Endpoint) -> Se
 
 /// The arrival of a message that is certain to arrive.
 fn arrival(sent: SendResult) -> Instant {
-    match sent.fate {
-        Fate::Deliver { at, .. } => at,
+    match sent.outcome {
+        SendOutcome::Deliver { at, .. } => at,
         other => panic!("{other:?}"),
     }
 }
@@ -66,7 +66,7 @@ fn begin(network: &mut Network, id: u32, pairs: &[(Endpoint, Endpoint)], impairm
 
 const CUT: Impairment = Impairment::Cut(InFlight::Affected);
 const STALL: Impairment = Impairment::Stalled(InFlight::Affected);
-const CUT_LOSS: Fate = Fate::Lost(LossReason::Cut);
+const CUT_LOSS: SendOutcome = SendOutcome::Lost(LossReason::Cut);
 
 fn constant(millis: u64) -> LinkOptions {
     let delay = Distribution::Constant(Duration::from_millis(millis));

@@ -31,19 +31,19 @@ pub struct FileEdit {
     /// How many bytes were written; 0 if only the length changed.
     pub written: usize,
     bytes: BytesEdit,
-    marks: Marks,
+    sector_undo: SectorUndo,
 }
 
-/// The effects of an edit on the lists of sectors.
+/// The data to undo the effects of an edit on the lists of sectors.
 #[derive(Clone, Debug)]
-struct Marks {
+struct SectorUndo {
     /// The first and the last sector that the edit has touched.
     sectors: (Sector, Sector),
     /// Where this edit's entries begin in [`Overwritten`].
     saved_entries: usize,
     buffer_len: usize,
     /// The sectors that this edit made readable again.
-    healed: Vec<Sector>,
+    made_readable: Vec<Sector>,
 }
 
 impl FileContent {
@@ -61,9 +61,9 @@ impl FileContent {
         let len_before = self.bytes.len();
 
         self.unsynced.history.push(PastEdit { stamp, bytes: offset..end, len_before });
-        let marks = self.mark(offset.min(len_before)..end, offset..end, saved);
+        let sector_undo = self.mark_dirty(offset.min(len_before)..end, offset..end, saved);
         let bytes = self.bytes.write(offset, data, &mut saved.bytes);
-        FileEdit { offset, written: data.len(), bytes, marks }
+        FileEdit { offset, written: data.len(), bytes, sector_undo }
     }
 
     /// Extends the file to the end of `range`, which gets sectors of zeros instead of a hole.
@@ -83,47 +83,48 @@ impl FileContent {
         assert!(len != len_before, "callers skip unchanged lengths");
 
         self.unsynced.history.push(PastEdit { stamp, bytes: len..len, len_before });
-        let marks = self.mark(len.min(len_before)..len.max(len_before), len..len, saved);
+        let sector_undo =
+            self.mark_dirty(len.min(len_before)..len.max(len_before), len..len, saved);
         let bytes = self.bytes.set_len(len);
-        FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
+        FileEdit { offset: len.min(len_before), written: 0, bytes, sector_undo }
     }
 
     /// Marks the sectors of `changed` as dirty before an edit, and returns the data to undo that.
-    /// `forced` is the part that gets written. Holes outside it stay clean, such as the gap before
+    /// `written` is the part that gets written. Holes outside it stay clean, such as the gap before
     /// a write beyond the end of the file.
-    fn mark(
+    fn mark_dirty(
         &mut self,
         changed: Range<usize>,
-        forced: Range<usize>,
+        written: Range<usize>,
         saved: &mut Overwritten,
-    ) -> Marks {
+    ) -> SectorUndo {
         let first = Sector::containing(changed.start);
         let last = Sector::containing(changed.end - 1);
         let sectors = (first, last);
-        let marks = Marks {
+        let sector_undo = SectorUndo {
             sectors,
             saved_entries: saved.entries.len(),
             buffer_len: self.unsynced.sectors.buffer_len(),
-            healed: self.heal(changed.start, changed.end),
+            made_readable: self.make_readable(changed.start, changed.end),
         };
 
         let Differences { sectors: list, platter_len, .. } = &mut self.unsynced;
         saved.entries.extend_from_slice(&list.entries()[list.positions(first, last)]);
-        let listed = &saved.entries[marks.saved_entries..];
+        let listed = &saved.entries[sector_undo.saved_entries..];
 
         // An unlisted sector is the same on the platter as in the cache.
         let image = |sector: Sector| sector.before(self.bytes.stored(sector), *platter_len);
-        if forced == changed {
-            list.make_dirty(sectors, Sector::covering(forced), listed, image);
+        if written == changed {
+            list.make_dirty(sectors, Sector::covering(written), listed, image);
         } else {
-            let dirty = dirty_at_the_end(&self.bytes, first, listed, forced);
+            let dirty = dirty_at_the_end(&self.bytes, first, listed, written);
             list.make_dirty(sectors, dirty.into_iter(), listed, image);
         }
-        marks
+        sector_undo
     }
 
     /// Makes fully overwritten sectors readable again, and returns them.
-    fn heal(&mut self, start: usize, end: usize) -> Vec<Sector> {
+    fn make_readable(&mut self, start: usize, end: usize) -> Vec<Sector> {
         if self.unreadable.is_empty() {
             return Vec::new();
         }
@@ -137,31 +138,35 @@ impl FileContent {
     }
 
     /// Undoes the last edit.
-    pub fn undo(&mut self, FileEdit { bytes, marks, .. }: FileEdit, saved: &mut Overwritten) {
+    pub fn undo(&mut self, FileEdit { bytes, sector_undo, .. }: FileEdit, saved: &mut Overwritten) {
         let list = &mut self.unsynced.sectors;
-        list.restore(marks.sectors, &saved.entries[marks.saved_entries..], marks.buffer_len);
-        saved.entries.truncate(marks.saved_entries);
+        list.restore(
+            sector_undo.sectors,
+            &saved.entries[sector_undo.saved_entries..],
+            sector_undo.buffer_len,
+        );
+        saved.entries.truncate(sector_undo.saved_entries);
 
         self.unsynced.history.pop().expect("an edit that is undone is the last of the history");
         self.bytes.undo(bytes, &mut saved.bytes);
 
-        self.unreadable.extend(marks.healed);
+        self.unreadable.extend(sector_undo.made_readable);
         self.unreadable.sort_unstable();
     }
 }
 
 /// The dirty sectors of an edit that reaches from the sector `first` to the end of the file or
 /// beyond, in order. These are the sectors that hold data, those already `listed` as unsynced, and
-/// those of the written bytes `forced`. Other holes stay clean.
+/// those of the range `written`. Other holes stay clean.
 fn dirty_at_the_end(
     bytes: &SparseBytes,
     first: Sector,
     listed: &[SectorEntry],
-    forced: Range<usize>,
+    written: Range<usize>,
 ) -> Vec<Sector> {
     let listed = listed.iter().map(|entry| entry.sector);
     let mut dirty: Vec<_> =
-        bytes.stored_from(first).chain(listed).chain(Sector::covering(forced)).collect();
+        bytes.stored_from(first).chain(listed).chain(Sector::covering(written)).collect();
     dirty.sort_unstable();
     dirty.dedup();
     dirty

@@ -9,7 +9,7 @@ use std::ops::Range;
 use elara_base::node::unsynced::{LostPart, PendingFile};
 
 use crate::world::disk::PowerLoss;
-use crate::world::disk::differences::{PastEdit, cut_by};
+use crate::world::disk::differences::{PastEdit, truncated_at};
 use crate::world::disk::file::FileContent;
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
 
@@ -60,6 +60,7 @@ impl FileContent {
             }
         }
 
+        // Keep only the parts in sectors that are still dirty.
         let mut dirty = Vec::new();
         for run in merged(runs) {
             for sector in Sector::covering(run.clone()) {
@@ -84,7 +85,7 @@ impl FileContent {
         let written = self.written();
         let old = mem::take(&mut self.unsynced);
         let (kept, _) = old.history_around(lost_from.map_or(u64::MAX, |call| call - 1));
-        let cut = cut_by(kept).min(old.platter_len);
+        let cut = truncated_at(kept).min(old.platter_len);
         let cached_len = self.bytes.len();
         let lost = LostBytes::new(parts);
 
@@ -93,6 +94,7 @@ impl FileContent {
         let len = old.resized_len(kept).max(last_written.map_or(0, |run| run.end.min(lost.tail)));
         self.bytes.set_len(len);
 
+        // Revert the lost bytes of each unsynced sector to its image on the platter.
         let mut loss = PowerLoss::default();
         for entry in old.sectors.entries() {
             let sector = entry.sector;

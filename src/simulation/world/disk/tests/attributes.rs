@@ -43,6 +43,7 @@ fn a_mode_is_durable_after_a_sync_of_its_inode_or_a_commit() {
         (|bench, _| bench.disk.sync_all_at_once(), "", ""),
         (|bench, _| bench.now = millis(5_000), "", BOTH),
     ];
+
     for (row, (act, on_ext4, on_posix)) in rows.into_iter().enumerate() {
         for (options, at_risk) in [(ext4(), on_ext4), (options(), on_posix)] {
             let mut bench = DiskBench::new(options);
@@ -50,6 +51,7 @@ fn a_mode_is_durable_after_a_sync_of_its_inode_or_a_commit() {
             bench.chmod("", b"new");
             bench.chmod("a", b"new");
             assert!(!bench.disk.is_clean(file) && bench.disk.may_lose(bench.now.into()));
+
             act(&mut bench, file);
             assert_eq!(bench.at_risk().join(", "), at_risk, "row {row}");
         }
@@ -57,13 +59,14 @@ fn a_mode_is_durable_after_a_sync_of_its_inode_or_a_commit() {
 }
 
 #[test]
-fn a_lost_mode_takes_the_later_ones_of_its_inode_with_it() {
+fn losing_a_chmod_also_loses_the_later_ones_of_its_inode() {
     let mut bench = DiskBench::new(options());
     bench.durable("a", b"");
     for (path, mode) in [("a", b"1"), ("a", b"2"), ("a", b"3"), ("", b"4")] {
         bench.chmod(path, mode);
     }
     bench.rename("a", "b");
+
     assert_eq!(bench.lose(&["mode~1 b"]), ["mode~1 b", "mode b"]);
     assert_eq!(["b", ""].map(|path| bench.metadata(path).attributes), [b"1", b"4"]);
 }
@@ -80,6 +83,7 @@ fn a_sync_that_fails_lies_or_is_interrupted_saves_no_mode() {
         bench.disk.begin_handler();
         bench.chmod("a", b"new");
         _ = bench.sync(file);
+
         assert_eq!(bench.disk.power_failure(millis(at)).was_reported_durable, lying_sync.is_some());
         assert_eq!(bench.metadata("a").attributes, b"");
     }
@@ -98,6 +102,7 @@ fn an_overwrite_makes_a_full_sync_commit_once_the_clock_has_ticked() {
         bench.open("other");
         bench.overwrite(file);
         bench.sync_scope(file, SyncScope { has_inode, ..SyncScope::ALL });
+
         assert_eq!(bench.at_risk().is_empty(), commits, "{pause} ms, {has_inode}");
     }
 }

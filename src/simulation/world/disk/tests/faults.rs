@@ -28,12 +28,15 @@ impl DiskBench {
 fn a_sync_after_a_failed_one_does_not_write_the_dropped_pages() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"old");
+
     bench.begin_fault(DiskFault { sync_failure: ALWAYS, ..DiskFault::default() });
     bench.append(file, b"new").unwrap();
     assert_eq!(bench.sync(file), Err(DiskError::Sync));
+
     bench.end_fault();
     assert_eq!(bench.sync(file), Ok(()));
     assert_eq!(bench.read(file).unwrap(), b"oldnew", "the cache has it");
+
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("log"), b"old");
 }
@@ -42,12 +45,15 @@ fn a_sync_after_a_failed_one_does_not_write_the_dropped_pages() {
 fn dropped_pages_before_an_append_are_a_hole() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"");
+
     bench.begin_fault(DiskFault { sync_failure: ALWAYS, ..DiskFault::default() });
     bench.append(file, &[1; 1_024]).unwrap();
     bench.sync(file).unwrap_err();
+
     bench.end_fault();
     bench.append(file, &[2; 100]).unwrap();
     bench.sync(file).unwrap();
+
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("log"), [vec![0; 1_024], vec![2; 100]].concat());
 }
@@ -56,12 +62,15 @@ fn dropped_pages_before_an_append_are_a_hole() {
 fn a_dropped_page_is_synced_after_a_new_write() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"old");
+
     bench.begin_fault(DiskFault { sync_failure: ALWAYS, ..DiskFault::default() });
     bench.append(file, b"new").unwrap();
     bench.sync(file).unwrap_err();
+
     bench.end_fault();
     bench.append(file, b"!").unwrap();
     bench.sync(file).unwrap();
+
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("log"), b"oldnew!");
 }
@@ -71,6 +80,7 @@ fn a_lying_sync_has_no_effect_until_an_honest_one() {
     for (honest_one_follows, expected) in [(false, &b""[..]), (true, b"log")] {
         let mut bench = DiskBench::new(lossy());
         let file = bench.durable("log", b"");
+
         bench.begin_fault(DiskFault { lying_sync: ALWAYS, ..DiskFault::default() });
         bench.append(file, b"log").unwrap();
         assert_eq!(bench.sync(file), Ok(()));
@@ -78,6 +88,7 @@ fn a_lying_sync_has_no_effect_until_an_honest_one() {
         if honest_one_follows {
             bench.sync(file).unwrap();
         }
+
         let loss = bench.disk.power_failure(bench.now);
         assert_eq!(bench.content("log"), expected);
         assert_eq!(loss.was_reported_durable, !honest_one_follows);
@@ -88,9 +99,11 @@ fn a_lying_sync_has_no_effect_until_an_honest_one() {
 fn a_lying_sync_of_a_clean_file_loses_nothing() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"log");
+
     bench.begin_fault(DiskFault { lying_sync: ALWAYS, ..DiskFault::default() });
     bench.sync(file).unwrap();
     bench.append(file, b"never synced").unwrap();
+
     let loss = bench.disk.power_failure(bench.now);
     assert!(loss.lost_sectors == 1 && !loss.was_reported_durable);
 }
@@ -103,6 +116,7 @@ fn a_lying_or_failed_directory_sync_leaves_names_volatile() {
         let mut bench = DiskBench::new(lossy());
         bench.begin_fault(fault);
         bench.open("log");
+
         assert_eq!(bench.call(|disk, now| disk.sync_directory(now, "")), expected);
         let loss = bench.disk.power_failure(bench.now);
         assert!(bench.names().is_empty());
@@ -115,6 +129,7 @@ fn a_lie_about_data_that_a_failed_sync_dropped_is_remembered() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"");
     bench.append(file, &[1; 600]).unwrap();
+
     for (fault, result) in [
         (DiskFault { lying_sync: ALWAYS, ..DiskFault::default() }, Ok(())),
         (DiskFault { sync_failure: ALWAYS, ..DiskFault::default() }, Err(DiskError::Sync)),
@@ -124,6 +139,7 @@ fn a_lie_about_data_that_a_failed_sync_dropped_is_remembered() {
         assert_eq!(bench.sync(file), result);
         bench.end_fault();
     }
+
     assert!(bench.disk.power_failure(bench.now).was_reported_durable);
 }
 
@@ -135,6 +151,7 @@ fn a_lying_sync_of_one_directory_does_not_affect_others() {
             bench.call(|disk, now| disk.create_directory(now, directory)).unwrap();
         }
         bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
+
         bench.open(changed);
         bench.begin_fault(DiskFault { lying_sync: ALWAYS, ..DiskFault::default() });
         bench.call(|disk, now| disk.sync_directory(now, "one")).unwrap();
@@ -142,6 +159,7 @@ fn a_lying_sync_of_one_directory_does_not_affect_others() {
         if is_lie {
             bench.call(|disk, now| disk.sync_directory(now, "other")).unwrap();
         }
+
         assert_eq!(bench.disk.power_failure(bench.now).was_reported_durable, is_lie);
     }
 }
@@ -155,11 +173,13 @@ fn reads_and_writes_return_errors() {
         write_error: ALWAYS,
         ..DiskFault::default()
     });
+
     assert_eq!(bench.read(file), Err(DiskError::Read));
     assert_eq!(bench.append(file, b"more"), Err(DiskError::Write));
     assert_eq!(bench.call(|disk, now| disk.remove(now, "log")), Err(DiskError::Write));
     let created = bench.call(|disk, now| disk.open(now, "new", OpenMode::New));
     assert_eq!(created, Err(DiskError::Write));
+
     bench.end_fault();
     let left = bench.read(file).unwrap();
     let written = left.strip_prefix(b"content").expect("the old content remains");
@@ -171,6 +191,7 @@ fn a_full_disk_accepts_only_overwrites() {
     let mut bench = DiskBench::new(options());
     let file = bench.durable("log", b"content");
     bench.begin_fault(DiskFault { full: Some(true), ..DiskFault::default() });
+
     assert_eq!(bench.write(file, 0, b"CON"), Ok(()));
     assert_eq!(bench.append(file, b"more"), Err(DiskError::Full));
     assert_eq!(bench.call(|disk, now| disk.set_len(now, file, 100)), Err(DiskError::Full));
@@ -181,10 +202,13 @@ fn a_full_disk_accepts_only_overwrites() {
 #[test]
 fn files_share_the_capacity_and_removal_frees_it() {
     let mut bench = DiskBench::new(DiskOptions { capacity: Some(10), ..options() });
-    let (one, two) = (bench.open("one"), bench.open("two"));
+    let one = bench.open("one");
+    let two = bench.open("two");
+
     bench.append(one, b"1234567").unwrap();
     assert_eq!(bench.append(two, b"12345"), Err(DiskError::Full));
     assert_eq!(bench.read(two).unwrap(), b"123", "the part that fits is written");
+
     bench.call(|disk, now| disk.remove(now, "one")).unwrap();
     assert_eq!(bench.append(two, b"4567890"), Ok(3));
 }
@@ -193,10 +217,12 @@ fn files_share_the_capacity_and_removal_frees_it() {
 fn slow_and_stalled_disks_delay_operations() {
     let mut bench = DiskBench::new(options());
     let file = bench.durable("log", b"");
+
     bench.begin_fault(DiskFault { slower: Some(7), ..DiskFault::default() });
     bench.append(file, b"x").unwrap();
     assert_eq!(bench.now, millis(7));
     bench.end_fault();
+
     let stalled = DiskFault { stalled: Some(true), ..DiskFault::default() };
     bench.disk.begin_fault(2, 0, stalled, millis(500));
     bench.disk.begin_handler();
@@ -210,10 +236,12 @@ fn bit_rot_affects_the_platter_and_clean_pages() {
     let file = bench.durable("data", &[0; 2_000]);
     bench.write(file, 0, &[0; 512]).unwrap();
     bench.begin_fault(DiskFault { bit_rot: Some(200), ..DiskFault::default() });
+
     let flipped = |content: &[u8]| content.iter().map(|byte| byte.count_ones()).sum::<u32>();
     let cached = bench.read(file).unwrap();
     assert_eq!(flipped(&cached[..512]), 0, "the cache has a newer sector");
     assert!(flipped(&cached[512..]) > 100);
+
     bench.disk.power_failure(bench.now);
     let left = bench.content("data");
     assert!(flipped(&left[..512]) > 10);
@@ -228,8 +256,10 @@ fn bit_rot_spares_the_last_append() {
         bench.append(file, &[0; 1_000]).unwrap();
         bench.sync(file).unwrap();
     }
+
     bench.disk.power_failure(bench.now);
     bench.begin_fault(DiskFault { bit_rot: Some(200), ..DiskFault::default() });
+
     let content = bench.content("log");
     let is_rotten = content.chunks(1_000).map(|part| part.iter().any(|byte| *byte > 0));
     assert_eq!(is_rotten.collect::<Vec<_>>(), [true, true, false]);
@@ -245,6 +275,7 @@ fn the_positions_of_bit_rot_depend_only_on_the_faults_draws() {
         bench.disk.begin_handler();
         bench.read(file).unwrap()
     };
+
     assert_eq!(rotten(1, 7), rotten(2, 7), "the id of the fault does not matter");
     assert_ne!(rotten(1, 7), rotten(1, 8));
 }
@@ -256,11 +287,14 @@ fn a_full_overwrite_makes_a_sector_readable_again() {
     bench.begin_fault(DiskFault { latent_sectors: Some(50), ..DiskFault::default() });
     bench.end_fault();
     assert_eq!(bench.read(file), Err(DiskError::Read));
+
     bench.write(file, 0, &[2; 512]).unwrap();
     bench.write(file, 590, &[2; 10]).unwrap();
     assert_eq!(bench.read(file), Err(DiskError::Read), "sector 1 is only partly overwritten");
+
     bench.write(file, 512, &[2; 88]).unwrap();
     assert_eq!(bench.read(file).unwrap(), [2; 600]);
+
     bench.disk.crash(millis(0));
     let file = bench.open("data");
     assert_eq!(bench.read(file), Err(DiskError::Read), "an undone write repairs no sector");
@@ -271,12 +305,14 @@ fn a_misdirected_write_goes_to_another_sector() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("data", &[1; 4 * 512]);
     bench.begin_fault(DiskFault { misdirected_write: ALWAYS, ..DiskFault::default() });
+
     assert_eq!(bench.write(file, 512, &[2; 100]), Ok(()));
     let content = bench.read(file).unwrap();
     assert_eq!(content[512..1_024], [1; 512], "the addressed sector is unchanged");
     let start = content.iter().position(|&byte| byte == 2).unwrap();
     assert_eq!(start % 512, 0);
     assert_eq!(content[start..start + 100], [2; 100]);
+
     bench.disk.crash(millis(0) + Duration::ZERO);
     bench.end_fault();
 }
@@ -286,6 +322,7 @@ fn a_misdirected_append_leaves_zeros() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("data", &[1; 512]);
     bench.begin_fault(DiskFault { misdirected_write: ALWAYS, ..DiskFault::default() });
+
     assert_eq!(bench.append(file, &[2; 100]), Ok(512));
     let content = bench.read(file).unwrap();
     assert_eq!(content, [vec![2; 100], vec![1; 412], vec![0; 100]].concat());
@@ -296,6 +333,7 @@ fn a_fault_begins_at_the_next_handler() {
     let mut bench = DiskBench::new(options());
     let file = bench.durable("log", b"x");
     bench.append(file, b"y").unwrap();
+
     bench.disk.begin_fault(
         1,
         0,

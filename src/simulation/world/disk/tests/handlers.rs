@@ -33,6 +33,7 @@ fn each_point_between_two_operations_is_a_crash_point() {
     ] {
         let mut bench = DiskBench::new(lossy());
         handler(&mut bench);
+
         let at = millis(0) + half_millis * Duration::from_micros(500);
         bench.disk.power_failure(at);
         assert_eq!(bench.names(), [name], "{at}");
@@ -52,6 +53,7 @@ fn a_crash_undoes_only_operations_that_had_not_begun() {
     ] {
         let mut bench = DiskBench::new(lossy());
         handler(&mut bench);
+
         bench.disk.crash(millis(at));
         assert_eq!(bench.names(), [name], "{at} ms");
         assert_eq!(bench.content(name), content, "{at} ms");
@@ -63,6 +65,7 @@ fn a_sync_running_at_a_crash_has_no_effect() {
     for (crash_at, content) in [(10, &b"old"[..]), (11, b"oldnew")] {
         let mut bench = DiskBench::new(lossy());
         handler(&mut bench);
+
         bench.disk.crash(millis(crash_at));
         bench.disk.power_failure(millis(100));
         assert_eq!(bench.content("log"), content, "{crash_at} ms");
@@ -76,11 +79,13 @@ fn a_write_running_at_a_crash_leaves_a_prefix() {
         let mut bench = DiskBench::seeded(lossless(), seed);
         let file = bench.durable("log", b"");
         bench.append(file, b"12345678").unwrap();
+
         bench.disk.crash(millis(0));
         let left = bench.content("log");
         assert_eq!(left, b"12345678"[..left.len()]);
         lengths[left.len()] = true;
     }
+
     assert_eq!(lengths, [true; 8], "a prefix of each length, but not all of it");
 }
 
@@ -107,6 +112,7 @@ fn a_pause_postpones_operations_that_had_not_begun() {
         bench.disk.postpone(millis(1), Duration::from_millis(10));
         bench
     };
+
     for (at, content) in [(2, &b"ab"[..]), (11, b"ab"), (13, b"abc")] {
         let mut bench = paused();
         bench.disk.crash(millis(at));
@@ -133,9 +139,11 @@ fn simultaneous_operations_are_distinguished_by_their_count() {
             bench.append(file, b"b").unwrap();
             (bench, Interruption { at: millis(0), completed_calls: before + completed_calls })
         };
+
         let (mut bench, cut) = handler();
         bench.disk.crash(cut);
         assert_eq!(bench.content("log"), in_cache, "a crash after {completed_calls}");
+
         let (mut bench, cut) = handler();
         bench.disk.power_failure(cut);
         assert_eq!(bench.content("log"), durable, "a power failure after {completed_calls}");
@@ -156,10 +164,12 @@ fn undone_operations_are_not_counted() {
     let mut bench = DiskBench::new(lossless());
     let file = bench.durable("log", b"old");
     let before = bench.disk.statistics();
+
     bench.append(file, b"new").unwrap();
     bench.sync(file).unwrap();
     bench.append(file, b"newer").unwrap();
     bench.disk.crash(millis(1));
+
     let after = bench.disk.statistics();
     assert_eq!((after.writes, after.bytes), (before.writes + 1, before.bytes + 3));
     assert_eq!(after.syncs, before.syncs);

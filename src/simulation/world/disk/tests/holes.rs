@@ -23,11 +23,15 @@ fn a_hole_is_neither_stored_nor_dirty() {
     let file = bench.durable("a", b"head");
     bench.write(file, 5 * GIB + 510, b"tail").unwrap();
     bench.set_len(file, 8 * GIB);
+
     assert_eq!(runs(&bench, file), [0..512, 5 * GIB..5 * GIB + 1024]);
     assert_eq!(bench.disk.metadata(DiskTarget::Open(file)).unwrap().data_bytes, 1536);
+
     // Only the two written sectors are unsynced.
     assert_eq!(bench.disk.power_failure(bench.now).survived_sectors, 2);
-    let (file, mut bytes) = (bench.open("a"), [1; 8]);
+
+    let file = bench.open("a");
+    let mut bytes = [1; 8];
     bench.call(|disk, now| disk.read(now, file, 5 * GIB + 508, &mut bytes)).unwrap();
     assert_eq!(&bytes, b"\0\0tail\0\0");
     assert_eq!(bench.call(|disk, now| disk.len(now, file)), Ok(8 * GIB));
@@ -40,8 +44,10 @@ fn a_lost_truncation_brings_data_and_holes_back() {
     bench.write(file, GIB, &[7; 512]).unwrap();
     bench.write(file, 3 * GIB, &[8; 10]).unwrap();
     bench.sync(file).unwrap();
+
     bench.set_len(file, 0);
     bench.disk.power_failure(bench.now);
+
     let file = bench.open("a");
     assert_eq!(runs(&bench, file), [GIB..GIB + 512, 3 * GIB..3 * GIB + 10]);
 }
@@ -53,9 +59,11 @@ fn bit_rot_hits_data_and_not_holes() {
     bench.write(file, GIB, &[0; 512]).unwrap();
     bench.set_len(file, 2 * GIB);
     bench.sync(file).unwrap();
+
     let rot = DiskFault { bit_rot: Some(1), ..DiskFault::default() };
     bench.disk.begin_fault(0, 0, rot, Instant::MAX);
     bench.disk.begin_handler();
+
     let mut bytes = [0; 512];
     bench.call(|disk, now| disk.read(now, file, GIB, &mut bytes)).unwrap();
     assert_eq!(bytes.iter().copied().map(u8::count_ones).sum::<u32>(), 1);

@@ -33,10 +33,12 @@ fn two_names_share_their_content_attributes_and_space() {
     bench.link(file, "b").unwrap();
     bench.append(file, b" two").unwrap();
     bench.set_attributes("b", b"mode");
+
     assert_eq!(bench.content("b"), b"one two");
     assert_eq!(bench.metadata("a"), bench.metadata("b"));
     assert_eq!(bench.disk.space().used, 7);
     assert_eq!(bench.link(file, "b"), Err(DiskError::Exists));
+
     // As in POSIX, a rename between two names of one file does nothing.
     bench.call(|disk, now| disk.rename(now, "a", "b")).unwrap();
     assert_eq!(bench.names(), ["a", "b"]);
@@ -51,6 +53,7 @@ fn a_link_is_durable_only_after_a_sync_of_its_directory() {
         if is_synced {
             bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
         }
+
         bench.disk.power_failure(bench.now);
         assert_eq!(bench.names(), expected);
     }
@@ -63,6 +66,7 @@ fn a_file_without_a_name_can_get_one_again() {
     bench.call(|disk, now| disk.remove(now, "a")).unwrap();
     bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
     bench.disk.begin_handler();
+
     bench.link(file, "b").unwrap();
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("b"), b"one");
@@ -75,9 +79,11 @@ fn a_power_failure_during_renames_keeps_the_number_of_names() {
         let file = bench.durable("a", b"one");
         bench.link(file, "b").unwrap();
         bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
+
         for (from, to) in [("a", "c"), ("b", "d"), ("c", "e"), ("d", "f")] {
             bench.call(|disk, now| disk.rename(now, from, to)).unwrap();
         }
+
         bench.disk.power_failure(bench.now);
         assert_eq!(bench.names().len(), 2, "seed {seed}");
     }
@@ -89,6 +95,7 @@ fn an_exchange_survives_as_a_whole_or_not_at_all() {
         let mut bench = DiskBench::new(options);
         bench.durable("a", b"1");
         bench.durable("b", b"2");
+
         bench.exchange("a", "b").unwrap();
         assert_eq!(bench.content("a"), b"2");
         bench.disk.power_failure(bench.now);
@@ -102,6 +109,7 @@ fn an_exchange_needs_two_names_that_do_not_contain_each_other() {
     bench.call(|disk, now| disk.create_directory(now, "d")).unwrap();
     bench.open("d/a");
     bench.open("b");
+
     assert_eq!(bench.exchange("b", "c"), Err(DiskError::NotFound));
     assert_eq!(bench.exchange("d/a", "d"), Err(DiskError::WrongKind));
     bench.exchange("b", "d").unwrap();
@@ -109,13 +117,14 @@ fn an_exchange_needs_two_names_that_do_not_contain_each_other() {
 }
 
 #[test]
-fn attributes_from_the_kernel_are_durable_at_once_unless_the_node_did_not_get_to_them() {
+fn kernel_attributes_are_durable_at_once_unless_power_fails_before_they_are_set() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("a", b"");
     bench.set_attributes("a", b"early");
     bench.set_attributes("", b"root");
     bench.sync(file).unwrap();
     bench.set_attributes("a", b"late");
+
     bench.disk.power_failure(millis(5));
     assert_eq!(bench.metadata("a").attributes, b"early");
     assert_eq!(bench.metadata("").attributes, b"root");
@@ -136,6 +145,7 @@ fn a_reused_inode_has_no_attributes() {
     bench.open("a");
     bench.set_attributes("a", b"old");
     let inode = bench.metadata("a").inode;
+
     bench.disk.power_failure(bench.now);
     bench.open("b");
     assert_eq!(bench.metadata("b").inode, inode);
@@ -143,13 +153,14 @@ fn a_reused_inode_has_no_attributes() {
 }
 
 #[test]
-fn inodes_need_no_draw_and_ignore_faults() {
+fn metadata_calls_use_no_random_numbers_and_ignore_faults() {
     let mut bench = DiskBench::new(options());
     bench.durable("a", b"one");
     let always = Some(Probability::ALWAYS);
     let fault = DiskFault { read_error: always, write_error: always, ..DiskFault::default() };
     bench.disk.begin_fault(0, 0, fault, Instant::MAX);
     bench.disk.begin_handler();
+
     let counts = (bench.disk.operations, bench.disk.undo_log.calls);
     bench.set_attributes("a", b"mode");
     assert_eq!(bench.metadata("a").len, 3);

@@ -13,24 +13,26 @@ use crate::world::fault::DiskFault;
 const NOTHING: [&str; 0] = [];
 
 #[test]
-fn a_lost_change_takes_the_later_ones_with_it() {
+fn losing_a_change_also_loses_the_later_ones() {
     let mut bench = DiskBench::new(ext4());
     let log = bench.durable("log", b"durable");
     bench.open("a");
     bench.open("b");
     bench.set_len(log, 2);
+
     assert_eq!(bench.lose(&["create b"]), ["create b", "resize log"]);
     assert_eq!(bench.names(), ["a", "log"]);
     assert_eq!(bench.content("log"), b"durable");
 }
 
 #[test]
-fn a_lost_change_takes_all_that_was_appended_after_it() {
+fn losing_a_change_also_loses_later_appends() {
     let mut bench = DiskBench::new(ext4());
     let log = bench.durable("log", b"durable");
     bench.append(log, b" before").unwrap();
     bench.open("a");
     bench.append(log, b" after").unwrap();
+
     assert_eq!(bench.lose(&["create a"]), ["create a", "tail:14 log"]);
     assert_eq!(bench.content("log"), b"durable before");
 }
@@ -42,6 +44,7 @@ fn the_sync_of_any_directory_commits_all_changes_but_no_data() {
     bench.call(|disk, now| disk.create_directory(now, "d")).unwrap();
     bench.set_len(log, 0);
     bench.append(log, b"new").unwrap();
+
     bench.sync_directory("d");
     assert_eq!(bench.at_risk(), ["writes log"]);
     bench.lose(&["writes log"]);
@@ -55,9 +58,11 @@ fn the_sync_of_a_file_commits_only_if_its_inode_needs_it() {
         let log = bench.durable("log", b"head");
         bench.set_len(log, 20_000);
         bench.sync(log).unwrap();
+
         bench.open("other");
         bench.sync(log).unwrap();
         assert_eq!(bench.at_risk(), ["create other"], "the file was clean");
+
         bench.write(log, offset, b"x").unwrap();
         bench.sync(log).unwrap();
         assert_eq!(bench.at_risk().is_empty(), commits, "a write at {offset}");
@@ -69,8 +74,10 @@ fn a_sync_of_the_data_does_not_commit_the_rename_of_the_file() {
     let mut bench = DiskBench::new(ext4());
     let file = bench.durable("a", b"data");
     bench.rename("a", "b");
+
     (_, bench.now) = bench.disk.start_range_sync(bench.now, file, SyncScope::data(0..u64::MAX));
     assert_eq!(bench.at_risk(), ["rename a"]);
+
     bench.sync(file).unwrap();
     assert_eq!(bench.at_risk(), NOTHING);
 }
@@ -82,6 +89,7 @@ fn a_background_sync_commits_at_its_end_the_changes_before_its_start() {
     let (_, end) = bench.disk.start_sync(bench.now, file);
     bench.open("b");
     assert_eq!(bench.at_risk(), ["create a", "create b"]);
+
     bench.now = end;
     assert_eq!(bench.at_risk(), ["create b"]);
 }
@@ -108,6 +116,7 @@ fn failed_and_lying_syncs_commit_nothing() {
             Instant::MAX,
         );
         bench.disk.begin_handler();
+
         let file = bench.open("a");
         assert_eq!(bench.sync(file).is_ok(), lying_sync.is_some());
         let loss = bench.disk.power_failure_with(bench.now, &["create a".parse().unwrap()]);
@@ -120,10 +129,12 @@ fn changes_are_durable_after_five_seconds_and_data_after_thirty() {
     let mut bench = DiskBench::new(ext4());
     let file = bench.open("a");
     bench.append(file, b"old").unwrap();
+
     bench.now = millis(4_999);
     assert_eq!(bench.at_risk(), ["create a", "writes a"]);
     bench.now = millis(5_000);
     assert_eq!(bench.at_risk(), ["writes a"]);
+
     bench.now = millis(30_001);
     bench.append(file, b" new").unwrap();
     bench.lose(&["writes a"]);
@@ -136,6 +147,7 @@ fn data_behind_a_lost_truncation_are_lost() {
     let file = bench.durable("a", b"the old content");
     bench.set_len(file, 0);
     bench.append(file, b"new").unwrap();
+
     assert_eq!(bench.lose(&["resize a"]), ["resize a", "writes a"]);
     assert_eq!(bench.content("a"), b"the old content");
 }
@@ -150,6 +162,7 @@ fn old_changes_do_not_pile_up() {
         bench.now = bench.now + Duration::from_secs(1);
         bench.disk.begin_handler();
     }
+
     assert!(bench.disk.tree.pending().len() <= 12);
     assert!(bench.disk.tree.files().count() <= 12);
 }

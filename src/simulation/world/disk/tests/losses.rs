@@ -16,6 +16,7 @@ fn a_replaced_file_keeps_its_last_path_until_it_is_gone_for_good() {
         bench.append(file, content).unwrap();
         bench.rename("new", "a");
     }
+
     let changes = ["create~1 new", "rename~1 new", "create new", "rename new"];
     assert_eq!(bench.at_risk(), [&changes[..], &["writes~1 a", "writes a"]].concat());
     bench.sync_directory("");
@@ -28,19 +29,22 @@ fn only_a_sync_of_the_destination_makes_a_move_durable() {
     bench.call(|disk, now| disk.create_directory(now, "d")).unwrap();
     bench.durable("a", b"data");
     bench.rename("a", "d/a");
+
     bench.sync_directory("");
     assert_eq!(bench.at_risk(), ["rename a"]);
+
     bench.sync_directory("d");
     assert!(bench.at_risk().is_empty());
 }
 
 #[test]
-fn a_lost_resize_takes_the_later_ones_of_its_file_and_leaves_no_zeros() {
+fn losing_a_resize_also_loses_the_later_ones_and_leaves_no_zeros() {
     let mut bench = DiskBench::new(options());
     let file = bench.durable("a", &[7; 3_000]);
     for len in [2_000, 100, 5_000] {
         bench.set_len(file, len);
     }
+
     assert_eq!(bench.lose(&["resize~1 a", "rename a"]), ["resize~1 a", "resize a"]);
     assert_eq!(bench.content("a"), [7; 2_000]);
 }
@@ -66,7 +70,9 @@ proptest! {
         let mut bench = DiskBench::new(options());
         let file = bench.durable("a", &vec![1; old_len]);
         bench.write(file, start as u64, &vec![2; written]).unwrap();
+
         bench.lose(&[&format!("bytes:{from}..{} a", from + count), &format!("tail:{tail} a")]);
+
         let survives = |at: usize| {
             (start..start + written).contains(&at)
                 && at < tail
@@ -79,17 +85,20 @@ proptest! {
     }
 
     #[test]
-    fn drawn_losses_give_the_same_state_when_they_are_listed_and_no_loss_changes_nothing(
+    fn listing_the_drawn_losses_gives_the_same_state_and_an_empty_list_loses_nothing(
         steps in prop::collection::vec(step(), 1..30),
         (seed, is_ext4) in any::<(u64, bool)>(),
     ) {
         let mut bench = DiskBench::seeded(if is_ext4 { ext4() } else { options() }, seed);
         steps.iter().enumerate().for_each(|(number, step)| apply_step(&mut bench, step, number));
-        let (mut listed, mut lossless, before) =
-            (bench.disk.clone(), bench.disk.clone(), bench.disk.digest());
+        let mut listed = bench.disk.clone();
+        let mut lossless = bench.disk.clone();
+        let before = bench.disk.digest();
+
         let drawn = bench.disk.power_failure(bench.now);
         prop_assert_eq!(&listed.power_failure_with(bench.now, &drawn.losses), &drawn);
         prop_assert_eq!(listed.digest(), bench.disk.digest());
+
         lossless.power_failure_with(bench.now, &[]);
         prop_assert_eq!(lossless.digest(), before);
     }
@@ -99,12 +108,13 @@ proptest! {
         steps in prop::collection::vec(step(), 1..30), seed in any::<u64>()
     ) {
         let posix = DiskOptions { file_system: FileSystem::Posix, ..ext4() };
-        let (mut strict, mut lax) =
-            (DiskBench::seeded(ext4(), seed), DiskBench::seeded(posix, seed));
+        let mut strict = DiskBench::seeded(ext4(), seed);
+        let mut lax = DiskBench::seeded(posix, seed);
         for (number, step) in steps.iter().enumerate() {
             apply_step(&mut strict, step, number);
             apply_step(&mut lax, step, number);
         }
+
         let drawn = strict.disk.power_failure(strict.now);
         let view = lax.disk.unsynced(lax.now);
         // Paths and counts differ between the two views, but calls and inodes do not.
@@ -118,6 +128,7 @@ proptest! {
                 Some(view.files.iter().find(|file| file.inode == inode)?.loss(part.clone()))
             }
         };
+
         let losses: Option<Vec<Loss>> = drawn.losses.iter().map(translated).collect();
         prop_assert!(losses.is_some(), "posix can lose all that ext4 can");
         lax.disk.power_failure_with(lax.now, &losses.unwrap());

@@ -66,6 +66,7 @@ fn apply_step(
 ) {
     let mut content = model.now();
     let bytes = |len| vec![number as u8 + 1; len];
+
     match *step {
         Step::Write(offset, len) => {
             bench.write(file, offset, &bytes(len)).unwrap();
@@ -91,7 +92,9 @@ fn apply_step(
         }
         Step::NextHandler => bench.disk.begin_handler(),
     }
-    assert_eq!(bench.disk.tree.files_mut().next().unwrap().1.bytes().to_vec(), content);
+
+    let (_, file_content) = bench.disk.tree.files_mut().next().unwrap();
+    assert_eq!(file_content.bytes().to_vec(), content);
     model.seen.push((bench.now, content));
 }
 
@@ -101,6 +104,7 @@ fn run(bench: &mut DiskBench, steps: &[Step], (kept, later): (usize, u64)) -> (M
     let file = bench.durable("data", b"");
     let mut at = bench.now;
     let mut settled = bench.now;
+
     for (number, step) in steps.iter().enumerate() {
         apply_step(bench, &mut model, file, (number, step));
         if number <= kept {
@@ -112,6 +116,7 @@ fn run(bench: &mut DiskBench, steps: &[Step], (kept, later): (usize, u64)) -> (M
         // The node computes for a while, so that no operation starts when another ends.
         bench.now = bench.now + Duration::from_millis(1);
     }
+
     // Power cannot fail in a handler that has ended.
     let at = Instant::from_nanos(at.as_nanos() + later * 1_000_000).max(settled);
     (model, at)
@@ -155,6 +160,7 @@ fn the_last_of_three_overlapping_syncs_wins() {
         Step::Write(512, 1),
         Step::StartSync,
     ];
+
     let mut bench = DiskBench::new(lossy());
     let (model, at) = run(&mut bench, &steps, (4, 25));
     bench.disk.power_failure(at);

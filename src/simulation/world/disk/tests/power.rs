@@ -13,6 +13,7 @@ fn only_synced_data_survives() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"durable");
     bench.append(file, b" and not").unwrap();
+
     let loss = bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("log"), b"durable");
     assert_eq!((loss.lost_sectors, loss.survived_sectors, loss.torn_sectors), (1, 0, 0));
@@ -24,6 +25,7 @@ fn an_unsynced_overwrite_is_lost() {
     let file = bench.durable("data", &[1; 2_000]);
     bench.write(file, 500, &[2; 600]).unwrap();
     bench.write(file, 700, &[3; 100]).unwrap();
+
     bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("data"), [1; 2_000]);
 }
@@ -34,6 +36,7 @@ fn a_synced_file_without_a_synced_name_is_lost() {
     let file = bench.open("log");
     bench.append(file, b"synced").unwrap();
     bench.sync(file).unwrap();
+
     bench.disk.power_failure(millis(END));
     assert!(bench.names().is_empty());
 }
@@ -44,6 +47,7 @@ fn a_synced_name_of_an_unsynced_file_is_an_empty_file() {
     let file = bench.open("log");
     bench.append(file, b"not synced").unwrap();
     bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
+
     bench.disk.power_failure(millis(END));
     assert!(bench.content("log").is_empty());
 }
@@ -56,6 +60,7 @@ fn a_rename_without_a_directory_sync_is_lost() {
     bench.sync(file).unwrap();
     bench.call(|disk, now| disk.rename(now, "next", "current")).unwrap();
     assert_eq!(bench.content("current"), b"new");
+
     bench.disk.power_failure(millis(END));
     assert_eq!(bench.names(), ["current", "next"]);
     assert_eq!(bench.content("current"), b"old");
@@ -72,6 +77,7 @@ fn any_set_of_unsynced_sectors_may_survive() {
         let file = bench.durable("data", b"");
         let content: Vec<u8> = (0..4 * 512).map(|index| 1 + (index / 512) as u8).collect();
         bench.append(file, &content).unwrap();
+
         let loss = bench.disk.power_failure(millis(END));
         let left = bench.content("data");
         assert_eq!(left.len() % 512, 0);
@@ -80,11 +86,13 @@ fn any_set_of_unsynced_sectors_may_survive() {
             assert!(whole || *sector == [0; 512], "a sector survives whole or not at all");
             whole
         });
+
         let subset = survivors.fold(0, |subset, (index, _)| subset | 1 << index);
         assert_eq!(u64::from(u32::count_ones(subset as u32)), loss.survived_sectors);
         assert_eq!(loss.lost_sectors + loss.survived_sectors, 4);
         seen[subset] = true;
     }
+
     assert_eq!(seen, [true; 16]);
 }
 
@@ -97,8 +105,10 @@ fn a_torn_sector_has_a_new_prefix_and_an_old_rest() {
         let mut bench = DiskBench::seeded(all_torn, seed);
         let file = bench.durable("data", &[1; 3 * 512]);
         bench.write(file, 0, &[2; 3 * 512]).unwrap();
+
         let loss = bench.disk.power_failure(millis(END));
         assert_eq!((loss.torn_sectors, loss.lost_sectors), (1, 2));
+
         let left = bench.content("data");
         for (index, sector) in left.chunks(512).enumerate() {
             let kept = sector.iter().take_while(|&&byte| byte == 2).count();
@@ -106,6 +116,7 @@ fn a_torn_sector_has_a_new_prefix_and_an_old_rest() {
             torn_indices[index] |= kept > 0;
         }
     }
+
     assert_eq!(torn_indices, [true; 3]);
 }
 
@@ -115,10 +126,11 @@ fn the_torn_sector_is_being_written() {
         DiskOptions { tearing: Probability::ALWAYS, survival: Probability::NEVER, ..options() };
     for seed in 0..50 {
         let mut bench = DiskBench::seeded(all_torn, seed);
-        let (synced, other) =
-            (bench.durable("synced", &[1; 512]), bench.durable("other", &[1; 512]));
+        let synced = bench.durable("synced", &[1; 512]);
+        let other = bench.durable("other", &[1; 512]);
         bench.write(other, 0, &[2; 512]).unwrap();
         bench.write(synced, 0, &[2; 512]).unwrap();
+
         let sync_begins = bench.now;
         bench.sync(synced).unwrap();
         let during = sync_begins + std::time::Duration::from_millis(5);
@@ -144,6 +156,7 @@ fn a_lost_truncation_restores_the_removed_sectors() {
     let file = bench.durable("log", &[7; 3_000]);
     bench.set_len(file, 100);
     bench.append(file, &[8; 50]).unwrap();
+
     bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("log"), [7; 3_000]);
 }
@@ -155,6 +168,7 @@ fn a_synced_truncation_is_durable() {
     bench.set_len(file, 100);
     bench.sync(file).unwrap();
     bench.set_len(file, 2_000);
+
     bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("log"), [7; 100]);
 }
@@ -165,12 +179,14 @@ fn a_removed_file_can_be_used_while_it_is_open() {
     let file = bench.durable("log", b"durable");
     bench.call(|disk, now| disk.remove(now, "log")).unwrap();
     bench.append(file, b"!").unwrap();
+
     for _ in 0..100 {
         bench.disk.begin_handler();
         let other = bench.open("other");
         bench.disk.close(other);
         bench.call(|disk, now| disk.remove(now, "other")).unwrap();
     }
+
     assert_eq!(bench.read(file).unwrap(), b"durable!");
     bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("log"), b"durable");
@@ -187,6 +203,7 @@ fn removed_files_are_freed() {
         bench.call(|disk, now| disk.sync_directory(now, "")).unwrap();
         bench.disk.begin_handler();
     }
+
     assert!(bench.disk.tree.files_mut().count() <= 4);
 }
 

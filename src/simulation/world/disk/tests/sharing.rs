@@ -11,7 +11,7 @@ use crate::world::disk::sectors::Sector;
 use crate::world::disk::sparse::SparseBytes;
 
 #[test]
-fn a_state_copies_and_digests_only_the_extents_that_were_written() {
+fn a_clone_copies_and_digests_only_the_extents_that_were_written() {
     let mut first = DiskBench::new(ext4());
     first.durable("untouched", b"data");
     let store = first.durable("store", &vec![1; 1 << 20]);
@@ -19,12 +19,14 @@ fn a_state_copies_and_digests_only_the_extents_that_were_written() {
     first.sync(store).unwrap();
     first.disk.begin_handler();
     let digest = first.disk.digest();
+
     for losses in [&[][..], &["writes store"]] {
         let mut state = DiskBench { disk: first.disk.clone(), now: first.now };
         assert_eq!(state.disk.buffers.unsynced().sectors.len(), 0, "spare buffers are not copied");
         state.write(store, 100_000, b"before the hole").unwrap();
         state.write(store, 6_000_000, b"behind it").unwrap();
         state.lose(losses);
+
         let costs = state.disk.tree.files().map(|(_, file)| file.bytes().costly_extents());
         assert_eq!(costs.collect::<Vec<_>>(), [0, 2]);
         assert_eq!(state.disk.digest() != digest, losses.is_empty());
@@ -47,13 +49,18 @@ proptest! {
             1..10,
         ),
     ) {
-        let (mut bytes, mut plain, mut stored) =
-            (SparseBytes::default(), Vec::new(), BTreeSet::new());
-        let (mut saved, mut past) = (Vec::new(), Vec::new());
+        let mut bytes = SparseBytes::default();
+        let mut plain = Vec::new();
+        let mut stored = BTreeSet::new();
+        let mut saved = Vec::new();
+        let mut past = Vec::new();
+
         for (byte, (offset, count)) in (1..).zip(edits) {
             // Only some versions have a clone, so that others are changed in place.
-            let before =
-                (Digest::of(&bytes), plain.clone(), (byte % 3 == 0).then(|| bytes.clone()));
+            let old_digest = Digest::of(&bytes);
+            let old_plain = plain.clone();
+            let clone = (byte % 3 == 0).then(|| bytes.clone());
+
             let edit = if count == 0 {
                 plain.resize(offset, 0);
                 stored.retain(|sector: &Sector| sector.start() < offset);
@@ -64,16 +71,18 @@ proptest! {
                 stored.extend(Sector::covering(offset..offset + count));
                 bytes.write(offset, &vec![byte; count], &mut saved)
             };
+
             prop_assert!(bytes.to_vec() == plain);
             prop_assert!(bytes.stored_from(Sector(0)).eq(stored.iter().copied()));
             prop_assert_eq!(
-                bytes.data_len() + bytes.holes().map(|it| it.len()).sum::<usize>(),
+                bytes.data_len() + bytes.holes().map(|hole| hole.len()).sum::<usize>(),
                 plain.len()
             );
-            prop_assert_eq!(Digest::of(&bytes) == before.0, plain == before.1);
-            past.push((edit, before));
+            prop_assert_eq!(Digest::of(&bytes) == old_digest, plain == old_plain);
+            past.push((edit, old_digest, old_plain, clone));
         }
-        for (edit, (digest, plain, clone)) in past.into_iter().rev() {
+
+        for (edit, digest, plain, clone) in past.into_iter().rev() {
             prop_assert!(clone.is_none_or(|clone| clone.to_vec() == plain));
             bytes.undo(edit, &mut saved);
             prop_assert_eq!(Digest::of(&bytes), digest);

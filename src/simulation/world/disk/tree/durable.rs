@@ -1,5 +1,5 @@
 //! The ways in which pending changes of names reach the platter: a sync, a commit of the journal,
-//! or luck in a power failure.
+//! or survival in a power failure.
 
 use std::mem;
 

@@ -48,6 +48,7 @@ fn a_lost_rename_restores_the_replaced_file() {
     tree.sync(ROOT);
     create(&mut tree, "next");
     rename(&mut tree, "next", "current");
+
     assert_eq!(survivors(&mut tree, &[true, false]), ["current", "next"]);
     let location = tree.locate("current").unwrap();
     assert_eq!(tree.look_up(location), Some(old));
@@ -60,6 +61,7 @@ fn a_file_never_has_two_names_after_a_power_failure() {
     tree.sync(ROOT);
     rename(&mut tree, "a", "b");
     rename(&mut tree, "b", "c");
+
     assert_eq!(survivors(&mut tree, &[false, true]), ["c"]);
 }
 
@@ -69,6 +71,7 @@ fn the_files_of_a_lost_directory_are_lost() {
     let directory = create_directory(&mut tree, "d");
     create(&mut tree, "d/f");
     tree.sync(directory);
+
     assert!(survivors(&mut tree, &[false]).is_empty());
     tree.collect_garbage([].into_iter());
     assert_eq!(tree.free.len(), 2);
@@ -82,6 +85,7 @@ fn a_directory_sync_includes_only_the_changes_that_it_depends_on() {
     create(&mut tree, "other");
     rename(&mut tree, "moved", "d/moved");
     tree.sync(directory);
+
     // The creations of `d` and `other` are pending. That of `moved` is durable: otherwise the file
     // could reappear under its old name.
     assert_eq!(survivors(&mut tree, &[true, false]), ["d"]);
@@ -94,6 +98,7 @@ fn undoing_a_sync_makes_its_changes_pending_again() {
     create(&mut tree, "a");
     remove(&mut tree, "a");
     create(&mut tree, "b");
+
     let sync = tree.sync(ROOT);
     tree.undo_sync(sync);
     assert_eq!(survivors(&mut tree, &[true, false, false]), ["a"]);
@@ -106,6 +111,7 @@ fn undoing_changes_restores_the_names() {
     create(&mut tree, "b");
     rename(&mut tree, "a", "b");
     remove(&mut tree, "b");
+
     tree.undo();
     tree.undo();
     assert_eq!(tree.list(ROOT), ["a", "b"]);
@@ -119,8 +125,10 @@ fn inodes_with_a_platter_name_are_not_freed() {
     create(&mut tree, "volatile");
     remove(&mut tree, "durable");
     remove(&mut tree, "volatile");
+
     tree.collect_garbage([].into_iter());
     assert!(tree.free.is_empty(), "pending changes may still be lost");
+
     tree.sync(ROOT);
     tree.collect_garbage([].into_iter());
     assert_eq!(tree.free.len(), 2);
@@ -133,6 +141,7 @@ fn renames_of_directories_survive_in_order() {
     create_directory(&mut tree, "a/b");
     tree.sync(ROOT);
     tree.sync(outer);
+
     rename(&mut tree, "a/b", "b");
     rename(&mut tree, "a", "b/a");
     assert_eq!(survivors(&mut tree, &[false, true]), ["a"]);
@@ -146,6 +155,7 @@ fn a_synced_rename_of_a_directory_includes_the_earlier_ones() {
     let inner = create_directory(&mut tree, "a/b");
     tree.sync(ROOT);
     tree.sync(outer);
+
     rename(&mut tree, "a/b", "b");
     rename(&mut tree, "a", "b/a");
     tree.sync(inner);

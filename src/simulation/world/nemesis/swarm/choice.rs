@@ -16,7 +16,7 @@ const CUSTOM_WEIGHT: u64 = 10;
 
 /// The weight that a kind gets when a scenario names it, unless all other kinds together weigh
 /// less.
-const FAIR_WEIGHT: u64 = 12;
+const NAMED_WEIGHT: u64 = 12;
 
 /// A kind of fault that can happen in a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct FaultChoice {
     pub weight: u64,
     pub count: VictimCount,
     pub is_partition: bool,
-    /// The fate of messages in flight, if the scenario allows its partitions only one.
+    /// Whether messages in flight survive a partition, if the scenario allows only one of the two.
     keeps_in_flight: Option<bool>,
 }
 
@@ -53,7 +53,7 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
             survives.is_empty() && choice.is_common_on(host)
         };
         let is_implied = has_defaults && is_default;
-        let is_listed = is_implied || allowed.iter().any(|name| choice.is_called(name));
+        let is_listed = is_implied || allowed.iter().any(|name| choice.matches_name(name));
         if !is_listed && choice.stated().is_none() {
             // The names in `IN_FLIGHT` allow partitions of every shape.
             choice.keeps_in_flight = match in_flight[..] {
@@ -69,7 +69,7 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
 
     // The weights of this list are balanced already.
     if named != MAELSTROM_KINDS {
-        share_fairly(&mut choices, named);
+        boost_named_kinds(&mut choices, named);
     }
     choices
 }
@@ -95,7 +95,7 @@ pub fn obstacle(scope: &SwarmScope, name: &str) -> Option<SwarmObstacle> {
 
     let mut obstacle = SwarmObstacle::SmallCluster;
     for (choice, example) in FaultChoice::all(scope) {
-        if choice.is_called(name) || (means_partitions && choice.is_partition) {
+        if choice.matches_name(name) || (means_partitions && choice.is_partition) {
             let is_broken =
                 |assumption: &Assumption| exclusion_reason(&[*assumption], &example).is_some();
             // If one matching kind breaks no assumption, there is no obstacle.
@@ -107,16 +107,17 @@ pub fn obstacle(scope: &SwarmScope, name: &str) -> Option<SwarmObstacle> {
 }
 
 /// Raises the weight of each kind that the scenario asks for by name, so that it is not crowded
-/// out. For example, `bit-rot` goes from 2 to `FAIR_WEIGHT`, unless all others together weigh less.
-fn share_fairly(choices: &mut [FaultChoice], named: &[&str]) {
+/// out. For example, `bit-rot` goes from 2 to `NAMED_WEIGHT`, unless all others together weigh
+/// less.
+fn boost_named_kinds(choices: &mut [FaultChoice], named: &[&str]) {
     for name in named {
         let (own, others): (Vec<_>, Vec<_>) =
-            choices.iter_mut().partition(|choice| choice.is_called(name));
+            choices.iter_mut().partition(|choice| choice.matches_name(name));
         let own_weight: u64 = own.iter().map(|choice| choice.weight).sum();
         let other_weight: u64 = others.iter().map(|choice| choice.weight).sum();
 
         for choice in own {
-            choice.weight *= (other_weight.min(FAIR_WEIGHT) / own_weight).max(1);
+            choice.weight *= (other_weight.min(NAMED_WEIGHT) / own_weight).max(1);
         }
     }
 }
@@ -169,7 +170,7 @@ impl FaultChoice {
     }
 
     /// Whether `name` means this kind, either exactly (`bit-rot`) or by its family (`disk`).
-    fn is_called(&self, name: &str) -> bool {
+    fn matches_name(&self, name: &str) -> bool {
         self.name == name || self.family.name() == name
     }
 
@@ -219,8 +220,9 @@ impl FaultChoice {
     /// Makes partitions keep or lose in-flight messages, if the scenario allows only one of the
     /// two.
     pub fn restrict_in_flight(&self, faults: &mut [ScheduledFault]) {
+        let Some(keeps) = self.keeps_in_flight else { return };
         for ScheduledFault { fault, .. } in faults {
-            if let (Fault::Partition(partition), Some(keeps)) = (fault, self.keeps_in_flight) {
+            if let Fault::Partition(partition) = fault {
                 partition.keeps_in_flight = keeps;
             }
         }
@@ -280,7 +282,7 @@ impl FaultChoice {
 
     /// The relative chance that this kind opens a sequence of faults, to leave its victims running
     /// but lagging or vulnerable when the main fault comes; 0 if it is unsuitable.
-    pub const fn weight_as_weakness(&self) -> u64 {
+    pub const fn weight_as_opening_fault(&self) -> u64 {
         match self.kind {
             SwarmKind::Sides | SwarmKind::Slower | SwarmKind::PauseThread | SwarmKind::Point => 3,
             SwarmKind::Link | SwarmKind::ClockStep => 2,

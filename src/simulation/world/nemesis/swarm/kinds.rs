@@ -97,6 +97,10 @@ pub enum VictimCount {
     SelfSelected,
 }
 
+/// The fewest nodes with which a shape of partition is possible.
+#[derive(Clone, Copy)]
+struct MinNodes(usize);
+
 /// The faults of one step. The list is empty if the kind is impossible in this scenario.
 type Faults = Vec<ScheduledFault>;
 type Draw = fn(&mut FaultSampler<'_>) -> Faults;
@@ -109,27 +113,31 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
             Target::TriggerNode => PartitionShape::Isolate(Target::TriggerNode),
             target => PartitionShape::Sides(vec![target, Target::of(&sampler.others())]),
         };
-        partition(sampler, 2, shape)
+        partition(sampler, MinNodes(2), shape)
     }),
     // A single server is cut off from its clients.
     (SwarmKind::Isolate, "isolate", 2, Few, |sampler| {
-        let nodes = if sampler.host().has_client_programs { 1 } else { 2 };
-        partition(sampler, nodes, PartitionShape::Isolate(sampler.target()))
+        let min_nodes = MinNodes(if sampler.host().has_client_programs { 1 } else { 2 });
+        partition(sampler, min_nodes, PartitionShape::Isolate(sampler.target()))
     }),
     (SwarmKind::OneWay, "one-way", 2, Few, |sampler| {
-        let own = sampler.target();
+        let victims = sampler.target();
         let others = Target::of(&sampler.others());
-        let (from, to) = if sampler.one_in(2) { (own, others) } else { (others, own) };
-        partition(sampler, 2, PartitionShape::OneWay(from, to))
+        let shape = if sampler.one_in(2) {
+            PartitionShape::OneWay(victims, others)
+        } else {
+            PartitionShape::OneWay(others, victims)
+        };
+        partition(sampler, MinNodes(2), shape)
     }),
     (SwarmKind::RandomSides, "random-sides", 1, SelfSelected, |sampler| {
-        partition(sampler, 2, PartitionShape::RandomSides)
+        partition(sampler, MinNodes(2), PartitionShape::RandomSides)
     }),
     (SwarmKind::Bridge, "bridge", 1, One, |sampler| {
-        partition(sampler, 3, PartitionShape::Bridge(sampler.target()))
+        partition(sampler, MinNodes(3), PartitionShape::Bridge(sampler.target()))
     }),
     (SwarmKind::RingMajority, "ring-majority", 1, SelfSelected, |sampler| {
-        partition(sampler, 4, PartitionShape::RingMajority)
+        partition(sampler, MinNodes(4), PartitionShape::RingMajority)
     }),
     (SwarmKind::Pairs, "pairs", 1, SelfSelected, pairs),
     (SwarmKind::Regions, "regions", 3, SelfSelected, regions),
@@ -262,9 +270,13 @@ fn intervention(sampler: &FaultSampler<'_>, intervention: Intervention) -> Fault
     only_if(sampler.host().can_have(intervention.kind()), faults)
 }
 
-/// A partition, if the cluster has at least `nodes` nodes. Real servers get only plain cuts,
-/// because TCP hides the other modes.
-fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape) -> Faults {
+/// A partition, if the cluster has enough nodes. Real servers get only plain cuts, because TCP
+/// hides the other modes.
+fn partition(
+    sampler: &mut FaultSampler<'_>,
+    MinNodes(min_nodes): MinNodes,
+    shape: PartitionShape,
+) -> Faults {
     let keeps_in_flight = sampler.one_in(2);
     let mut partition =
         Partition { shape, mode: PartitionMode::Cut, flapping: None, keeps_in_flight };
@@ -284,7 +296,7 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
         partition.flapping = flapping.filter(|period| *period < sampler.length);
     }
 
-    only_if(sampler.has_nodes(nodes), sampler.lasting(Fault::Partition(partition)))
+    only_if(sampler.has_nodes(min_nodes), sampler.lasting(Fault::Partition(partition)))
 }
 
 /// A partition between random pairs of nodes. Each pair is equally likely.
@@ -295,20 +307,19 @@ fn pairs(sampler: &mut FaultSampler<'_>) -> Faults {
         pairs.extend(nodes[..index].iter().map(|&other| (other, one)));
     }
 
-    sampler.varying().shuffle(&mut pairs);
+    sampler.varying_stream().shuffle(&mut pairs);
     pairs.truncate(sampler.up_to(pairs.len().max(1) as u64) as usize);
     pairs.sort_unstable();
-    // The partition needs a cluster of at least two nodes.
-    partition(sampler, 2, PartitionShape::Pairs(pairs))
+    partition(sampler, MinNodes(2), PartitionShape::Pairs(pairs))
 }
 
 /// A partition between two random regions; no fault unless there are two regions and two nodes.
 fn regions(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut regions: Vec<Target> =
         (0..sampler.scope.cluster.regions.len()).map(Target::Region).collect();
-    sampler.varying().shuffle(&mut regions);
+    sampler.varying_stream().shuffle(&mut regions);
     regions.truncate(2);
-    only_if(regions.len() == 2, partition(sampler, 2, PartitionShape::Sides(regions)))
+    only_if(regions.len() == 2, partition(sampler, MinNodes(2), PartitionShape::Sides(regions)))
 }
 
 /// Degrades the victims' links in one random respect: loss, duplication, corruption, a bandwidth of
@@ -351,7 +362,7 @@ fn upgrade(sampler: &mut FaultSampler<'_>) -> Faults {
 fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut failure = PowerFailure::of(sampler.target(), Duration::ZERO);
     failure.restart = Some(sampler.restart());
-    let spread = millis(sampler.varying().one_of(&[1, 2, 4, 8, 16, 32]));
+    let spread = millis(sampler.varying_stream().one_of(&[1, 2, 4, 8, 16, 32]));
     failure.within = sampler.stream.one_of(&[Duration::ZERO, spread]);
     if !sampler.one_in(UNAIMED_ONE_IN) {
         failure.aim = sampler.scope.reaction() / 2;
@@ -361,7 +372,8 @@ fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
     if sampler.one_in(if sampler.host().has_slow_start() { 4 } else { 2 }) {
         failure.again = if sampler.one_in(2) { Probability::NEVER } else { sampler.probability() };
         failure.again_within = millis(sampler.doubled(1, 9));
-        failure.again_after_operations = sampler.one_in(2).then(|| 1 + sampler.varying().below(60));
+        failure.again_after_operations =
+            sampler.one_in(2).then(|| 1 + sampler.varying_stream().below(60));
     }
     instantaneous(Fault::PowerFailure(failure))
 }

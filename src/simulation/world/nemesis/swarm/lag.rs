@@ -5,8 +5,8 @@
 //! ```text
 //!   from the victim    ~~~~                 its requests are still in flight when the fault begins
 //!   the main fault       ==========
-//!   to the victim        ~~~~~~~~           it returns to old news from some of its peers,
-//!                        ~~~~~~~~~~~~~~     and to even older news from the others
+//!   to the victim        ~~~~~~~~           it returns to stale messages from some of its peers,
+//!                        ~~~~~~~~~~~~~~     and to even older ones from the others
 //! ```
 
 use std::time::Duration;
@@ -25,6 +25,13 @@ use crate::world::nemesis::swarm::sampler::FaultSampler;
 /// scenarios that allow partitions, or [`slow_link`] for scenarios that allow link faults.
 type Delay = fn(Target, Target, Duration) -> Fault;
 
+/// The messages that are delayed.
+#[derive(Clone, Copy)]
+enum LagDirection {
+    ToVictims,
+    FromVictims,
+}
+
 /// A one-way partition that loses nothing, but adds `delay` to each message.
 pub const fn clog(from: Target, to: Target, delay: Duration) -> Fault {
     let shape = PartitionShape::OneWay(from, to);
@@ -40,15 +47,20 @@ pub fn slow_link(from: Target, to: Target, delay: Duration) -> Fault {
 /// Delays the messages to the victims or those from them, with even odds. `delay` builds the fault
 /// for one set of links.
 pub fn lag(sampler: &mut FaultSampler<'_>, delay: Delay) -> Vec<ScheduledFault> {
-    let is_inbound = sampler.one_in(2);
-    uneven(sampler, delay, is_inbound)
+    let direction =
+        if sampler.one_in(2) { LagDirection::ToVictims } else { LagDirection::FromVictims };
+    delay_unevenly(sampler, delay, direction)
 }
 
-/// Delays the messages from the peers to the victims if `is_inbound`, or else the other way. For
-/// half of the peers the delay is a little less than `sampler.length`, and for the others more, so
-/// that messages of different ages meet.
-fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<ScheduledFault> {
-    let mut stream = sampler.varying();
+/// Delays the messages between the victims and their peers in one direction. For half of the peers
+/// the delay is a little less than `sampler.length`, and for the others more, so that messages of
+/// different ages meet.
+fn delay_unevenly(
+    sampler: &FaultSampler<'_>,
+    delay: Delay,
+    direction: LagDirection,
+) -> Vec<ScheduledFault> {
+    let mut stream = sampler.varying_stream();
     let mut peers = sampler.others();
     stream.shuffle(&mut peers);
 
@@ -64,8 +76,10 @@ fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<Sch
         half.sort_unstable();
         let half = Target::of(half);
         let victims = sampler.target();
-        let fault =
-            if is_inbound { delay(half, victims, span) } else { delay(victims, half, span) };
+        let fault = match direction {
+            LagDirection::ToVictims => delay(half, victims, span),
+            LagDirection::FromVictims => delay(victims, half, span),
+        };
         faults.push(ScheduledFault::new(Instant::ZERO, fault).lasting(lasts));
     }
     faults
@@ -82,12 +96,12 @@ pub fn surround(
 ) {
     let delay: Delay = if choice.kind == SwarmKind::Clog { clog } else { slow_link };
     let first_added = faults.len();
-    // Delay the inbound messages first.
-    faults.extend(uneven(sampler, delay, true));
+    faults.extend(delay_unevenly(sampler, delay, LagDirection::ToVictims));
 
+    // Delay the messages from the victims too, and start all other faults a little later.
     let span = sampler.length / 12;
     if !has_trigger && !span.is_zero() {
-        let lead = sampler.varying().duration(span / 2, span);
+        let lead = sampler.varying_stream().duration(span / 2, span);
         for fault in &mut *faults {
             fault.at = fault.at + lead;
         }

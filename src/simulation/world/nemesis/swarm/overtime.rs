@@ -62,7 +62,7 @@ impl Overtime {
         PROBE_SECONDS.get(self.probes - 1).copied().map(Duration::from_secs)
     }
 
-    /// Notes that a fault to force a failover has begun, so that `review` can time the failover.
+    /// Notes that a fault to force a failover has begun, so that `check_for_failover` can time it.
     pub const fn on_probe(&mut self, began: Instant, length: Duration) {
         self.probe = Some((began, length));
     }
@@ -70,7 +70,11 @@ impl Overtime {
     /// Ends the search for a failover if the leader has changed, or if all *probes* (ever longer
     /// faults of the leader) are used up. If a probe has caused the failover, `window`, the period
     /// of random faults, is extended to leave time for several more.
-    pub fn review(&self, view: &ClusterView<'_>, window: &mut FaultWindow) -> FailoverSearch {
+    pub fn check_for_failover(
+        &self,
+        view: &ClusterView<'_>,
+        window: &mut FaultWindow,
+    ) -> FailoverSearch {
         let Some(changed) = view.failed_over.filter(|at| *at > self.start) else {
             return if self.probes > PROBE_SECONDS.len() {
                 FailoverSearch::Over(None)
@@ -93,7 +97,7 @@ impl Overtime {
     /// next poll. It leaves a margin for power failures and disk faults: close to the end they
     /// depend on it, and would behave differently in a replay, which knows the final end from the
     /// start.
-    pub fn keep_open(
+    pub fn keep_window_open(
         &mut self,
         window: &mut FaultWindow,
         faults: &[ScheduledFault],

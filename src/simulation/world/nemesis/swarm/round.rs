@@ -113,6 +113,14 @@ pub enum StepLength {
     Probe(Duration),
 }
 
+/// The position of a step in its round.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StepPosition {
+    First,
+    /// After another step, to whose victims it can refer.
+    FollowUp,
+}
+
 impl RoundStep {
     /// One planned fault, which follows the previous one at once, waits for no event, and has no
     /// message delays around it. `variant` seeds its random parameters.
@@ -230,7 +238,10 @@ pub fn draw_all(
     let mut rounds: Vec<_> =
         (0..round_count).map(|index| generate(&mut generator, index % kind_count)).collect();
 
-    if pace != Pace::Independent && scope.shows(Role::Leader) && generator.one_in(FAILOVER_ONE_IN) {
+    if pace != Pace::Independent
+        && scope.reports_role(Role::Leader)
+        && generator.one_in(FAILOVER_ONE_IN)
+    {
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.system.host.has_slow_events() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| generator.failover()));
@@ -245,6 +256,7 @@ pub fn draw_all(
     }
 
     for command in choices.iter().filter(|choice| choice.is_command()) {
+        // Insert some rounds that interrupt this command, at random positions.
         let few = 1 + kind_count / 3;
         let many = 1 + kind_count;
         for _ in 0..generator.stream.one_of(&[0, few, few, many]) {
@@ -283,7 +295,8 @@ impl RoundGenerator<'_> {
     /// Plans a lone fault of the kind `enabled[index]`, with random victims and a random length.
     fn single_fault(&mut self, index: usize) -> RoundPlan {
         let fault = self.enabled[index];
-        let victims = if self.one_in(2) { Victims::Any } else { self.victims(fault, false) };
+        let victims =
+            if self.one_in(2) { Victims::Any } else { self.victims(fault, StepPosition::First) };
         let length = self.length(fault, victims);
         RoundPlan { steps: vec![RoundStep::plain(fault, victims, length, self.stream.word())] }
     }
@@ -293,9 +306,10 @@ impl RoundGenerator<'_> {
     fn round(&mut self, index: usize) -> RoundPlan {
         let mut steps = Vec::new();
         if self.one_in(WEAKNESS_ONE_IN)
-            && let Some(weakness) = pick(self.choices, FaultChoice::weight_as_weakness, self.stream)
+            && let Some(weakness) =
+                pick(self.choices, FaultChoice::weight_as_opening_fault, self.stream)
         {
-            let victims = self.victims(weakness, false);
+            let victims = self.victims(weakness, StepPosition::First);
             let variant = self.stream.word();
             let length = if self.one_in(3) { StepLength::Long } else { StepLength::Medium };
             steps.push(RoundStep::plain(weakness, victims, length, variant));
@@ -328,7 +342,9 @@ impl RoundGenerator<'_> {
     /// Plans one fault of a sequence, after `previous`. Its start, its victims and its trigger (the
     /// event that it waits for) are picked at random, and then adjusted to fit together.
     fn step(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> RoundStep {
-        let victims = self.victims(fault, previous.is_some());
+        let position =
+            if previous.is_some() { StepPosition::FollowUp } else { StepPosition::First };
+        let victims = self.victims(fault, position);
         let length = self.length(fault, victims);
         let mut step = RoundStep::plain(fault, victims, length, self.stream.word());
         if previous.is_some() {
@@ -387,9 +403,8 @@ impl RoundGenerator<'_> {
         step
     }
 
-    /// Picks by weight which nodes a fault will hit, such as "the leader". Only a follow-up, which
-    /// comes after another fault of its sequence, can refer to that fault's victims.
-    fn victims(&mut self, fault: FaultChoice, is_follow_up: bool) -> Victims {
+    /// Picks by weight which nodes a fault will hit, such as "the leader".
+    fn victims(&mut self, fault: FaultChoice, position: StepPosition) -> Victims {
         let minority_weight = match fault.count {
             VictimCount::All | VictimCount::SelfSelected => return Victims::All,
             VictimCount::Majority => return Victims::Majority,
@@ -400,7 +415,8 @@ impl RoundGenerator<'_> {
         // Only a kill of all shows whether anything is on disk, and not just in other replicas.
         let all_weight = if fault.kind == SwarmKind::Crash { 10 } else { 4 };
         let allows_many = fault.count == VictimCount::Any;
-        let has_roles = self.scope.shows(Role::Leader);
+        let has_roles = self.scope.reports_role(Role::Leader);
+        let is_follow_up = position == StepPosition::FollowUp;
 
         let weights = [
             (Victims::Leader, weight_if(has_roles, 10)),
@@ -449,8 +465,8 @@ impl RoundGenerator<'_> {
             (previous.fault.silences() || previous.fault.is_partition)
                 && previous.victims != Victims::Follower
         });
-        let expects_leader = may_depose && scope.shows(Role::Leader);
-        let expects_candidate = may_depose && scope.shows(Role::Candidate);
+        let expects_leader = may_depose && scope.reports_role(Role::Leader);
+        let expects_candidate = may_depose && scope.reports_role(Role::Candidate);
         let expects_recovery = previous.is_some_and(|previous| previous.fault.restarts());
 
         let upon = |filter, nth| Some(Trigger::Event { filter, node: None, nth });

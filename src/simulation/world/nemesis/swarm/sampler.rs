@@ -36,7 +36,8 @@ pub fn choose<T: Clone>(stream: &mut Stream, items: &[(T, u64)]) -> T {
         sum += weight;
         ticket < sum
     });
-    chosen.expect("the ticket is below the sum").0.clone()
+    let (item, _) = chosen.expect("the ticket is below the sum");
+    item.clone()
 }
 
 /// A fault without a duration. Its time of zero is relative: the real start is filled in later.
@@ -59,7 +60,7 @@ impl<'a> FaultSampler<'a> {
     /// Random numbers for the details that should differ each time a planned fault is repeated,
     /// which those of `self.stream` do not. The seed is the fault's length, which is random each
     /// time.
-    pub fn varying(&self) -> Stream {
+    pub fn varying_stream(&self) -> Stream {
         stream_of(nanos(self.length), "a play")
     }
 

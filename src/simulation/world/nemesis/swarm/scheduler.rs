@@ -127,7 +127,7 @@ impl RoundScheduler {
             wait: Wait::Recovery(swarm.scope.window.from),
             reaction: swarm.scope.reaction(),
             reaction_prior: swarm.scope.reaction(),
-            overtime: swarm.may_probe().then(|| Overtime::new(swarm.scope.window.from)),
+            overtime: swarm.may_force_failover().then(|| Overtime::new(swarm.scope.window.from)),
             rounds_begun: 0,
             steps: VecDeque::new(),
             victims: Vec::new(),
@@ -150,7 +150,8 @@ impl RoundScheduler {
     pub fn poll(&mut self, view: &ClusterView<'_>) -> (Vec<ScheduledFault>, Duration) {
         self.measure_reaction(view);
         if let Some(overtime) = &self.overtime
-            && let FailoverSearch::Over(took) = overtime.review(view, &mut self.swarm.scope.window)
+            && let FailoverSearch::Over(took) =
+                overtime.check_for_failover(view, &mut self.swarm.scope.window)
         {
             self.overtime = None;
             if let Some(took) = took.filter(|took| *took > self.reaction_prior) {
@@ -181,7 +182,7 @@ impl RoundScheduler {
 
         let delay = self.poll_delay(view.now);
         if let Some(overtime) = &mut self.overtime {
-            overtime.keep_open(&mut self.swarm.scope.window, &faults, view.now + delay);
+            overtime.keep_window_open(&mut self.swarm.scope.window, &faults, view.now + delay);
         }
         faults.retain(|fault| fault.at < self.end());
         (faults, delay)
@@ -209,8 +210,8 @@ impl RoundScheduler {
         self.swarm.scope.window.to
     }
 
-    /// Schedules this seed's bad network, at the first poll: loss, duplication and delay on all links
-    /// between nodes. The delays scale with the nodes' timeout, which is guessed from their timers.
+    /// Schedules this seed's bad network, at the first poll: loss, duplication and delay on all
+    /// links between nodes. The delays scale with the nodes' timeout, as guessed from their timers.
     fn begin_bad_network(&mut self, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         let bad_network = self.swarm.bad_network.take().expect("the seed has drawn it");
         // The longest timer may be one of housekeeping.
@@ -237,8 +238,10 @@ impl RoundScheduler {
             }
         }
 
+        // The estimate moves halfway to each new measurement.
         let Some((from, to)) = self.measuring else { return };
-        let took = if view.elected.or(view.updated) > Some(from) {
+        let has_reacted = view.elected.or(view.updated) > Some(from);
+        let took = if has_reacted {
             view.now.since(from)
         } else if to <= view.now {
             to.since(from).max(self.reaction)
@@ -261,6 +264,7 @@ impl RoundScheduler {
             )];
         }
 
+        // A timeout of zero means that there is nothing to wait for.
         let span = self.swarm.scope.span();
         let waited = view.now.since(since);
         let timeout = match view.served {
@@ -367,7 +371,9 @@ impl RoundScheduler {
         if self.victims.is_empty() {
             self.victims = nodes.to_vec();
         }
-        if let (Some(overtime), StepLength::Probe(_)) = (&mut self.overtime, step.length) {
+        if matches!(step.length, StepLength::Probe(_))
+            && let Some(overtime) = &mut self.overtime
+        {
             overtime.on_probe(began, length);
         }
 
@@ -528,7 +534,8 @@ impl RoundScheduler {
             assert!(*nth > 0, "triggers count from 1");
             *nth = 1 + self.stream.below(*nth);
         }
-        if let (Trigger::Event { filter, node, .. }, [victim]) = (&mut trigger, victims)
+        if let [victim] = victims
+            && let Trigger::Event { filter, node, .. } = &mut trigger
             && !matches!(filter, EventFilter::CoveragePoint(_))
         {
             *node = Some(NodeName::Fixed(*victim));

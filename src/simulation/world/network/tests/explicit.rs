@@ -31,16 +31,19 @@ fn an_explicit_fate_affects_only_its_message() {
     let chance = LinkOptions { loss: percent(50), ..constant(1) };
     let mut drawn = network(chance);
     let mut network = network_with_fates(chance, &[(7, passes(30)), (2, LOST), (3, passes(20))]);
+
     for number in 0..20 {
         let sent = send(&mut network, at(5), A, B);
         let other = send(&mut drawn, at(5), A, B);
         match number {
-            2 => assert_eq!(sent.fate, Fate::Lost(LossReason::Loss)),
+            2 => assert_eq!(sent.outcome, SendOutcome::Lost(LossReason::Loss)),
             3 => assert_eq!(arrival(sent), at(25)),
             7 => assert_eq!(arrival(sent), at(35)),
             _ => assert_eq!(sent, other),
         }
-        let (back, other) = (send(&mut network, at(5), B, A), send(&mut drawn, at(5), B, A));
+
+        let back = send(&mut network, at(5), B, A);
+        let other = send(&mut drawn, at(5), B, A);
         assert_eq!(back, other, "the other direction is another link");
     }
 }
@@ -51,15 +54,18 @@ fn explicit_fates_can_duplicate_and_damage_messages() {
     let damaged = DeliveryPlan { damaged: true, ..DeliveryPlan::default() };
     let fates = [(0, ExplicitFate::Delivered(twice)), (1, ExplicitFate::Delivered(damaged))];
     let mut network = network_with_fates(constant(4), &fates);
+
     let first = send(&mut network, at(1), A, B);
     assert_eq!((arrival(first), first.duplicate), (at(5), Some(at(10))));
+
     let second = send(&mut network, at(1), A, B);
-    let is_damaged = |fate| matches!(fate, Fate::Deliver { frame: Frame::Damaged, .. });
-    assert!(is_damaged(second.fate) && arrival(second) == at(5) && second.duplicate.is_none());
+    let is_damaged = |fate| matches!(fate, SendOutcome::Deliver { frame: Frame::Damaged, .. });
+    assert!(is_damaged(second.outcome) && arrival(second) == at(5) && second.duplicate.is_none());
+
     let third = send(&mut network, at(1), A, B);
     assert_eq!(
-        (third.fate, third.duplicate),
-        (Fate::Deliver { at: at(5), frame: Frame::Intact }, None)
+        (third.outcome, third.duplicate),
+        (SendOutcome::Deliver { at: at(5), frame: Frame::Intact }, None)
     );
 }
 
@@ -69,13 +75,16 @@ fn cuts_and_stalls_apply_despite_explicit_fates() {
         constant(1),
         &[(0, passes(5)), (1, passes(5)), (2, LOST), (3, passes(5))],
     );
+
     begin(&mut network, 1, &[(A, B)], CUT);
-    assert_eq!(send(&mut network, at(0), A, B).fate, CUT_LOSS);
+    assert_eq!(send(&mut network, at(0), A, B).outcome, CUT_LOSS);
     network.end_fault(1);
+
     begin(&mut network, 2, &[(A, B)], STALL);
-    assert_eq!(send(&mut network, at(0), A, B).fate, Fate::Held { frame: Frame::Intact });
-    assert_eq!(send(&mut network, at(0), A, B).fate, Fate::Lost(LossReason::Loss));
+    assert_eq!(send(&mut network, at(0), A, B).outcome, SendOutcome::Held { frame: Frame::Intact });
+    assert_eq!(send(&mut network, at(0), A, B).outcome, SendOutcome::Lost(LossReason::Loss));
     network.end_fault(2);
+
     // A slower link does not change an explicit delay.
     begin(&mut network, 3, &[(A, B)], Impairment::Slowed(Distribution::Constant(MILLI)));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(5));
@@ -93,8 +102,9 @@ fn client_endpoints_follow_the_nodes() {
     let options = NetworkOptions { fates: vec![fate], ..NetworkOptions::default() };
     let client = |stream_name| ClientLocation { region: None, stream_name };
     let mut network = Network::new(42, &Cluster::of_size(3), &options, &[client(0), client(1)]);
-    let lost = Fate::Lost(LossReason::Loss);
-    assert_ne!(send(&mut network, at(0), Endpoint(3), C).fate, lost);
-    assert_eq!(send(&mut network, at(0), Endpoint(4), C).fate, lost);
-    assert_ne!(send(&mut network, at(0), Endpoint(4), C).fate, lost);
+
+    let lost = SendOutcome::Lost(LossReason::Loss);
+    assert_ne!(send(&mut network, at(0), Endpoint(3), C).outcome, lost);
+    assert_eq!(send(&mut network, at(0), Endpoint(4), C).outcome, lost);
+    assert_ne!(send(&mut network, at(0), Endpoint(4), C).outcome, lost);
 }

@@ -65,6 +65,7 @@ fn impair(network: &mut Network, steps: Vec<Step>) -> Vec<u64> {
             *count = 0;
         }
     };
+
     for (millis, step) in (0..).zip(steps) {
         match step {
             Step::Begin { id, pairs, impairment } if !is_active[id as usize] => {
@@ -82,10 +83,11 @@ fn impair(network: &mut Network, steps: Vec<Step>) -> Vec<u64> {
                 let message = send(network, at(millis), Endpoint(from), Endpoint(to));
                 assert_eq!(message.number, sent[index]);
                 sent[index] += 1;
-                held[index] += u64::from(matches!(message.fate, Fate::Held { .. }));
+                held[index] += u64::from(matches!(message.outcome, SendOutcome::Held { .. }));
             }
         }
     }
+
     for id in 0..6 {
         release(network.end_fault(id), &mut held);
     }
@@ -102,18 +104,22 @@ proptest! {
     ) {
         let mut disturbed = network_of(NODES as usize, options());
         let sent = impair(&mut disturbed, steps);
+
         let mut fresh = network_of(NODES as usize, options());
         for (index, count) in (0..).zip(sent) {
-            let (from, to) = (Endpoint(index / NODES), Endpoint(index % NODES));
+            let from = Endpoint(index / NODES);
+            let to = Endpoint(index % NODES);
             for _ in 0..count {
                 send(&mut fresh, at(0), from, to);
             }
-            // The same numbers have the same fates; only the epochs may differ.
+
+            // The same numbers have the same outcomes; only the epochs may differ.
             for _ in 0..10 {
                 let expected = send(&mut fresh, at(99), from, to);
                 let message = send(&mut disturbed, at(99), from, to);
                 prop_assert_eq!(SendResult { epoch: 0, ..message }, expected);
-                prop_assert_eq!(disturbed.arrives(from, to, message.epoch), ArrivalFate::Received);
+                let arrival = disturbed.arrives(from, to, message.epoch);
+                prop_assert_eq!(arrival, ArrivalOutcome::Received);
             }
             prop_assert_eq!(disturbed.link(from, to).condition(), fresh.link(from, to).condition());
         }

@@ -5,8 +5,8 @@ use crate::world::fault::Trigger;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::round::{
-    RESTART_BOOST, RoundGenerator, RoundPlan, RoundStep, StepLength, StepStart, UPON_REPLY,
-    Victims, pick, weight_if,
+    RESTART_BOOST, RoundGenerator, RoundPlan, RoundStep, StepLength, StepPosition, StepStart,
+    UPON_REPLY, Victims, pick, weight_if,
 };
 
 /// One failover in this many is contested. The others are interrupted.
@@ -91,8 +91,9 @@ impl RoundGenerator<'_> {
     /// defragmentation rewrites files in many steps, and a server must recover from a crash between
     /// any two of them.
     pub(super) fn interrupted_command(&mut self, command: FaultChoice) -> RoundPlan {
+        let victims = self.victims(command, StepPosition::First);
         // A command has no random parameters, so their seed is simply 0.
-        let first = RoundStep::plain(command, self.victims(command, false), StepLength::Moment, 0);
+        let first = RoundStep::plain(command, victims, StepLength::Moment, 0);
 
         let weight = |choice: &FaultChoice| {
             let boost = if choice.restarts() { RESTART_BOOST } else { 1 };
