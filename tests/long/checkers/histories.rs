@@ -51,7 +51,8 @@ pub fn checked(run: &RunReport) -> CheckReport {
 }
 
 fn run(scenario: &Scenario, without: &[String], seed: u64) -> RunReport {
-    let (seed, without) = (Some(seed), without.to_vec());
+    let seed = Some(seed);
+    let without = without.to_vec();
     let options = RunOptions { seed, without, keep_history: true, ..RunOptions::default() };
     elara_run::run(scenario, &options).expect("it runs")
 }
@@ -68,6 +69,7 @@ fn the_history_of_each_system_has_the_verdict_of_its_run() {
         let report = checked(&run);
         format!("{name}: {} {:?}", report.model, report.verdict)
     });
+
     assert_eq!(
         models.collect::<Vec<_>>(),
         [
@@ -84,9 +86,9 @@ fn the_history_of_each_system_has_the_verdict_of_its_run() {
     );
 }
 
-/// Checks that a history is accused exactly if a checker of histories accused the run. It runs the
-/// scenario of each pattern without each list of `patterns_off`. Returns the accused models.
-fn accused_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<String> {
+/// Checks that a history has a violation exactly if a history checker found one in the run. It runs
+/// the scenario of each pattern without each list of `patterns_off`. Returns the violated models.
+fn violated_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<String> {
     let checkers =
         ["linearizability", "bounded-staleness", "consistent-offsets", "strict-serializable"];
     // Parsing takes most of the time, so by default the formats take turns.
@@ -94,7 +96,7 @@ fn accused_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<S
     let files =
         common::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
 
-    let mut accused = Vec::new();
+    let mut violated = Vec::new();
     for (file, &format) in files.zip(FORMATS.iter().cycle()) {
         let scenario = common::load(&file);
         for without in patterns_off(&scenario) {
@@ -109,22 +111,25 @@ fn accused_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<S
                 is_visible,
                 "{file} {without:?}: {report:?}"
             );
-            accused.extend(is_visible.then_some(report.model));
+            if is_visible {
+                violated.push(report.model);
+            }
         }
     }
-    accused
+    violated
 }
 
 #[test]
-fn with_its_pattern_no_history_is_accused() {
-    assert_eq!(accused_models(|_| vec![Vec::new()]), [""; 0]);
+fn with_its_pattern_no_history_has_a_violation() {
+    assert_eq!(violated_models(|_| vec![Vec::new()]), [""; 0]);
 }
 
 #[test]
 fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
-    let accused =
-        accused_models(|scenario| scenario.ablations.iter().map(|pair| pair.off.clone()).collect());
+    let violated = violated_models(|scenario| {
+        scenario.ablations.iter().map(|pair| pair.off.clone()).collect()
+    });
     for model in ["key-value", "bank"] {
-        assert!(accused.iter().any(|name| name == model), "{model} is not among {accused:?}");
+        assert!(violated.iter().any(|name| name == model), "{model} is not among {violated:?}");
     }
 }

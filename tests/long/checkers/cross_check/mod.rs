@@ -18,38 +18,42 @@ use elara_workloads::level::{Conditions, Level, Method};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use self::play::{Odds, Played, play, time_of};
+use self::play::{Odds, RandomHistory, generate, time_of};
 use super::transactions::levels;
 
-/// The time in the name of a level, in lines.
+/// The time bound of the levels that have one, in history lines.
 const BOUND: usize = 5;
 
 /// A small sample may by chance have too few violations. It is then extended, up to this size.
 const EXTENDED_CASES_MAX: u32 = 10_000;
 
-/// Runs a comparison, which returns whether the level holds if the checker has decided that. Both
-/// answers must be frequent.
+/// Runs `compare` on random inputs. It returns whether the level holds, or `None` if the checker
+/// has not decided. The sample must have enough of both answers.
 pub(super) fn sample<S: Strategy>(
     cases: u32,
     inputs: &S,
     compare: impl Fn(S::Value) -> Result<Option<bool>, TestCaseError>,
 ) -> Result<(), String> {
-    let counts = [Cell::new(0), Cell::new(0)];
+    let ok_count = Cell::new(0);
+    let violation_count = Cell::new(0);
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let mut seeder = TestRunner::new(config.clone());
     let mut total = 0;
+
     loop {
         let mut runner = TestRunner::new_with_rng(config.clone(), seeder.new_rng());
         let run = runner.run(inputs, |input| {
             if let Some(holds) = compare(input)? {
-                counts[usize::from(holds)].update(|count| count + 1);
+                let counter = if holds { &ok_count } else { &violation_count };
+                counter.update(|count| count + 1);
             }
             Ok(())
         });
         run.map_err(|error| error.to_string())?;
         total += cases;
 
-        let [violated, ok] = counts.each_ref().map(Cell::get);
+        let violated = violation_count.get();
+        let ok = ok_count.get();
         if violated > total / 100 && ok > total / 20 {
             return Ok(());
         }
@@ -59,6 +63,7 @@ pub(super) fn sample<S: Strategy>(
     }
 }
 
+/// Whether the level holds, or `None` if the verdict leaves that open.
 const fn decision<V>(verdict: &Verdict<V>) -> Option<bool> {
     match verdict {
         Verdict::Ok => Some(true),
@@ -68,19 +73,25 @@ const fn decision<V>(verdict: &Verdict<V>) -> Option<bool> {
 }
 
 /// Compares the checker of a level with the expected answer.
-fn compare(level: Level, played: &Played, holds: bool) -> Result<Option<bool>, TestCaseError> {
+fn compare(
+    level: Level,
+    history: &RandomHistory,
+    holds: bool,
+) -> Result<Option<bool>, TestCaseError> {
     let bound = level.bound.map(|_| time_of(BOUND).since(time_of(0)));
-    let since = time_of(played.recovery);
+    let since = time_of(history.recovery);
     let recovery = Settling::Recovery { since, limit_passed: Some(since) };
     let conditions =
         Conditions { patience: Patience::stated(recovery), bound, ..Conditions::default() };
-    let lines = played.lines();
-    let verdict = Level { bound, ..level }.check(&lines, &conditions).remove(0).1;
+
+    let lines = history.lines();
+    let (_, verdict) = Level { bound, ..level }.check(&lines, &conditions).remove(0);
     let found = decision(&verdict);
-    prop_assert!(found.unwrap_or(true) == holds, "wrong: {verdict:?}\n{played}");
-    prop_assert!(!(level.is_search() && matches!(verdict, Verdict::Unknown(_))), "{played}");
+
+    prop_assert!(found.unwrap_or(true) == holds, "wrong: {verdict:?}\n{history}");
+    prop_assert!(!(level.is_search() && matches!(verdict, Verdict::Unknown(_))), "{history}");
     if matches!(level.method, Method::Linearizable) {
-        prop_assert!(holds_online(level, &lines, 3) == holds, "wrong in a run:\n{played}");
+        prop_assert!(holds_online(level, &lines, 3) == holds, "wrong in a run:\n{history}");
     }
     Ok(found)
 }
@@ -89,11 +100,13 @@ fn compare(level: Level, played: &Played, holds: bool) -> Result<Option<bool>, T
 fn holds_online(level: Level, lines: &[HistoryEvent], segment_max: usize) -> bool {
     let segment = 1 + lines.len() / 2 % segment_max;
     let mut checker = Linearizability::new(level.model.unwrap()).with_segment_min(segment);
-    lines.iter().all(|line| checker.observe_line(line).is_ok()) && {
-        let verdict = checker.finish_history();
-        assert!(!matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
-        decision(&verdict) != Some(false)
+    if lines.iter().any(|line| checker.observe_line(line).is_err()) {
+        return false;
     }
+
+    let verdict = checker.finish_history();
+    assert!(!matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
+    decision(&verdict) != Some(false)
 }
 
 #[test]
@@ -107,14 +120,16 @@ fn every_level_of_every_workload_agrees_with_brute_force() {
             } else {
                 sample(cases, &(2..=7_usize, any::<u64>().no_shrink()), |(size, seed)| {
                     let odds = Odds { trouble: 3, bug: 2 + seed % 6 };
-                    let played = play(workload, &level, size, odds, seed);
-                    compare(level, &played, oracles::holds(workload.name, level.name, &played))
+                    let history = generate(workload, &level, size, odds, seed);
+                    compare(level, &history, oracles::holds(workload.name, level.name, &history))
                 })
             };
-            let named = |error| format!("{}, {}: {error}", workload.name, level.name);
-            failures.extend(result.err().map(named));
+            if let Err(error) = result {
+                failures.push(format!("{}, {}: {error}", workload.name, level.name));
+            }
         }
     }
+
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
@@ -122,9 +137,10 @@ fn every_level_of_every_workload_agrees_with_brute_force() {
 #[test]
 fn a_later_update_does_not_explain_what_a_watch_has_shown() {
     let workload = WORKLOADS.iter().find(|workload| workload.name == "watch").unwrap();
-    let (level, seed) = (workload.default_level().unwrap(), 3_720_960_076_105_922_803);
-    let played = play(workload, &level, 7, Odds { trouble: 3, bug: 2 + seed % 6 }, seed);
-    compare(level, &played, false).unwrap();
+    let level = workload.default_level().unwrap();
+    let seed = 3_720_960_076_105_922_803;
+    let history = generate(workload, &level, 7, Odds { trouble: 3, bug: 2 + seed % 6 }, seed);
+    compare(level, &history, false).unwrap();
 }
 
 /// These histories are too long for brute force.
@@ -132,8 +148,8 @@ fn a_later_update_does_not_explain_what_a_watch_has_shown() {
 fn both_checkers_of_linearizability_agree_on_long_histories() {
     let level = KEY_VALUE.default_level().unwrap();
     let result = sample(300, &(120..180_usize, any::<u64>().no_shrink()), |(size, seed)| {
-        let played = play(&KEY_VALUE, &level, size, Odds { trouble: 20, bug: 100 }, seed);
-        compare(level, &played, holds_online(level, &played.lines(), 60))
+        let history = generate(&KEY_VALUE, &level, size, Odds { trouble: 20, bug: 100 }, seed);
+        compare(level, &history, holds_online(level, &history.lines(), 60))
     });
     result.unwrap_or_else(|error| panic!("{error}"));
 }

@@ -53,7 +53,8 @@ pub fn argument(workload: &str, function: &str, fresh: i64, stream: &mut Stream)
 
 /// Executes an operation, and returns its result; `None` if it fails.
 pub fn execute(workload: &str, state: &mut Value, operation: &Operation) -> Option<Value> {
-    let (function, argument) = (&*operation.function, &operation.value);
+    let function = &*operation.function;
+    let argument = &operation.value;
     match (workload, function, &*state, argument) {
         ("watch", ..) => return Some(execute_on_changes(state, function, argument)),
         ("lock" | "fenced-lock" | "kafka" | "bank" | "multi-register" | "queue", ..)
@@ -66,7 +67,7 @@ pub fn execute(workload: &str, state: &mut Value, operation: &Operation) -> Opti
         }
         (_, "read" | "read-bounded" | "read-session" | "get" | "done", ..) => {}
         (_, "echo" | "write" | "put" | "delete", ..) => *state = argument.clone(),
-        (_, "cas", held, _) if *held == argument.elements()[0] => {
+        (_, "cas", current, _) if *current == argument.elements()[0] => {
             *state = argument.elements()[1].clone();
         }
         (_, "append", Value::Text(front), Value::Text(back)) => {
@@ -85,6 +86,7 @@ pub fn execute(workload: &str, state: &mut Value, operation: &Operation) -> Opti
         (_, "cas" | "append" | "increment" | "acquire" | "release", ..) => return None,
         _ => panic!("add `{function}` of {workload} to the objects"),
     }
+
     Some(if has_result(operation) { state.clone() } else { argument.clone() })
 }
 
@@ -93,6 +95,7 @@ fn execute_on_changes(state: &mut Value, function: &str, argument: &Value) -> Va
     let events = state.elements();
     let latest = events.len() as i64;
     let last_of_key = events.iter().map(Value::elements).rfind(|event| event[2] == *argument);
+
     let change = match function {
         "revision" => return latest.into(),
         "watch" => {
@@ -106,6 +109,7 @@ fn execute_on_changes(state: &mut Value, function: &str, argument: &Value) -> Va
         _ if last_of_key.is_none_or(|event| event[0] == "delete".into()) => return Value::Nil,
         _ => std::slice::from_ref(argument),
     };
+
     let event = [&[function.into(), (latest + 1).into()], change].concat();
     *state = Value::list(events.iter().cloned().chain([event.into()]));
     (latest + 1).into()
@@ -118,11 +122,14 @@ pub fn has_result(operation: &Operation) -> bool {
 
 /// A lock is `[holder, token, resource]`, and a log `[events, committed offset, _]`.
 fn execute_on_list(workload: &str, items: &mut Vec<Value>, operation: &Operation) -> Option<Value> {
-    let (argument, parts) = (&operation.value, operation.value.elements());
+    let argument = &operation.value;
+    let parts = operation.value.elements();
     match &*operation.function {
         function @ ("add" | "broadcast" | "remove") => {
             items.retain(|element| element != argument);
-            items.extend((function != "remove").then(|| argument.clone()));
+            if function != "remove" {
+                items.push(argument.clone());
+            }
             items.sort();
         }
         "enqueue" => items.push(argument.clone()),

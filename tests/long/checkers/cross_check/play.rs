@@ -46,8 +46,8 @@ pub const fn time_of(line: usize) -> Instant {
     Instant::from_nanos(line as u64 * 1_000_000)
 }
 
-/// A history.
-pub struct Played {
+/// A generated history.
+pub struct RandomHistory {
     /// In the order of their invocations.
     pub calls: Vec<Call>,
     /// The first line of the final reads.
@@ -56,7 +56,7 @@ pub struct Played {
     pub has_consumers: bool,
 }
 
-impl Played {
+impl RandomHistory {
     pub fn lines(&self) -> Vec<HistoryEvent> {
         let line = |call: &Call, line, phase| {
             let Operation { function, mut key, mut value } = call.operation.clone();
@@ -66,6 +66,7 @@ impl Played {
             if function.ends_with("offsets") || call.is("poll") && self.has_consumers {
                 value = Value::list([Value::list([std::mem::take(&mut key), value])]);
             }
+
             HistoryEvent {
                 at: time_of(line),
                 process: call.process,
@@ -79,17 +80,20 @@ impl Played {
                 ended_by: if phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer },
             }
         };
+
         let mut lines = Vec::new();
         for call in &self.calls {
             lines.push(line(call, call.from, Phase::Invoke));
-            lines.extend((call.end != Phase::Invoke).then(|| line(call, call.to, call.end)));
+            if call.end != Phase::Invoke {
+                lines.push(line(call, call.to, call.end));
+            }
         }
         lines.sort_by_key(|line| line.at);
         lines
     }
 }
 
-impl fmt::Display for Played {
+impl fmt::Display for RandomHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for Call { process, operation, from, to, end, result } in &self.calls {
             writeln!(f, "  {from}..{to} p{process} {operation}: {end} {result}")?;
@@ -107,13 +111,13 @@ pub struct Odds {
 
 #[derive(Clone, Copy)]
 enum Stage {
-    /// With the client's last call.
+    /// Has the index of the client's last call, if any.
     Idle(Option<usize>),
     Invoked(usize),
     Executed(usize),
 }
 
-struct Game<'a> {
+struct Generator<'a> {
     workload: &'a Workload,
     level: &'a Level,
     odds: Odds,
@@ -128,44 +132,66 @@ struct Game<'a> {
 }
 
 /// A history of `size` operations, their follow-ups, and final reads.
-pub fn play(workload: &Workload, level: &Level, mut size: usize, odds: Odds, seed: u64) -> Played {
+pub fn generate(
+    workload: &Workload,
+    level: &Level,
+    mut size: usize,
+    odds: Odds,
+    seed: u64,
+) -> RandomHistory {
     let mut stream = Stream::new(seed, Purpose::User, 0, 0);
     let has_keys = level.name == "sequential" || level.looks_up_writers();
     let keys = if has_keys { 1 + stream.below(2) as usize } else { 1 };
     let mut clients = vec![Stage::Idle(None); 2 + stream.below(3) as usize];
     let states = vec![vec![initial(workload.name)]; keys];
-    let (calls, late, line, is_recovering) = Default::default();
-    let mut game = Game { workload, level, odds, stream, states, calls, late, line, is_recovering };
+    let mut generator = Generator {
+        workload,
+        level,
+        odds,
+        stream,
+        states,
+        calls: Vec::new(),
+        late: Vec::new(),
+        line: 0,
+        is_recovering: false,
+    };
+
     let mut turn = 0;
     while !clients.is_empty() {
-        if turn >= clients.len() || game.one_in(2) {
-            turn = game.stream.below(clients.len() as u64) as usize;
+        if turn >= clients.len() || generator.one_in(2) {
+            turn = generator.stream.below(clients.len() as u64) as usize;
         }
-        match game.advance(clients[turn], &mut size) {
+        match generator.advance(clients[turn], &mut size) {
             Some(stage) => clients[turn] = stage,
             None => _ = clients.remove(turn),
         }
-        if game.one_in(4)
-            && let Some(call) = game.late.pop()
+        if generator.one_in(4)
+            && let Some(call) = generator.late.pop()
         {
-            game.serve(call);
+            generator.serve(call);
         }
     }
-    let recovery = game.line;
-    game.is_recovering = true;
-    let (mut stage, mut left) = (Stage::Idle(None), 1);
-    while let Some(next) = game.advance(stage, &mut left) {
-        let last = game.calls.last().unwrap();
-        left |= usize::from(last.is("dequeue") && last.result != Value::Nil && game.line < 40);
+
+    let recovery = generator.line;
+    generator.is_recovering = true;
+    let mut stage = Stage::Idle(None);
+    let mut left = 1;
+    while let Some(next) = generator.advance(stage, &mut left) {
+        // One final read is enough, except for a queue, which is drained.
+        let last = generator.calls.last().unwrap();
+        if last.is("dequeue") && last.result != Value::Nil && generator.line < 40 {
+            left = 1;
+        }
         stage = next;
     }
-    if game.one_in(odds.bug) {
-        game.mix_up_results();
+
+    if generator.one_in(odds.bug) {
+        generator.mix_up_results();
     }
-    Played { has_consumers: game.one_in(2), calls: game.calls, recovery }
+    RandomHistory { has_consumers: generator.one_in(2), calls: generator.calls, recovery }
 }
 
-impl Game<'_> {
+impl Generator<'_> {
     fn one_in(&mut self, count: u64) -> bool {
         self.stream.below(count) == 0
     }
@@ -182,9 +208,10 @@ impl Game<'_> {
                 })?;
                 let answered = last.filter(|last| matches!(last.end, Phase::Ok | Phase::Fail));
                 let process = answered.map_or(self.calls.len() as u64, |last| last.process);
-                let troubles = [Phase::Fail, Phase::Fail, Phase::Info, Phase::Info, Phase::Invoke];
-                let is_calm = self.is_recovering || !self.one_in(self.odds.trouble);
-                let end = if is_calm { Phase::Ok } else { *self.stream.pick(&troubles).unwrap() };
+                let bad_ends = [Phase::Fail, Phase::Fail, Phase::Info, Phase::Info, Phase::Invoke];
+                let succeeds = self.is_recovering || !self.one_in(self.odds.trouble);
+                let end = if succeeds { Phase::Ok } else { *self.stream.pick(&bad_ends).unwrap() };
+
                 let from = self.line;
                 self.line += 1;
                 self.calls.push(Call { process, operation, from, to: 0, end, result: Value::Nil });
@@ -203,7 +230,7 @@ impl Game<'_> {
                 }
                 Some(Stage::Executed(call))
             }
-            // Others get time to see what it should not have done.
+            // Delay the end of a failed call, so that others can see an effect that it wrongly had.
             Stage::Executed(call) if self.calls[call].end == Phase::Fail && !self.one_in(8) => {
                 Some(stage)
             }
@@ -215,6 +242,7 @@ impl Game<'_> {
         }
     }
 
+    /// The operation that the workload requires after `last`, if any.
     fn follow_up(&mut self, last: &Call) -> Option<Operation> {
         let (function, value) = match (self.workload.name, &*last.operation.function, last.end) {
             // The client dies.
@@ -231,6 +259,7 @@ impl Game<'_> {
         Some(Operation::new(function, last.operation.key.clone(), value.clone()))
     }
 
+    /// Draws the next operation. It may be a retry of `last`, if the outcome of that is unknown.
     fn draw(&mut self, last: Option<&Call>) -> Operation {
         let Self { workload, level, .. } = *self;
         let needs_unique =
@@ -241,6 +270,7 @@ impl Game<'_> {
         {
             return last.operation.clone();
         }
+
         let reads = ["read", "get", "balances", "dequeue", "done", "poll", "watch"];
         let mut functions: Vec<_> = workload.drawn_functions().collect();
         if workload.name != "lock" {
@@ -248,14 +278,16 @@ impl Game<'_> {
                 ["release", "commit-offsets"].iter().find_map(|name| workload.function(name)),
             );
             let read = reads.iter().find_map(|name| workload.function(name));
-            if let Some(read) =
-                read.filter(|_| self.is_recovering || functions.len() > 4 && self.one_in(4))
+            if let Some(read) = read
+                && (self.is_recovering || functions.len() > 4 && self.one_in(4))
             {
                 functions = vec![read];
             }
         }
+
         functions.retain(|function| level.judges(function.name));
         let function = *self.stream.pick(&functions).unwrap();
+
         let fresh = if level.is_search() { self.stream.below(3) } else { self.calls.len() as u64 };
         let value = argument(workload.name, function.name, fresh as i64, &mut self.stream);
         Operation::new(function, self.stream.below(self.states.len() as u64) as i64, value)
@@ -265,26 +297,32 @@ impl Game<'_> {
     /// twice.
     fn serve(&mut self, call: usize) -> Option<Value> {
         let bug = self.one_in(self.odds.bug).then(|| self.stream.below(4));
+        let uses_old_state = matches!(bug, Some(0 | 1));
+        let forgets_effect = matches!(bug, Some(1 | 2));
+        let executes_twice = bug == Some(3);
+
         let call = &self.calls[call];
         let states = &mut self.states[number(&call.operation.key) as usize];
-        let state =
-            if matches!(bug, Some(0 | 1)) { self.stream.pick(states) } else { states.last() };
+        let state = if uses_old_state { self.stream.pick(states) } else { states.last() };
         let mut state = state.unwrap().clone();
+
         let result = execute(self.workload.name, &mut state, &call.operation)?;
-        if bug == Some(3) {
+        if executes_twice {
             execute(self.workload.name, &mut state, &call.operation);
         }
         if call.is("dequeue") && !call.is_ok() && result != Value::Nil && !self.level.is_search() {
             // The message becomes visible again.
             state = Value::list(state.elements().iter().chain([&result]).cloned());
         }
-        if !matches!(bug, Some(1 | 2)) && states.last() != Some(&state) {
+
+        if !forgets_effect && states.last() != Some(&state) {
             states.push(state);
         }
         Some(result)
     }
 
-    /// A call gets the result of another one, which may be later; or a list is torn.
+    /// Corrupts a result: a call gets the result of another one, which may be later, or an item of
+    /// its list is removed or replaced.
     fn mix_up_results(&mut self) {
         let calls = &mut self.calls;
         let mut answered: Vec<usize> = (0..calls.len()).collect();
@@ -293,6 +331,7 @@ impl Game<'_> {
         let Some(one) = answered.pop() else { return };
         let function = calls[one].operation.function;
         let other = answered.into_iter().find(|&other| calls[other].is(&function)).unwrap_or(one);
+
         let [own, foreign] = [one, other].map(|call| calls[call].result.clone());
         let mut items = own.elements().to_vec();
         if !items.is_empty() && self.stream.below(2) == 0 {
@@ -309,11 +348,14 @@ impl Game<'_> {
                 calls[other].result = own;
             }
         }
+
+        // An `ack` must still name the message that its client has received.
         for changed in [one, other] {
             let Call { process, result, .. } = calls[changed].clone();
             let next = calls[changed + 1..].iter_mut().find(|next| next.process == process);
             if let Some(ack) = next.filter(|next| next.is("ack")) {
-                (ack.operation.value, ack.result) = (result.clone(), result);
+                ack.operation.value = result.clone();
+                ack.result = result;
             }
         }
     }

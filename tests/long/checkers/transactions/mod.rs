@@ -1,4 +1,4 @@
-//! The judge of transactions, against brute force and against a little store with planted bugs.
+//! The transaction checker, against brute force and against a small store with planted bugs.
 
 mod brute_force;
 pub(super) mod levels;
@@ -16,21 +16,25 @@ fn seed_count() -> u64 {
     effort::sample_size(4, 20)
 }
 
-fn judged(history: &[TransactionEvent], workload: DataType, level: &str) -> TransactionsVerdict {
+fn verdict_of(
+    history: &[TransactionEvent],
+    workload: DataType,
+    level: &str,
+) -> TransactionsVerdict {
     let level = Consistency::named(level).expect("the level is known");
     check(history, workload, level).expect("the history is well formed")
 }
 
-/// The names of what was found.
-fn names(verdict: &TransactionsVerdict) -> BTreeSet<&'static str> {
+/// The names of the anomalies that were found.
+fn anomaly_names(verdict: &TransactionsVerdict) -> BTreeSet<&'static str> {
     match verdict {
         TransactionsVerdict::Violation(found) => found.counts.keys().copied().collect(),
         _ => BTreeSet::new(),
     }
 }
 
-/// A bug, the name by which it is known, a level that forbids it, one that allows it, and where it
-/// can be seen.
+/// A bug, the name of its anomaly, a level that forbids it, one that allows it (if any), and the
+/// data types that reveal it.
 const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
     use DataType::{ListAppend, RwRegister};
     [
@@ -117,21 +121,21 @@ const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
     ]
 };
 
-/// Each planted bug shows in some hundred transactions of each seed, by its name; and the level
-/// that allows it is kept.
+/// Each planted bug shows within a few hundred transactions of each seed. The level that allows it
+/// still holds.
 #[test]
-fn each_planted_bug_is_caught_by_its_name() {
+fn each_planted_bug_is_reported_as_its_anomaly() {
     for (bug, name, forbidden_by, allowed_by, workloads) in PLANTED {
         for &workload in workloads {
             for seed in 0..seed_count() {
                 let load = Load { updates_only: true, ..Load::new(workload, 600) };
                 let history = run(bug, load, seed);
-                let found = names(&judged(&history, workload, forbidden_by));
+                let found = anomaly_names(&verdict_of(&history, workload, forbidden_by));
                 let case = format!("{bug:?}, {workload:?}, seed {seed}: {found:?}");
                 assert!(found.contains(name), "{case}");
                 if !allowed_by.is_empty() {
                     assert_eq!(
-                        judged(&history, workload, allowed_by),
+                        verdict_of(&history, workload, allowed_by),
                         TransactionsVerdict::Ok,
                         "{case}"
                     );
@@ -141,9 +145,9 @@ fn each_planted_bug_is_caught_by_its_name() {
     }
 }
 
-/// Bugs differ: what one leaves intact is not reported.
+/// Each bug causes only some anomalies.
 #[test]
-fn only_what_is_there_is_reported() {
+fn anomalies_that_a_bug_cannot_cause_are_not_reported() {
     let absent: [(Bug, &[&str]); 6] = [
         (Bug::DirtyWrite, &["G1a", "G1b", "internal", "duplicate-elements", "garbage-read"]),
         (Bug::CircularFlow, &["G0", "G1b", "duplicate-elements"]),
@@ -155,12 +159,14 @@ fn only_what_is_there_is_reported() {
         ),
         (Bug::LongFork, &["G0", "G1a", "G1b", "G1c", "G-single", "lost-update", "internal"]),
     ];
+
     for (bug, absent) in absent {
         for workload in [DataType::ListAppend, DataType::RwRegister] {
             for seed in 0..seed_count() {
                 let load =
                     Load { updates_only: bug != Bug::DirtyWrite, ..Load::new(workload, 600) };
-                let found = names(&judged(&run(bug, load, seed), workload, "serializable"));
+                let found =
+                    anomaly_names(&verdict_of(&run(bug, load, seed), workload, "serializable"));
                 for name in absent {
                     assert!(!found.contains(name), "{bug:?}, {workload:?}, seed {seed}: {found:?}");
                 }
@@ -178,16 +184,16 @@ fn correct_histories_of_all_sizes_are_clean() {
             let seeds = if transactions <= 1_000 { seed_count() } else { 1 };
             for seed in 0..seeds {
                 let history = run(Bug::None, Load::new(workload, transactions), seed);
-                let verdict = judged(&history, workload, "strict-serializable");
-                let fine = match verdict {
+                let verdict = verdict_of(&history, workload, "strict-serializable");
+                let is_acceptable = match verdict {
                     TransactionsVerdict::Ok => true,
-                    // So few transactions may happen not to read.
+                    // A handful of transactions may have no read.
                     TransactionsVerdict::Vacuous(_) | TransactionsVerdict::Unknown(_) => {
                         transactions <= 5
                     }
                     TransactionsVerdict::Violation(_) => false,
                 };
-                assert!(fine, "{workload:?}, {transactions}, seed {seed}: {verdict:?}");
+                assert!(is_acceptable, "{workload:?}, {transactions}, seed {seed}: {verdict:?}");
             }
         }
     }
@@ -207,18 +213,24 @@ fn twenty_thousand_transactions_on_registers_are_decided_at_each_level() {
         (Bug::None, "strict-serializable"),
     ] {
         let load = Load { keys: 10, writes_per_key: 16, ..Load::new(DataType::RwRegister, 20_000) };
-        let verdict = judged(&run(bug, load, 1), DataType::RwRegister, level);
+        let verdict = verdict_of(&run(bug, load, 1), DataType::RwRegister, level);
         assert_eq!(verdict, TransactionsVerdict::Ok, "{level}");
     }
 }
 
-/// A store that is broken throughout makes one great component; the search stays within its budget.
+/// A store that is broken throughout makes one huge strongly connected component. The search must
+/// stay within its budget.
 #[test]
-fn a_broken_store_is_judged_in_bounded_time() {
+fn a_broken_store_is_checked_in_bounded_time() {
     for workload in [DataType::ListAppend, DataType::RwRegister] {
         let load = Load { processes: 40, info_one_in: 10, ..Load::new(workload, 20_000) };
-        let verdict = judged(&run(Bug::StaleRead, load, 1), workload, "strict-serializable");
-        assert!(names(&verdict).contains("G-single-realtime"), "{:?}", names(&verdict));
+        let verdict = verdict_of(&run(Bug::StaleRead, load, 1), workload, "strict-serializable");
+        assert!(
+            anomaly_names(&verdict).contains("G-single-realtime"),
+            "{:?}",
+            anomaly_names(&verdict)
+        );
+
         let TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }) = verdict
         else {
             unreachable!("it has names")
