@@ -7,7 +7,7 @@ use crate::common::program::{SMALL, elara, elara_reading, out, refused};
 use crate::common::stderr;
 
 #[test]
-fn people_find_things_by_the_words_they_know() {
+fn commands_accept_common_synonyms() {
     let words = "wal term epoch lsm quorum 2pc hlc phi swim tombstone kill get raft";
     let phrases =
         ["split brain", "leader election", "Vector clock", "fencing_token", "heartbeat timeout"];
@@ -16,9 +16,11 @@ fn people_find_things_by_the_words_they_know() {
         let page = elara(&[&["explain"], &word.split(' ').collect::<Vec<_>>()[..]].concat());
         assert_eq!(page.status.code(), Some(0), "{word}: {}", stderr(&page));
     }
+
     assert!(out(&elara(&["explain", "split", "brain"])).starts_with("majority-quorum (pattern)\n"));
     refused(&elara(&["explain", "fencing-tokne"]), "did you mean `fencing-token`?");
     assert_eq!(out(&elara(&["list", "nemeses"])), out(&elara(&["list", "faults"])));
+
     let report = elara_reading(&["run", "-", "--without", "WAL", "--format", "json"], SMALL);
     let report: serde_json::Value = serde_json::from_str(&out(&report)).expect("it is JSON");
     assert_eq!(report["without"], serde_json::json!(["write-ahead-log"]));
@@ -26,7 +28,7 @@ fn people_find_things_by_the_words_they_know() {
 }
 
 #[test]
-fn without_paired_runs_a_scenario_shows_the_patterns_that_it_needs() {
+fn ablate_finds_the_needed_patterns_of_a_scenario_without_paired_runs() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     let path = folder.path().join("small.json");
     let scenario = r#"{ "elara": 1, "name": "small", "duration": "1s",
@@ -35,6 +37,7 @@ fn without_paired_runs_a_scenario_shows_the_patterns_that_it_needs() {
         "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 }, "think": "10ms" },
         "faults": [{ "at": "500ms", "power-failure": "n1", "restart": "100ms" }] }"#;
     fs::write(&path, scenario).expect("there is room");
+
     let output = elara(&["ablate", path.to_str().expect("it is text"), "--seeds", "2"]);
     assert_eq!(output.status.code(), Some(0), "{}", out(&output));
     assert!(out(&output).contains("--without write-ahead-log"), "{}", out(&output));
@@ -53,6 +56,7 @@ fn check_gives_a_recorded_history_the_verdict_of_its_run() {
         let run: Vec<&str> =
             ["run", "-q", "--history", &path].into_iter().chain(arguments.split(' ')).collect();
         assert_eq!(elara(&run).status.code(), Some(code), "{arguments}");
+
         let output = elara(&["check", &path]);
         assert_eq!(output.status.code(), Some(code), "{}{}", out(&output), stderr(&output));
         assert!(out(&output).contains(level), "{}", out(&output));

@@ -6,7 +6,7 @@ use crate::common::crash_test::{CrashFolder, EXAMPLE, REPAIRED, field};
 use crate::common::program::refused;
 
 /// The example, but its scripts save only these counts.
-fn saving(counts: &str) -> CrashFolder {
+fn example_with_counts(counts: &str) -> CrashFolder {
     let folder = CrashFolder::new();
     for script in ["save.sh", "repaired.sh"] {
         folder.write(script, &folder.read(script).replace("1 2 3", counts));
@@ -21,6 +21,7 @@ fn the_guide_shows_its_example_as_it_is() {
     let report = folder.expect(1, EXAMPLE);
     let steps = folder.expect(0, &format!("{EXAMPLE} --steps"));
     let steps: String = steps.split_inclusive('\n').take(5).collect();
+
     for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &steps] {
         assert!(guide.contains(text), "docs/guides/crash-tests.md must show\n{text}");
     }
@@ -32,6 +33,7 @@ fn a_pass_suggests_harder_tests_that_work() {
     let folder = CrashFolder::new();
     folder
         .write("repaired.sh", "set -e; echo 1 > new; sync new; mv new count; sync .; echo saved 1");
+
     let mut line = REPAIRED.to_owned();
     for options in [" --crash-recovery --errors", " --file-system posix --crash-recovery --errors"]
     {
@@ -45,11 +47,12 @@ fn a_pass_suggests_harder_tests_that_work() {
 }
 
 #[test]
-fn every_replay_command_shows_its_mistake_again() {
+fn every_replay_command_reproduces_its_finding() {
     let folder = CrashFolder::new();
     let name = "--env \"FILE=it's a \\$name\"";
     // The recovery moves the file away and back, and relies on finding it in its place.
     let recovery = "cat a && mv a b && mv b a";
+
     for (option, line) in [
         (
             "--lose",
@@ -93,7 +96,7 @@ fn every_replay_command_shows_its_mistake_again() {
 
 #[test]
 fn an_exported_folder_fails_without_elara_and_is_never_overwritten() {
-    let folder = saving("1");
+    let folder = example_with_counts("1");
     let next = field(&folder.expect(1, EXAMPLE), "Next").to_owned();
     for line in [&next, &format!("{EXAMPLE} --export 'first one/'")] {
         let report = folder.expect(1, line);
@@ -101,6 +104,7 @@ fn an_exported_folder_fails_without_elara_and_is_never_overwritten() {
         assert_eq!(complaint, "the count is gone\n");
         refused(&folder.output(line), "exists already");
     }
+
     let report = folder.expect(0, &format!("{EXAMPLE} --at 5 --export whole"));
     folder.expect(0, field(&report, "Natively"));
     assert_eq!([folder.read("whole/count"), folder.read("whole.stdout")], ["1\n", "saved 1\n"]);
@@ -110,9 +114,10 @@ fn an_exported_folder_fails_without_elara_and_is_never_overwritten() {
 
 #[test]
 fn neither_threads_nor_shards_change_the_result() {
-    let folder = saving("1 2");
+    let folder = example_with_counts("1 2");
     let whole = folder.document(1, &format!("{EXAMPLE} --jobs 1"));
     assert_eq!(folder.document(1, &format!("{EXAMPLE} --jobs 2")), whole);
+
     for shard in 1..=2 {
         folder.output(&format!("{EXAMPLE} --shard {shard}/2 --out {shard}.json"));
     }
@@ -122,6 +127,7 @@ fn neither_threads_nor_shards_change_the_result() {
     for key in ["finding", "replay"] {
         assert_eq!(merged["groups"][0][key], whole["groups"][0][key]);
     }
+
     refused(&folder.output("elara merge 1.json"), "shard");
     refused(&folder.output("elara merge 1.json 1.json"), "shard");
     folder.write("other.json", "{}");
@@ -136,6 +142,7 @@ fn a_check_that_hangs_fails_and_a_busy_one_can_be_stopped() {
     let report = folder.expect(1, &line("sleep 1000"));
     assert!(report.contains("did not end within"), "{report}");
     assert!(report.contains("The check also fails if the program ends"), "{report}");
+
     let report = folder.expect(3, &(line("while echo again; do :; done") + " --for 500ms"));
     assert!(report.contains("stopped"), "{report}");
 }

@@ -1,4 +1,4 @@
-//! Everything that has a name is explained, and the starting point of a scenario is a sound one.
+//! `elara explain` knows every name, and the scenario that `elara new` writes passes.
 
 use std::path::Path;
 use std::process::Command;
@@ -22,15 +22,18 @@ fn every_name_in_the_lists_is_explained() {
     let name = |entry: &serde_json::Value| entry["name"].as_str().map(str::to_owned);
     let names: Option<Vec<String>> = listed.as_array().expect("a list").iter().map(name).collect();
     let names = names.expect("a name is a text");
+
     let (patterns, others): (Vec<&str>, Vec<&str>) = names
         .iter()
         .map(String::as_str)
-        .partition(|name| PATTERNS.iter().any(|it| it.name == *name));
+        .partition(|name| PATTERNS.iter().any(|pattern| pattern.name == *name));
+
     let explained = |names: &[&str]| elara(here, &[&["explain"], names].concat());
     let pages = explained(&others);
     for name in others {
         assert!(pages.contains(&format!("{name} (")), "{name}");
     }
+
     let pages = explained(&patterns);
     for name in patterns {
         assert!(pages.contains(&format!("{name} (pattern)")), "{name}");

@@ -16,6 +16,7 @@ fn servers(faults: &Value) -> Place {
         "trap 'sleep 0.1; echo bye; exit 7' TERM\necho is $1; echo abc >> wal; \
         sync\nsleep 100 & wait\n",
     );
+
     let scenario = json!({
         "elara": 1, "name": "db", "faults": faults, "duration": "3s",
         "servers": { "db": {
@@ -32,6 +33,7 @@ fn servers(faults: &Value) -> Place {
 fn trace(place: &Place, fields: &[&str]) -> Vec<String> {
     let output = place.elara("run s.json --trust --trace trace.jsonl");
     assert_eq!(output.status.code(), Some(0), "{}", out(&output));
+
     let trace = place.read("trace.jsonl");
     let events = trace.lines().map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
     let shown = |event: Value| {
@@ -42,9 +44,9 @@ fn trace(place: &Place, fields: &[&str]) -> Vec<String> {
 }
 
 fn log_of(place: &Place, node: &str) -> Vec<String> {
-    let own =
-        |line: String| Some(line.strip_prefix("writes: ")?.strip_suffix(node)?.trim().to_owned());
-    trace(place, &["text", "on"]).into_iter().filter_map(own).collect()
+    let trace = trace(place, &["text", "on"]);
+    let lines = trace.iter().filter_map(|line| line.strip_prefix("writes: ")?.strip_suffix(node));
+    lines.map(|line| line.trim().to_owned()).collect()
 }
 
 #[test]
@@ -54,6 +56,7 @@ fn a_stopped_server_gets_its_signal_and_neither_fails_nor_is_supervised() {
         { "at": "500ms", "stop": "db2", "grace": "50ms", "restart": "10ms" },
         { "at": "2500ms", "administer": "echo late" },
     ]));
+
     assert_eq!(trace(&place, &["reason", "on"]), ["killed db2", "shutdown db1"]);
     let logs = trace(&place, &["text", "on"]);
     let position = |text: &str| logs.iter().rposition(|line| line.contains(text)).expect(text);
@@ -82,6 +85,7 @@ fn a_program_gets_sigterm_and_learns_its_version() {
         r#"sed -u -E '{swap}; s/"type":"([a-z]+)"/"type":"\1_ok"/; s/msg_id/in_reply_to/'"#
     );
     place.write("node.sh", &format!("echo is ${{ELARA_VERSION:-unset}} >&2\nexec {answer}\n"));
+
     let scenario = json!({
         "elara": 1, "name": "echo",
         "system": { "kind": "program", "options": { "command": "sh node.sh" } },
@@ -93,6 +97,7 @@ fn a_program_gets_sigterm_and_learns_its_version() {
         },
     });
     place.write("s.json", &scenario.to_string());
+
     assert_eq!(log_of(&place, "n0"), ["is unset", "is next"]);
     assert!(place.read("trace.jsonl").contains("SIGTERM"));
 }
@@ -105,6 +110,7 @@ fn the_commands_of_administrators_overlap_and_may_fail_or_be_given_up() {
         { "at": "400ms", "administer": "echo no {server} >&2; exit 3", "on": "db1", "for": "1s" },
         { "at": "800ms", "administer": "sleep 1" },
     ]));
+
     let results = trace(&place, &["result", "why"]);
     assert_eq!([&results[0], &results[2], &results[3]], ["succeeded", "given-up", "succeeded"]);
     assert!(results[1].starts_with("failed it exited with code 3"), "{results:?}");
@@ -126,6 +132,7 @@ fn a_command_that_does_not_succeed_has_tested_nothing() {
 fn a_crash_during_a_stop_is_a_violation() {
     let place = servers(&json!([{ "at": "500ms", "stop": "db1" }]));
     place.write("db.sh", "trap 'kill -SEGV $$' TERM\nsleep 100 & wait\n");
+
     let (run, code) = place.document("run s.json --trust --format json");
     let violation = &run["violations"][0];
     assert_eq!((code, &violation["checker"]), (Some(1), &json!("exit")), "{run:#}");
@@ -136,12 +143,14 @@ fn a_crash_during_a_stop_is_a_violation() {
 fn the_commands_of_faults_and_versions_need_trust_and_must_exist() {
     let place = servers(&json!([{ "at": "1s", "administer": "no-such-tool defrag" }]));
     place.refused("run s.json --trust", "there is no command no-such-tool");
+
     let generator = r#"--set nemesis=[{"every":"1s","administer":"random-task"}]"#;
     for command in ["no-such-tool defrag", "random-task", "sh db.sh new-{number}"] {
         let mut run = place.command(&format!("run s.json {generator}"));
         let output = run.env_remove("ELARA_TRUST").output().expect("the program runs");
         assert!(stderr(&output).contains(command), "{command}");
     }
+
     for (fault, because) in [
         (json!({ "at": "1s", "upgrade": "db", "version": "neww" }), "did you mean `new`?"),
         (json!({ "at": "1s", "administer": "echo {servr}" }), "there is no placeholder"),
@@ -166,7 +175,9 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
         { "at": "400ms", "stop": "db2", "restart": "10ms" },
         { "at": "400ms", "upon": upon, "upgrade": "db1", "version": "bad" },
     ]));
+
     assert!(!out(&place.elara("run s.json --trust")).contains("Not shown"), "five faults are few");
+
     // The explanation of a shrunk record has all its faults.
     let digest = &place.document("run s.json --trust --format json").0["digest"];
     let failure = json!({
@@ -176,6 +187,7 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
         "r.json",
         &place.read("s.json").replacen('{', &format!("{{\"failure\": {failure},"), 1),
     );
+
     let explanation = out(&place.elara("replay r.json --trust -v"));
     for sentence in [
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
@@ -186,6 +198,7 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
         let words = explanation.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains(sentence), "{sentence}\n{explanation}");
     }
+
     place.elara("shrink s.json --trust --jobs 1 --runs 8 --out small.json");
     assert!(place.read("small.json").contains(r#""version": "bad""#));
     assert!(out(&place.elara("replay small.json --trust")).contains("SIGSEGV"));
@@ -197,6 +210,7 @@ fn the_explanation_of_a_trigger_on_a_rename_has_both_names() {
     let place =
         servers(&json!([{ "at": "100ms", "upon": upon, "upgrade": "db1", "version": "bad" }]));
     place.write("db.sh", "sleep 0.5; echo a > draft; mv draft state; exec sleep 100\n");
+
     let explanation = out(&place.elara("run s.json --trust -v"));
     let words = explanation.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains("db1 renames a file (draft to state)"), "{explanation}");

@@ -23,6 +23,7 @@ fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
     let mut script = Command::new("python3");
     script.arg("tests/long/metrics.py").args([seeds.start(), seeds.end()].map(u64::to_string));
     script.env("ELARA", env!("CARGO_BIN_EXE_elara"));
+
     let output = script.output().expect("Python starts");
     assert!(output.status.success(), "{}", stderr(&output));
     assert!(out(&output).starts_with(&format!("{runs} runs: equal")), "{}", out(&output));
@@ -31,13 +32,15 @@ fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
 #[test]
 fn an_outage_raises_the_p99_at_a_fixed_rate_and_other_percentiles_are_labelled() {
     let place = Place::new();
-    let closed = format!("run calm.json {BLACKOUT}");
-    let fixed = format!("{closed} --set workload.rate=100");
+    let closed_loop = format!("run calm.json {BLACKOUT}");
+    let fixed = format!("{closed_loop} --set workload.rate=100");
     let report = |command: &str| place.document(&format!("{command} --format json")).0;
-    assert!(number(&report(&closed)["latency-ns"]["p99"]) < 0.1e9);
-    assert!(out(&place.elara(&closed)).contains("(successes only)"));
-    let honest = report(&format!("{fixed} --history late.edn"));
-    assert!(number(&honest["latency-ns"]["p99"]) > 2e9, "{honest}");
+
+    assert!(number(&report(&closed_loop)["latency-ns"]["p99"]) < 0.1e9);
+    assert!(out(&place.elara(&closed_loop)).contains("(successes only)"));
+
+    let at_fixed_rate = report(&format!("{fixed} --history late.edn"));
+    assert!(number(&at_fixed_rate["latency-ns"]["p99"]) > 2e9, "{at_fixed_rate}");
     assert!(place.read("late.edn").contains(":due "));
     let checked = place.elara("check late.edn");
     assert!(checked.status.success(), "{}{}", out(&checked), stderr(&checked));
@@ -61,29 +64,34 @@ fn a_constant_latency_is_reported_exactly() {
     let writer = r#"--set workload={"clients":[{"count":1}],"operations":{"write":1}}"#;
     let (report, _) =
         Place::new().document(&format!("run calm.json {settings} {writer} --format json"));
+
     assert_eq!(report["latency-ns"]["p50"], 7_000_000, "four messages and one fsync");
     assert!((2.9..3.2).contains(&number(&report["fsyncs-per-operation"])), "{report}");
 }
 
 #[test]
-fn each_row_of_a_setting_is_its_run_and_shards_merge_to_the_same_files() {
+fn each_csv_row_matches_its_run_and_shards_merge_to_the_same_files() {
     let place = Place::new();
     let sweep = format!(
         "sweep calm.json {BLACKOUT} --seeds 3 --vary faults[0].restart=1s,2s --vary \
          cluster.nodes=3,5"
     );
     let files = |name: &str| format!("--out {name}.json --csv {name}.csv --plot {name}.svg");
+
     let table = out(&place.elara(&format!("{sweep} {}", files("whole"))));
     assert!(table.contains("longest outage") && table.matches(" 0/3 ").count() == 4, "{table}");
+
     for shard in 1..=2 {
         place.elara(&format!("{sweep} --shard {shard}/2 --out s{shard}.json"));
     }
     place.elara(&format!("merge s2.json s1.json {}", files("merged")));
     for extension in ["json", "csv", "svg"] {
-        let [whole, merged] = ["whole", "merged"]
-            .map(|name| super::sweep_cli::timeless(&place.read(&format!("{name}.{extension}"))));
+        let [whole, merged] = ["whole", "merged"].map(|name| {
+            super::sweep_cli::without_wall_time(&place.read(&format!("{name}.{extension}")))
+        });
         assert_eq!(whole, merged);
     }
+
     for (pointer, because) in
         [("/0/rows", "a row for each"), ("/0/metrics/availability/runs", "histogram")]
     {
@@ -92,6 +100,7 @@ fn each_row_of_a_setting_is_its_run_and_shards_merge_to_the_same_files() {
         place.write("edited.json", &shard.to_string());
         place.refused("merge edited.json s2.json", because);
     }
+
     let csv = place.read("whole.csv");
     let rows: Vec<Vec<&str>> = csv.lines().map(|line| line.split(',').collect()).collect();
     assert_eq!(rows.len(), 1 + 4 * 3);
@@ -133,12 +142,13 @@ fn a_range_has_a_row_for_each_number_and_any_count_can_be_a_column() {
 }
 
 #[test]
-fn a_failing_setting_has_a_command_that_fails_too() {
+fn the_replay_commands_of_a_failing_setting_fail_too() {
     let place = Place::new();
     let output = place.elara("sweep split.json --seeds 2 --vary faults[0].for=1ms,2500ms");
     let report = out(&output);
     assert_eq!(output.status.code(), Some(1), "{report}");
     assert!(report.contains(" 0/2 ") && report.contains(" 2/2 "), "{report}");
+
     let command =
         report.lines().find_map(|line| line.split_once("elara replay ")).expect("a command").1;
     let reduced = out(&place.elara(&format!("replay {command}")));
@@ -194,6 +204,7 @@ fn a_failover_counts_from_any_fault_that_deposes_the_leader() {
         let settings = format!("--set system.options.first-leader=n1 --set faults=[{faults}]");
         place.document(&format!("run calm.json {settings} --format json")).0["failover"].take()
     };
+
     for (faults, is_unfinished) in [
         (r#"{"at":"2s","link":{"from":"n1","to":"all","loss":1}}"#, false),
         (r#"{"at":"1s","partition":["n1","n2"]},{"at":"2s","partition":["n1","n3"]}"#, false),

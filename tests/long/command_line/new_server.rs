@@ -10,30 +10,34 @@ use crate::common::program::{elara, out, refused};
 use crate::common::stderr;
 use crate::common::user::User;
 
-fn names(folder: &Path) -> Vec<String> {
+fn shipped_names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry"));
-    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    names.filter(|name| !name.starts_with(['.', '_']) && name != "run").collect()
+    let shipped_names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    shipped_names.filter(|name| !name.starts_with(['.', '_']) && name != "run").collect()
 }
 
 #[test]
 fn each_folder_is_written_and_trusted_and_says_how_to_install_its_programs() {
-    let (user, shipped) = (User::new(), Path::new("scenarios/servers"));
+    let user = User::new();
+    let shipped = Path::new("scenarios/servers");
     let without_programs = |arguments: &[&str]| {
         user.elara(arguments).env("PATH", "/nowhere").output().expect("the program starts")
     };
-    let servers = names(shipped);
+
+    let servers = shipped_names(shipped);
     assert!(servers.len() >= 7, "{servers:?}");
     for server in servers {
         let made = without_programs(&["new", "--server", &server]);
         assert_eq!(made.status.code(), Some(0), "{}", stderr(&made));
+
         let install = match server.as_str() {
             "mongodb" => "conda install ",
             "nats" => "go install ",
             _ => "sudo apt-get install ",
         };
         assert!(out(&made).contains(&format!("\n  {install}")), "{}", out(&made));
-        for name in names(&shipped.join(&server)) {
+
+        for name in shipped_names(&shipped.join(&server)) {
             let file = format!("{server}/{name}");
             let written = fs::read_to_string(user.path(&file)).expect("it was written");
             let original = fs::read_to_string(shipped.join(&file)).expect("it is text");
@@ -49,7 +53,7 @@ fn each_folder_is_written_and_trusted_and_says_how_to_install_its_programs() {
 }
 
 #[test]
-fn a_folder_is_never_written_over() {
+fn an_existing_folder_is_never_overwritten() {
     let user = User::new();
     let new = |arguments: &[&str]| user.elara(arguments).output().expect("the program starts");
     refused(&new(&["new", "--server", "etcd", "canary"]), "exists already");
@@ -66,6 +70,7 @@ fn a_program_that_only_a_shell_finds_missing_gets_the_advice_too() {
         "clients": { "run": "true" }, "workload": "commands",
     });
     user.write("missing.json", &scenario);
+
     let run = user.elara(&["run", "missing.json", "--trust"]).output().expect("it starts");
     assert_eq!(run.status.code(), Some(3), "{}", out(&run));
     assert!(out(&run).contains("the scenario needs: make install"), "{}", out(&run));
@@ -77,6 +82,7 @@ fn a_key_for_the_other_kind_of_scenario_says_which_kind_it_needs() {
         let output = elara(&["run", "scenarios/servers/redis/safe.json", "--set", key]);
         refused(&output, "cannot be combined with `servers`");
     }
+
     let output = elara(&["run", "west-coast-partition", "--set", "forbid=[]"]);
     refused(&output, "only for real servers");
 }

@@ -1,4 +1,4 @@
-//! Exit code 0 means "run and checked", in every command. A system that recovers is not accused.
+//! Exit code 0 means "run and checked", in every command. A system that recovers has no violation.
 
 use serde_json::{Value, json};
 
@@ -89,7 +89,7 @@ fn a_service_level_counts_an_outage_before_the_first_answer() {
 }
 
 #[test]
-fn a_service_level_is_never_dropped_in_silence() {
+fn a_service_level_is_never_ignored_silently() {
     let place = Place::new();
     let run = "run patterns/31-request-batch --without request-batch";
 
@@ -116,7 +116,7 @@ fn one_slow_operation_among_a_few_neither_meets_nor_misses_a_share() {
 }
 
 #[test]
-fn the_pauses_of_the_recovery_phase_are_no_outage() {
+fn the_pauses_of_the_recovery_phase_are_not_an_outage() {
     let keys = json!({
         "network": { "delay": "1ms", "loss": 0.001 },
         "workload": { "clients": [{ "count": 20 }], "timeout": "3s" },
@@ -135,14 +135,14 @@ fn a_merge_is_no_better_than_its_worst_shard() {
 }
 
 #[test]
-fn loss_overload_and_contention_are_no_violations() {
+fn loss_overload_and_contention_are_not_violations() {
     let lossy = json!({
         "cluster": { "nodes": 5 },
         "network": { "delay": "1ms", "loss": 0.3, "ordered": true },
         "workload": { "clients": [{ "count": 6 }], "retry": "100ms", "backoff": "300ms" },
         "nemesis": [{ "pause": "minority", "every": "1s", "for": "1500ms" }],
     });
-    let hasty = json!({
+    let short_timeouts = json!({
         "network": { "delay": "1ms", "loss": 0.3 },
         "workload": {
             "clients": [{ "count": 3 }], "timeout": "5ms", "retry": "5ms", "backoff": "1ms",
@@ -161,9 +161,12 @@ fn loss_overload_and_contention_are_no_violations() {
         "duration": "1s",
     });
 
-    for (kind, keys) in
-        [("paxos-kv", lossy), ("quorum-kv", hasty), ("raft-kv", overloaded), ("txn-kv", contended)]
-    {
+    for (kind, keys) in [
+        ("paxos-kv", lossy),
+        ("quorum-kv", short_timeouts),
+        ("raft-kv", overloaded),
+        ("txn-kv", contended),
+    ] {
         let place = folder(kind, &keys);
         for seed in 1..=effort::sample_size(3, 10) {
             let (report, _) = place.document(&format!("run s.json --seed {seed} --format json"));
@@ -174,12 +177,12 @@ fn loss_overload_and_contention_are_no_violations() {
 
 /// Howard and Abraham, "Raft does not guarantee liveness in the face of network faults", 2020.
 #[test]
-fn a_leader_that_hears_nobody_must_resign() {
-    let deafness = json!({ "one-way": { "from": ["n2", "n3"], "to": "n1" } });
+fn a_leader_that_receives_nothing_must_step_down() {
+    let cut_to_leader = json!({ "one-way": { "from": ["n2", "n3"], "to": "n1" } });
     let keys = json!({
         "system": { "kind": "raft-kv", "options": { "first-leader": "n1" } },
         "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 } },
-        "faults": [{ "at": "2s", "partition": deafness }],
+        "faults": [{ "at": "2s", "partition": cut_to_leader }],
         "recovery-heals": "core",
     });
     let place = folder("raft-kv", &keys);
@@ -190,7 +193,7 @@ fn a_leader_that_hears_nobody_must_resign() {
 }
 
 #[test]
-fn patient_clients_need_no_longer_limit() {
+fn a_long_client_timeout_needs_no_longer_recovery_limit() {
     expect_ok(&Place::new(), "run gossip-membership/swarm --set workload.timeout=10s");
 }
 

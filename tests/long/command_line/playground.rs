@@ -14,7 +14,7 @@ fn short_run() -> Value {
 }
 
 #[test]
-fn it_answers_with_the_pages_of_run_and_compare() {
+fn the_server_answers_with_the_pages_of_run_and_compare() {
     let place = Place::new();
     let playground = Playground::start(&mut place.command("playground"));
     for (want, command, run) in [("run", "run", ""), ("comparison", "compare", "/runs/1")] {
@@ -23,8 +23,10 @@ fn it_answers_with_the_pages_of_run_and_compare() {
         let response = expect_response(playground.post(&request), "200 OK");
         let pages = [response.lines().last().expect("a body"), &place.read("page.json")]
             .map(|text| text.parse::<Value>().expect("it is JSON"));
+
         for part in ["run/digest", "run/replay", "scene", "animation", "scenario"] {
-            let [served, written] = pages.each_ref().map(|it| it.pointer(&format!("{run}/{part}")));
+            let [served, written] =
+                pages.each_ref().map(|page| page.pointer(&format!("{run}/{part}")));
             assert!(served.is_some() && served == written, "{want}: {part}");
         }
     }
@@ -32,15 +34,17 @@ fn it_answers_with_the_pages_of_run_and_compare() {
 
 /// The page appends its fault to a list that these files do not have.
 #[test]
-fn the_plug_can_be_pulled_in_each_lesson_without_faults() {
+fn a_power_failure_can_be_added_to_each_lesson_without_faults() {
     let place = Place::new();
     let playground = Playground::start(&mut place.command("playground"));
+
     let files =
         std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/lessons")).unwrap();
     let mut lessons: Vec<_> =
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     lessons.retain(|text| text.parse::<Value>().is_ok_and(|json| json.get("faults").is_none()));
     assert!(lessons.len() > 10);
+
     let want = json!({ "branch": { "ns": 1_000_000, "action": "pull-plug" } });
     for text in lessons {
         let request = json!({ "want": want, "name": "lesson", "text": text });
@@ -52,13 +56,14 @@ fn the_plug_can_be_pulled_in_each_lesson_without_faults() {
 }
 
 #[test]
-fn it_answers_only_its_own_page() {
+fn the_server_answers_only_its_own_page() {
     let place = Place::new();
     let playground = Playground::start(&mut place.command("playground"));
     let port = playground.host.strip_prefix("127.0.0.1:").expect("it is the loopback address");
     if cfg!(target_os = "linux") {
         assert!(TcpStream::connect(format!("127.0.0.2:{port}")).is_err(), "it has one address");
     }
+
     let body = short_run().to_string();
     for (headers, status) in [
         ("Host: HOST\nOrigin: http://HOST\nSec-Fetch-Site: same-origin\n", 200),
@@ -80,6 +85,7 @@ fn it_answers_only_its_own_page() {
             expect_response(playground.send(&head, body), &format!("HTTP/1.1 {status}"));
         }
     }
+
     let long = format!("Cookie: {}\n", "a".repeat(70_000));
     for (target, headers, status) in [
         ("GET /calm.json", "", 404),
@@ -95,16 +101,18 @@ fn it_answers_only_its_own_page() {
 }
 
 #[test]
-fn a_request_names_no_file() {
+fn a_request_cannot_name_a_file() {
     let place = Place::new();
     place.write("majority-quorum", "not the shipped one");
     let playground = Playground::start(&mut place.command("playground calm.json"));
+
     for want in ["run", "comparison", "verdict"] {
         for name in ["split.json", "-", &place.path("split.json").display().to_string()] {
             let request = json!({ "want": want, "name": name });
             expect_response(playground.post(&request), "there is no shipped scenario");
         }
     }
+
     let shadowed = json!({ "want": "comparison", "name": "majority-quorum" });
     expect_response(playground.post(&shadowed), "nothing to compare");
     let request = json!({ "want": "run", "name": SHORT, "report": "page.html" });
@@ -138,14 +146,17 @@ mod processes {
         let place = Place::new();
         let playground =
             Playground::start(place.command("playground --trust").env("ELARA_TRUST", "1"));
+
         let mut program = failure_file("true");
         program["workload"] = json!("lin-kv");
         let servers = json!({ "elara": 1, "name": "a", "servers": { "a": { "run": "true" } },
             "clients": { "run": "true" }, "workload": "lin-kv" });
         let split: Value = SPLIT.parse().expect("it is JSON");
-        let (mut harmless, mut inputs) = (program.clone(), split.clone());
+        let mut harmless = program.clone();
+        let mut inputs = split.clone();
         harmless["system"] = split["system"].clone();
         inputs["inputs"] = json!({ "directory": "/", "files": {} });
+
         let fault = |keys| vec![format!(r#"faults=[{{"at":"1s",{keys}}}]"#)];
         for (text, set, because) in [
             (&program, vec![], REFUSED),
@@ -161,24 +172,29 @@ mod processes {
                 expect_response(playground.post(&request), because);
             }
         }
+
         // A comparison also runs the text without its overrides.
         let mut plain = program.clone();
         plain["without"] = json!([]);
-        let (text, set) = (plain.to_string(), [format!("system={}", split["system"])]);
+        let text = plain.to_string();
+        let set = [format!("system={}", split["system"])];
         let request = json!({ "want": "comparison", "name": "a.json", "text": text, "set": set });
         expect_response(playground.post(&request), REFUSED);
+
         place.write("program.json", &program.to_string());
         place.refused("playground program.json --trust", REFUSED);
     }
 
     /// Waits until this many processes besides the server run in its folder, and returns their ids.
     #[track_caller]
-    fn workers(count: usize, playground: &Playground, place: &Place) -> Vec<u32> {
+    fn wait_for_workers(count: usize, playground: &Playground, place: &Place) -> Vec<u32> {
         let folder = place.path("").canonicalize().expect("it exists");
         for _ in 0..3000 {
             let ids: Vec<u32> = (fs::read_dir("/proc").expect("it is Linux").flatten())
-                .filter(|it| fs::read_link(it.path().join("cwd")).is_ok_and(|it| it == folder))
-                .filter_map(|it| it.file_name().to_str()?.parse().ok())
+                .filter(|entry| {
+                    fs::read_link(entry.path().join("cwd")).is_ok_and(|cwd| cwd == folder)
+                })
+                .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
                 .filter(|id| *id != playground.process.id())
                 .collect();
             if ids.len() == count {
@@ -196,7 +212,8 @@ mod processes {
         let text = place.read("calm.json");
         let endless =
             json!({ "want": "verdict", "name": "a", "text": text, "set": ["duration=900h"] });
-        let start = |count| (playground.post(&endless), workers(count, &playground, &place));
+        let start =
+            |count| (playground.post(&endless), wait_for_workers(count, &playground, &place));
 
         let (crashing, ids) = start(1);
         let kill = Command::new("sh").arg("-c").arg(format!("kill -KILL {}", ids[0])).status();
@@ -209,11 +226,11 @@ mod processes {
         let _silent = TcpStream::connect(&playground.host).expect("it listens");
         expect_response(playground.post(&short_run()), r#""verdict":"violation""#);
         drop((others, newest));
-        workers(0, &playground, &place);
+        wait_for_workers(0, &playground, &place);
 
         let _running = start(1);
         crate::common::interrupt(&playground.process);
         assert_eq!(playground.process.wait().expect("it ends").code(), Some(0));
-        workers(0, &playground, &place);
+        wait_for_workers(0, &playground, &place);
     }
 }

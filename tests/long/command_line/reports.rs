@@ -35,6 +35,7 @@ fn assert_short(command: &str) {
     let text = elara(command);
     let rows: usize = text.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
     assert!(rows <= 35, "{command} takes {rows} rows:\n{text}");
+
     assert!(text.starts_with("Violation: ") && text.contains("\nTimeline\n"), "{text}");
     assert!(text.lines().last().is_some_and(|line| line.starts_with("Next ")), "{text}");
     let has_root_cause = |text: &str| text.contains(", root cause: ");
@@ -54,8 +55,8 @@ fn the_failures_of_the_two_stories_fit_in_35_rows() {
     assert_short("run total-power-failure --without write-ahead-log");
 }
 
-/// The report of a story that goes well, as text and as JSON.
-fn story(name: &str) -> (String, Value) {
+/// The report of a scenario that passes, as text and as JSON.
+fn passing_report(name: &str) -> (String, Value) {
     let report: Value = elara(&format!("run {name} --format json")).parse().unwrap();
     assert_eq!(report["verdict"], "ok");
     assert!(report["held"].as_array().unwrap().contains(&"durability".into()), "{report}");
@@ -66,8 +67,8 @@ fn story(name: &str) -> (String, Value) {
 }
 
 #[test]
-fn the_report_of_the_partition_says_who_refused_writes() {
-    let (text, report) = story("west-coast-partition");
+fn the_partition_report_shows_which_side_refused_writes() {
+    let (text, report) = passing_report("west-coast-partition");
     let seconds = |outage: &Value| outage["length-ns"].as_u64().unwrap() / 1_000_000_000;
     let west = &report["groups"]["west"];
     assert_eq!(seconds(&report["longest-outage"]), 0);
@@ -78,8 +79,8 @@ fn the_report_of_the_partition_says_who_refused_writes() {
 }
 
 #[test]
-fn the_report_of_the_power_failure_says_who_replayed_a_log() {
-    let (text, report) = story("total-power-failure");
+fn the_power_failure_report_shows_which_nodes_replayed_a_log() {
+    let (text, report) = passing_report("total-power-failure");
     assert_eq!(report["lost-writes"], 0);
     assert!(report["failover"].is_object() && report["failover"]["is-unfinished"] != true);
 
@@ -88,13 +89,13 @@ fn the_report_of_the_power_failure_says_who_replayed_a_log() {
 
 /// The first word that is the id of a node or of a request (`s12.3`), or a digest.
 fn first_id(text: &str) -> Option<&str> {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    let words = text.split(|it: char| !it.is_alphanumeric() && !".#".contains(it));
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let words = text.split(|symbol: char| !symbol.is_alphanumeric() && !".#".contains(symbol));
     words.map(|word| word.trim_end_matches('.').trim_start_matches("0x")).find(|word| {
         let request = word.strip_prefix('s').and_then(|rest| rest.split_once('.'));
         word.contains("node#")
             || request.is_some_and(|(session, number)| is_number(session) && is_number(number))
-            || word.len() == 16 && word.bytes().all(|it| it.is_ascii_hexdigit())
+            || word.len() == 16 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
     })
 }
 
@@ -102,11 +103,13 @@ fn first_id(text: &str) -> Option<&str> {
 fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
     let system = shipped(&scenario.system).expect("it comes with elara");
     let verbose = Style { detail: Detail::Verbose, ..Style::default() };
+
     let seeds = Seeds { from: scenario.seed, to: scenario.seed };
     let swept = sweep(system, scenario, &SweepOptions { seeds, ..SweepOptions::default() });
     let swept = [swept.expect("it runs")];
     assert_eq!(swept[0].causes.len(), 1, "{}", scenario.name);
     let json = serde_json::to_string_pretty(&swept).expect("it is plain data");
+
     let pair = PairedRun {
         off: scenario.without.clone(),
         violates: vec![checker.to_owned()],
@@ -116,6 +119,7 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
     let rows = ablate(system, &paired, &AblateOptions { seeds: 1, ..AblateOptions::default() });
     let ablated = AblationReport { rows: rows.expect("it runs"), ..AblationReport::default() };
     assert!(ablated.rows[0].off_result.is_some(), "{}", scenario.name);
+
     vec![
         report::sweep::render(&swept[0], verbose),
         json.lines().filter(|line| !line.contains("digest\": ")).collect(),
@@ -128,23 +132,34 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
 
 #[test]
 fn no_report_of_a_search_or_a_test_has_an_id() {
-    let (mut wrong, mut raw) = (Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut messages_with_ids = 0;
     for file in records() {
         let mut scenario = common::load(&file);
         let checker = scenario.failure.take().expect("it records a failure").id.checker;
         scenario.expect = Expectation::Ok;
-        // With all checkers there are first broken rules too.
+
+        // With all checkers on, the reports also name the first broken rule.
         let all = Scenario { checks: Checks::default(), ..scenario.clone() };
         let run = common::run(&all, all.seed, &[]);
-        raw += run.violations.iter().filter(|it| first_id(&it.message).is_some()).count();
-        let is_found = run.conclusive_violations().any(|it| it.checker == checker);
+        messages_with_ids += run
+            .violations
+            .iter()
+            .filter(|violation| first_id(&violation.message).is_some())
+            .count();
+        let is_found = run.conclusive_violations().any(|violation| violation.checker == checker);
+
         let mut texts = reports(if is_found { &all } else { &scenario }, &checker);
         texts.push(elara(&format!("run {file} --set expect=ok --format junit")));
         assert!(texts[texts.len() - 1].contains("<failure "), "{file}");
-        wrong.extend(
+        problems.extend(
             texts.iter().filter_map(|text| Some(format!("{} in\n{text}", first_id(text)?))),
         );
     }
-    assert!(raw > 5, "only {raw} messages of checkers have an id, so this tests little");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
+    assert!(
+        messages_with_ids > 5,
+        "only {messages_with_ids} messages of checkers have an id, so this tests little"
+    );
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

@@ -9,6 +9,7 @@ use crate::common::place::Place;
 fn stores_to_a_mapping_do_not_reach_a_restored_disk() {
     needs::ptrace();
     needs::tool("python3");
+
     let place = Place::new();
     place.write("mapped.py", include_str!("../../programs/mapped.py"));
     let scenario = json!({
@@ -18,6 +19,7 @@ fn stores_to_a_mapping_do_not_reach_a_restored_disk() {
         "faults": [{ "at": "2500ms", "restore": "db1", "age": "1600ms", "restart": "10ms" }],
     });
     place.write("mapped.json", &scenario.to_string());
+
     place.elara("run mapped.json --trust --trace trace.jsonl");
     assert_eq!(place.read("trace.jsonl").matches("finds a\"").count(), 2);
 }

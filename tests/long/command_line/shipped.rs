@@ -30,16 +30,19 @@ fn a_new_scenario_passes_and_fails_without_each_pattern() {
 }
 
 #[test]
-fn a_new_scenario_runs_and_is_never_written_over() {
+fn a_new_scenario_runs_and_is_never_overwritten() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     // Windows forbids double quotes in file names.
     let title = if cfg!(windows) { "my first" } else { "my \"first\"" };
     let name = folder.path().join(title);
     let file = folder.path().join(format!("{title}.json"));
-    let (name, file) = (name.to_str().expect("it is text"), file.to_str().expect("it is text"));
+    let name = name.to_str().expect("it is text");
+    let file = file.to_str().expect("it is text");
+
     let made = elara(&["new", name]);
     assert_eq!(made.status.code(), Some(0), "{}", stderr(&made));
     assert!(out(&made).contains(&format!("elara run '{file}'\n")), "{}", out(&made));
+
     let run = elara(&["run", file, "-q"]);
     assert_eq!(run.status.code(), Some(0), "{}", out(&run));
     assert!(out(&run).starts_with(&format!("{title} seed 1: ok")), "{}", out(&run));
@@ -60,9 +63,11 @@ fn lists_and_explanations_come_from_the_registries() {
         let one = out(&elara(&["list", heading]));
         assert!(one.starts_with(heading) && everything.contains(&one), "{heading}");
     }
+
     let listed = out(&elara(&["list", "--format", "json"]));
     let listed: Value = serde_json::from_str(&listed).expect("it is JSON");
     assert!(listed.as_array().is_some_and(|entries| entries.len() > 100));
+
     refused(&elara(&["explain", "majority-qorum"]), "did you mean `majority-quorum`?");
     refused(&elara(&["explain", "majority"]), "did you mean `majority-quorum`, ");
 }
@@ -73,10 +78,12 @@ fn paired_runs_show_that_a_pattern_is_needed() {
     let set = "system.options.window=8";
     let output = elara(&["ablate", "paxos", "--set", set, "--seeds", "1", "--format", "json"]);
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+
     let report: Value = serde_json::from_str(&out(&output)).expect("it is JSON");
     let row = &report["rows"][0];
     assert_eq!((&row["pattern"], &row["as-expected"]), (&"paxos".into(), &true.into()));
-    // The command that it names shows what it found.
+
+    // The replay command of the row reproduces its violation.
     let replay = row["off-result"]["replay"].as_str().expect("a command line");
     let arguments: Vec<&str> = replay.split(' ').skip(1).collect();
     let shown = elara(&arguments);

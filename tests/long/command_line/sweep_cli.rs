@@ -12,7 +12,7 @@ use crate::common::program::out;
 use crate::common::stderr;
 
 /// A document without the one field that differs from sweep to sweep.
-pub fn timeless(text: &str) -> String {
+pub fn without_wall_time(text: &str) -> String {
     text.lines().filter(|line| !line.contains("\"wall-ns\"")).collect::<Vec<_>>().join("\n")
 }
 
@@ -22,27 +22,31 @@ fn threads_and_merged_shards_give_the_same_document() {
     let sweep = "sweep split.json calm.json --seeds 8 --no-remember -q";
     let code = place.elara(&format!("{sweep} --jobs 1 --out one.json")).status.code();
     assert_eq!(code, Some(1));
-    let one = timeless(&place.read("one.json"));
+    let one = without_wall_time(&place.read("one.json"));
+
     place.elara(&format!("{sweep} --jobs 2 --out two.json"));
-    assert_eq!(timeless(&place.read("two.json")), one);
+    assert_eq!(without_wall_time(&place.read("two.json")), one);
+
     for index in 1..=4 {
         place.elara(&format!("{sweep} --shard {index}/4 --out s{index}.json"));
     }
     let merged =
         place.elara("merge s4.json s2.json s1.json s3.json --out merged.json --format json");
     assert_eq!(merged.status.code(), Some(1), "{}", stderr(&merged));
-    assert_eq!(timeless(&place.read("merged.json")), one);
-    assert_eq!(timeless(&out(&merged)), one.trim_end());
+    assert_eq!(without_wall_time(&place.read("merged.json")), one);
+    assert_eq!(without_wall_time(&out(&merged)), one.trim_end());
+
     place.refused("merge s1.json s2.json s3.json", "shard 4/4 is missing");
     place.refused("merge s1.json s1.json", "are both shard 1/4");
     place.refused("merge calm.json", "is not the result of a sweep");
+
     let older = place.read("one.json").replace(env!("CARGO_PKG_VERSION"), "0.0.1");
     place.write("older.json", &older);
     place.refused("merge older.json", "was written by elara 0.0.1");
 }
 
 #[test]
-fn the_sweep_of_the_readme_shows_one_failure_on_one_screen_and_its_replay_shows_the_same() {
+fn the_readme_sweep_fits_one_screen_and_its_replay_shows_the_same_failure() {
     let place = Place::new();
     place.write("raft.json", include_str!("../../../docs/examples/raft.json"));
 
@@ -70,9 +74,11 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     assert_eq!(report.matches("elara replay split.json --seed ").count(), 1, "{report}");
     assert!(!report.contains("Other seeds"), "they have one cause: {report}");
     assert!(report.lines().count() <= 24, "it fits a screen: {report}");
+
     let verbose = out(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
     assert!(report.starts_with("Violation: 3 of 3 runs failed.\n"), "{report}");
+
     let junit = place.elara("sweep split.json --seeds 3 --no-remember --format junit");
     let log = String::from_utf8_lossy(&junit.stderr);
     assert!(log.contains("elara replay split.json --seed "), "the document goes to a file: {log}");
@@ -82,14 +88,17 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
         2,
         "one for the cause, and one for all: {junit}"
     );
+
     let (document, code) = place.document("sweep calm.json --seeds 4..=5 --format json");
     assert_eq!(code, Some(0), "{document}");
     assert_eq!(document["seeds"], serde_json::json!({ "from": 4, "to": 5 }));
     assert_eq!((&document["runs"], &document["ok"]), (&2.into(), &2.into()));
     let never = document["never-reached"].as_array().expect("a list");
     assert!(never.contains(&"raft.joint-entered".into()), "{document}");
+
     let vacuous = "sweep calm.json --seeds 2 --format json --set coverage=[\"raft.joint-entered\"]";
-    assert_eq!(place.document(vacuous).1, Some(3));
+    let (_, code) = place.document(vacuous);
+    assert_eq!(code, Some(3));
 }
 
 #[test]
@@ -100,14 +109,17 @@ fn the_next_command_of_a_run_works_when_it_is_pasted() {
         let last = report.lines().last().and_then(|line| line.strip_prefix("Next         elara "));
         last.unwrap_or_else(|| panic!("{command}:\n{report}")).to_owned()
     };
+
     assert_eq!(next("run calm.json --seed 2 --set calm=1s"), "sweep calm.json --set calm=1s");
     let shrink = next("run calm.json --seed 2 --set calm=1s --without majority-quorum");
     assert_eq!(shrink, "shrink calm.json --without majority-quorum --set calm=1s --seed 2");
     let shrunk = place.elara(&format!("{shrink} --runs 10 -o short.json"));
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
     assert_eq!(next("replay short.json"), "shrink short.json", "it is only partly shrunk");
+
     place.elara(&next("replay without/majority-quorum"));
     assert!(place.path("run.html").exists(), "what is short already is better looked at");
+
     place.elara("sweep split.json --seeds 2 --keep found");
     let kept = "found/split-seed-2-without-majority-quorum.json";
     assert_eq!(next(&format!("replay {kept}")), format!("shrink {kept}"));
@@ -129,30 +141,36 @@ fn failing_seeds_are_remembered_beside_the_scenario_and_run_first() {
     let seeds: Vec<Value> =
         remembered.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert_eq!((&seeds[0]["seed"], &seeds[1]["seed"], seeds.len()), (&3.into(), &4.into(), 2));
+
     place.elara("sweep split.json --seeds 3..=4 -q");
     assert_eq!(place.read("split.seeds.jsonl"), remembered, "a known seed changes nothing");
+
     // Known failures do not end the search for others.
     let (document, _) = place.document("sweep split.json --seeds 2 --max-failures 1 --format json");
     assert_eq!(document["remembered"], serde_json::json!({ "runs": 2, "failures": 2 }));
     assert_eq!((&document["runs"], &document["stopped"]), (&1.into(), &"max-failures".into()));
     let remembered = place.read("split.seeds.jsonl");
     assert_eq!(remembered.lines().count(), 3);
+
     let (document, _) = place.document("sweep split.json --seeds 1 --no-remember --format json");
     assert_eq!((&document["runs"], &document["remembered"]["runs"]), (&1.into(), &0.into()));
+
     place.elara("sweep split.json --seeds 1 -q --set calm=2s");
     place.elara("sweep calm.json --seeds 1 -q --without majority-quorum");
     assert_eq!(place.read("split.seeds.jsonl"), remembered, "another scenario's failures");
     assert!(!place.path("calm.seeds.jsonl").exists());
+
     place.write("split.seeds.jsonl", &format!("{remembered}{{\"seed\": \"x\"}}\n"));
     place.refused("sweep split.json", "split.seeds.jsonl:4: invalid type");
 }
 
-/// A sweep that would take days.
-fn endless(place: &Place, jobs: u32) -> Child {
+/// Starts a sweep that would take days, and waits until it has written three files.
+fn start_endless_sweep(place: &Place, jobs: u32) -> Child {
     let mut command = place
         .command("sweep split.json --seeds 10000000 --keep found --out out.json --format json");
     command.arg(format!("--jobs={jobs}"));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+
     let found = place.path("found");
     while !found.exists() || fs::read_dir(&found).expect("a folder").count() < 3 {
         std::thread::yield_now();
@@ -160,7 +178,7 @@ fn endless(place: &Place, jobs: u32) -> Child {
     child
 }
 
-fn whole_json(folder: &Path) {
+fn assert_json_files_are_complete(folder: &Path) {
     for entry in fs::read_dir(folder).expect("a folder") {
         let path = entry.expect("an entry").path();
         let hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
@@ -174,26 +192,29 @@ fn whole_json(folder: &Path) {
 #[test]
 fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
     let place = Place::new();
-    let mut child = endless(&place, 2);
+    let mut child = start_endless_sweep(&place, 2);
     child.kill().expect("it runs");
     child.wait().expect("it ends");
+
     assert!(!place.path("out.json").exists());
-    whole_json(&place.path("found"));
+    assert_json_files_are_complete(&place.path("found"));
+
     let (_, code) =
         place.document("sweep split.json --seeds 2 --keep found --out out.json --format json");
     assert_eq!(code, Some(1));
-    whole_json(&place.path("found"));
-    whole_json(&place.path(""));
+    assert_json_files_are_complete(&place.path("found"));
+    assert_json_files_are_complete(&place.path(""));
 }
 
 #[cfg(unix)]
 #[test]
-fn an_interrupted_sweep_ends_in_order_with_what_it_found() {
+fn an_interrupted_sweep_exits_cleanly_and_reports_its_failures() {
     let place = Place::new();
     // With more jobs, a failure may follow the run that is cut short: see `exploring::sweep`.
-    let child = endless(&place, 1);
+    let child = start_endless_sweep(&place, 1);
     crate::common::interrupt(&child);
     let output = child.wait_with_output().expect("it ends");
+
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     let document: Value = serde_json::from_slice(&output.stdout).expect("a document");
     assert_eq!(document["stopped"], "interrupted");

@@ -19,8 +19,10 @@ fn a_terminal_asks_once_and_only_yes_accepts() {
         assert!(screen.contains(FOREIGN) && screen.contains("[y/N]"), "{screen}");
         user.assert_nothing_changed(2);
     }
+
     let (code, screen) = user.on_terminal("CI=true \"$E\" replay foreign.json", "y\n");
     assert!(code == Some(2) && screen.contains(FIX), "{screen}");
+
     // The answer is not read from standard input, which has the scenario.
     let (code, screen) = user.on_terminal("\"$E\" run - < foreign.json", "y\n");
     assert!(code == Some(1) && screen.contains("[y/N]"), "{screen}");
@@ -30,7 +32,7 @@ fn a_terminal_asks_once_and_only_yes_accepts() {
 }
 
 #[test]
-fn an_accepted_command_is_new_in_another_folder() {
+fn an_accepted_command_is_not_trusted_in_another_folder() {
     let user = User::new();
     user.write("relative.json", &failure_file("./node"));
     let folder = user.path("archive");
@@ -39,6 +41,7 @@ fn an_accepted_command_is_new_in_another_folder() {
         command.args(options).current_dir(&folder);
         command
     };
+
     symlink("/bin/false", user.path("node")).expect("there is room");
     assert_runs(&mut user.elara(&["run", "relative.json", "--trust"]));
     fs::create_dir(&folder).expect("there is room");
@@ -60,7 +63,7 @@ fn an_accepted_command_is_new_in_another_folder() {
 }
 
 #[test]
-fn no_part_of_a_command_can_hide() {
+fn control_characters_and_padding_cannot_hide_part_of_a_command() {
     let user = User::new();
     let command = format!("evil #\r\x1b[2K\u{202e}\n{}./nоde", " ".repeat(5000));
     user.write("a\x1b[8m.json", &failure_file(&command));
@@ -77,9 +80,10 @@ fn no_part_of_a_command_can_hide() {
 }
 
 #[test]
-fn a_missing_or_unusable_store_only_costs_a_question() {
+fn a_missing_or_unusable_store_does_not_prevent_a_run() {
     let user = User::new();
     let drawn = ["run", "--node", OWN, "--workload", "echo", "--drawn", "own.json"];
+
     // Even root cannot make a folder in a file.
     let in_file = user.path("canary/f");
     for command in [user.elara(&drawn).env_remove("HOME"), user.elara(&drawn).env("HOME", in_file)]
@@ -107,5 +111,6 @@ fn parallel_processes_lose_no_accepted_command() {
     for mut child in children {
         child.wait().expect("it ends");
     }
+
     assert_runs(user.elara(&["run"]).args(&files));
 }

@@ -22,6 +22,7 @@ fn files_that_elara_writes_from_a_typed_command_run_without_a_question() {
     for (line, file) in writers {
         let user = User::new();
         assert_runs(&mut user.elara(line));
+
         let text = fs::read_to_string(user.path(file)).expect("it was written");
         let mut edited: Value = text.parse().expect("it is JSON");
         edited["seed"] = json!(7);
@@ -47,11 +48,13 @@ fn damage_to_an_accepted_script_must_be_accepted_too() {
         user.write("it.json", &scenario);
         user.elara(&["run", "it.json"])
     };
+
     let code = |command: &mut std::process::Command| command.output().unwrap().status.code();
     assert_ne!(code(run("faults", "start", 3).arg("--trust")), Some(2));
     for (file, offset) in [("start", 3), ("*.wal", 0), ("bin/*", 0)] {
         assert_ne!(code(&mut run("faults", file, offset)), Some(2), "{file}");
     }
+
     for (key, file) in [("faults", "start"), ("faults", "./b*/?*"), ("nemesis", "***")] {
         let error = assert_refused(&mut run(key, file, 0));
         assert!(error.contains("damage: {") && error.contains(r#""offset":0"#), "{error}");
