@@ -2,7 +2,7 @@
 //! pattern and without it, the shapes are read back by their titles, and compared with the events
 //! up to that frame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use elara_explanation::side_by_side;
 use elara_report::animation::Animation;
@@ -19,82 +19,92 @@ use elara_scenario::expectations::Expectation;
 use crate::common;
 
 /// The events up to a frame.
-struct Past<'a> {
+struct TracePrefix<'a> {
     run: &'a RunReport,
     words: &'a Words<'a>,
     events: &'a [Event],
 }
 
-impl Past<'_> {
+impl TracePrefix<'_> {
     /// The events of a node, the latest first.
-    fn of(&self, node: &str) -> impl Iterator<Item = &Event> {
+    fn events_of(&self, node: &str) -> impl Iterator<Item = &Event> {
         let node =
             self.run.overview.cluster.names.iter().position(|name| name == node).expect("a node");
         self.events
             .iter()
             .rev()
-            .filter(move |event| event.node.is_some_and(|it| it.index() == node))
+            .filter(move |event| event.node.is_some_and(|id| id.index() == node))
     }
 
     fn claims(&self, node: &str) -> impl Iterator<Item = Claim> {
-        self.of(node).filter_map(|event| Some(*event.claim()?.1))
+        self.events_of(node).filter_map(|event| event.claim()).map(|(_, claim)| *claim)
     }
 
-    fn cluster(&self, title: &str) -> bool {
+    fn confirms_cluster(&self, title: &str) -> bool {
         if let Some(link) = title.strip_prefix("the link between ") {
-            let faults = |began| {
-                self.events.iter().filter(move |it| match it.fact {
-                    Fact::FaultBegan { kind, .. } => began && kind == FaultKind::Partition,
-                    Fact::FaultEnded { kind, .. } => !began && kind == FaultKind::Partition,
-                    _ => false,
-                })
-            };
-            return link.ends_with("is cut") && faults(true).count() > faults(false).count();
+            let mut begun = 0;
+            let mut ended = 0;
+            for event in self.events {
+                match event.fact {
+                    Fact::FaultBegan { kind: FaultKind::Partition, .. } => begun += 1,
+                    Fact::FaultEnded { kind: FaultKind::Partition, .. } => ended += 1,
+                    _ => {}
+                }
+            }
+            return link.ends_with("is cut") && begun > ended;
         }
+
         let Some((node, state)) = title.split_once(": ") else {
             return self.run.verdict == RunVerdict::Violation;
         };
         if state.starts_with("leader") {
             // A node may have a role in each of several groups.
             let mut latest = BTreeMap::new();
-            for event in self.of(node).take_while(|it| !matches!(it.fact, Fact::Stopped(_))) {
+            let is_after_last_stop = |event: &&Event| !matches!(event.fact, Fact::Stopped(_));
+            for event in self.events_of(node).take_while(is_after_last_stop) {
                 if let Fact::Claimed(Claim::Role { role, .. }) = event.fact {
                     latest.entry(event.group).or_insert(role);
                 }
             }
             return latest.values().any(|role| *role == Role::Leader);
         }
-        let mut changes = self.of(node).map(|it| &it.fact);
-        let latest = changes.find(|it| {
-            matches!(it, Fact::Started { .. } | Fact::Stopped(_) | Fact::Paused | Fact::Resumed)
+
+        let mut changes = self.events_of(node).map(|event| &event.fact);
+        let latest = changes.find(|fact| {
+            matches!(fact, Fact::Started { .. } | Fact::Stopped(_) | Fact::Paused | Fact::Resumed)
         });
         matches!(latest, Some(Fact::Stopped(_) | Fact::Paused))
     }
 
-    fn logs(&self, title: &str) -> bool {
+    fn confirms_logs(&self, title: &str) -> bool {
         let number = |text: &str| {
-            text.split([' ', ':']).next().and_then(|it| it.parse::<u64>().ok()).expect("an index")
+            text.split([' ', ':'])
+                .next()
+                .and_then(|word| word.parse::<u64>().ok())
+                .expect("an index")
         };
+
         if let Some((node, index)) = title.split_once(": committed through index ") {
-            return self
-                .claims(node)
-                .any(|it| matches!(it, Claim::Commit { index: at } if at.0 >= number(index)));
+            return self.claims(node).any(
+                |claim| matches!(claim, Claim::Commit { index: at } if at.0 >= number(index)),
+            );
         }
         if let Some((node, index)) = title.split_once(": a snapshot through index ") {
             return self.claims(node).any(
-                |it| matches!(it, Claim::Snapshot { index: at, .. } if at.0 == number(index)),
+                |claim| matches!(claim, Claim::Snapshot { index: at, .. } if at.0 == number(index)),
             );
         }
+
         let (node, rest) = title.split_once(", index ").expect("an entry");
         if node == "lost" {
-            return self.run.violations.iter().any(|it| it.checker == "durability");
+            return self.run.violations.iter().any(|violation| violation.checker == "durability");
         }
+
         // The node's latest claim about this index must be this entry, and not its removal.
-        let mut groups =
-            self.of(node).map(|it| it.group).collect::<std::collections::BTreeSet<_>>().into_iter();
-        groups.any(|group| {
-            let mut claims =
-                self.of(node).filter(|it| it.group == group).filter_map(|it| Some(*it.claim()?.1));
+        let groups: BTreeSet<_> = self.events_of(node).map(|event| event.group).collect();
+        groups.into_iter().any(|group| {
+            let events = self.events_of(node).filter(|event| event.group == group);
+            let mut claims = events.filter_map(|event| event.claim()).map(|(_, claim)| *claim);
             let latest = claims.find_map(|claim| match claim {
                 Claim::Append { index, digest, .. } | Claim::Apply { index, digest, .. }
                     if index.0 == number(rest) =>
@@ -113,16 +123,16 @@ impl Past<'_> {
             let content = rest.split_once(": ").map(|(_, content)| content);
             latest
                 .flatten()
-                .is_some_and(|digest| content.is_none_or(|it| it == self.words.content(digest)))
+                .is_some_and(|digest| content.is_none_or(|text| text == self.words.content(digest)))
         })
     }
 
-    fn keys(&self, title: &str) -> bool {
+    fn confirms_keys(&self, title: &str) -> bool {
         let (holder, shown) = title.split_once(", key ").expect("a version");
         let node = holder.rsplit(' ').next().expect("a node");
         let mut own = self
-            .of(node)
-            .filter(|it| node == holder || holder.starts_with(&format!("{} ", it.group)));
+            .events_of(node)
+            .filter(|event| node == holder || holder.starts_with(&format!("{} ", event.group)));
         let stored = own.find_map(|event| match &event.fact {
             Fact::Note(note) => match &note.state {
                 Some(ShownState::Stores { keys, .. }) => Some(keys),
@@ -130,15 +140,16 @@ impl Past<'_> {
             },
             _ => None,
         });
+
         stored.expect("it has shown its keys").iter().any(|key| {
-            key.versions.iter().any(|it| {
-                shown.starts_with(&format!("{}: {} (", key.key, it.value))
-                    && shown.ends_with("(prepared)") == it.version.is_none()
+            key.versions.iter().any(|version| {
+                shown.starts_with(&format!("{}: {} (", key.key, version.value))
+                    && shown.ends_with("(prepared)") == version.version.is_none()
             })
         })
     }
 
-    fn files(&self, title: &str) -> bool {
+    fn confirms_files(&self, title: &str) -> bool {
         let (path, state) = title.split_once(": ").expect("a file");
         let mut operations = self.events.iter().rev().filter_map(|event| match &event.fact {
             Fact::Disk { action, error: None, file, .. } => {
@@ -146,46 +157,54 @@ impl Past<'_> {
             }
             _ => None,
         });
+
         let latest = operations.find(|(action, file)| {
             let is_change = ["Write", "SetLength", "Sync", "Rename", "Remove"].contains(&&**action);
             is_change && (file.path == path || file.new_path.as_deref() == Some(path))
         });
+
         let (action, file) = latest.expect("it was written");
         let is_gone = action == "Remove" || action == "Rename" && file.path == path;
         !is_gone && (action != "Write" || state.contains(", "))
     }
 
-    fn beliefs(&self, title: &str) -> bool {
+    fn confirms_beliefs(&self, title: &str) -> bool {
         let (node, belief) = title.split_once(": ").expect("a belief");
-        let mut memberships = self
-            .claims(node)
-            .filter_map(|it| if let Claim::Membership(it) = it { Some(it) } else { None });
+        let mut memberships = self.claims(node).filter_map(|claim| match claim {
+            Claim::Membership(membership) => Some(membership),
+            _ => None,
+        });
+
         if let Some(name) = belief.strip_prefix("leader: ") {
-            let latest = memberships.find_map(|it| {
-                if let Membership::Viewed { leader, .. } = it { Some(leader) } else { None }
+            let latest = memberships.find_map(|membership| match membership {
+                Membership::Viewed { leader, .. } => Some(leader),
+                _ => None,
             });
             return latest.is_some_and(|leader| self.words.node(leader) == name);
         }
         if let Some(name) = belief.strip_suffix(" has failed") {
-            let latest = memberships.find(
-                |it| matches!(it, Membership::Thinks { of, .. } if self.words.node(*of) == name),
-            );
+            let latest = memberships.find(|membership| match membership {
+                Membership::Thinks { of, .. } => self.words.node(*of) == name,
+                _ => false,
+            });
             return matches!(latest, Some(Membership::Thinks { opinion: Opinion::Suspects, .. }));
         }
-        let said = |belief: &str| {
-            self.of(node).any(|event| self.words.sentence(event).clause.contains(belief))
+
+        let is_mentioned = |belief: &str| {
+            self.events_of(node).any(|event| self.words.sentence(event).clause.contains(belief))
         };
         match belief.strip_prefix("change ") {
-            Some(revision) => said(&format!("revision {revision}")),
-            None if belief == "has not heard" => !said("key 0 is"),
-            None => said(belief),
+            Some(revision) => is_mentioned(&format!("revision {revision}")),
+            None if belief == "has not heard" => !is_mentioned("key 0 is"),
+            None => is_mentioned(belief),
         }
     }
 
-    fn owners(&self, title: &str) -> bool {
+    fn confirms_owners(&self, title: &str) -> bool {
         let owns = |node: &str| {
-            self.claims(node).any(|it| matches!(it, Claim::Ownership(Ownership::Owns { .. })))
+            self.claims(node).any(|claim| matches!(claim, Claim::Ownership(Ownership::Owns { .. })))
         };
+
         if title.starts_with("two nodes own ") {
             return self.run.overview.cluster.names.iter().filter(|name| owns(name)).count() >= 2;
         }
@@ -193,56 +212,55 @@ impl Past<'_> {
             let (holder, clock) = lease.split_once(" by ").expect("a clock");
             return self.events.iter().any(|event| {
                 let Fact::Note(note) = &event.fact else { return false };
-                matches!(note.state, Some(ShownState::Lease { holder: it, .. })
-                    if self.words.node(it) == holder
-                        && (event.node == Some(it)) == (clock == "its own clock"))
+                matches!(note.state, Some(ShownState::Lease { holder: lessee, .. })
+                    if self.words.node(lessee) == holder
+                        && (event.node == Some(lessee)) == (clock == "its own clock"))
             });
         }
         owns(title.split_once(" owns ").expect("an owner").0)
     }
 
-    fn clocks(&self, title: &str) -> bool {
+    fn confirms_clocks(&self, title: &str) -> bool {
         let (name, shown) = title.split_once(" has the timestamp ").expect("a timestamp");
         let node = name.split(':').next().expect("a node");
-        self.claims(node)
-            .any(|it| matches!(it, Claim::Stamped { stamp, .. } if stamp.to_string() == shown))
+        self.claims(node).any(
+            |claim| matches!(claim, Claim::Stamped { stamp, .. } if stamp.to_string() == shown),
+        )
     }
 
-    /// The operations that have ended, with their latencies in words.
-    fn ended(&self) -> impl Iterator<Item = String> {
+    /// The latencies of the operations that have ended, as text.
+    fn latencies(&self) -> impl Iterator<Item = String> {
         let last = self.events.last().map_or(0, |event| event.number);
-        self.words.index().operations().iter().filter_map(move |it| {
-            let (end, _) = it.end.filter(|(end, _)| end.number <= last)?;
-            Some(elara_base::words::format_duration(end.at.since(it.begin.at)))
+        self.words.index().operations().iter().filter_map(move |operation| {
+            let (end, _) = operation.end.filter(|(end, _)| end.number <= last)?;
+            Some(elara_base::words::format_duration(end.at.since(operation.begin.at)))
         })
     }
 
-    fn answers(&self, title: &str) -> bool {
-        let invoked = self
-            .words
-            .index()
-            .operations()
-            .iter()
-            .filter(|it| self.events.last().is_some_and(|last| it.begin.number <= last.number));
+    fn confirms_answers(&self, title: &str) -> bool {
+        let invoked = self.words.index().operations().iter().filter(|operation| {
+            self.events.last().is_some_and(|last| operation.begin.number <= last.number)
+        });
         let is_open = title.ends_with('\u{2026}') || title.ends_with("no answer in time");
         if is_open || title.ends_with("has waited") {
             invoked.count() > 0
         } else {
-            self.ended().count() > 0
+            self.latencies().count() > 0
         }
     }
 
+    /// Whether the events support a shape of `panel` that has this title.
     fn confirms(&self, panel: &str, title: &str) -> bool {
         match panel {
-            "cluster" => self.cluster(title),
-            "logs" => self.logs(title),
-            "keys" => self.keys(title),
-            "files" => self.files(title),
-            "beliefs" => self.beliefs(title),
-            "owners" => self.owners(title),
-            "clocks" => self.clocks(title),
-            "latency" => self.ended().any(|latency| latency == title),
-            "answers" => self.answers(title),
+            "cluster" => self.confirms_cluster(title),
+            "logs" => self.confirms_logs(title),
+            "keys" => self.confirms_keys(title),
+            "files" => self.confirms_files(title),
+            "beliefs" => self.confirms_beliefs(title),
+            "owners" => self.confirms_owners(title),
+            "clocks" => self.confirms_clocks(title),
+            "latency" => self.latencies().any(|latency| latency == title),
+            "answers" => self.confirms_answers(title),
             _ => panic!("the panel {panel} has no check"),
         }
     }
@@ -271,7 +289,9 @@ fn is_red(shape: &str) -> bool {
 fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red() {
     // Of a long animation, only this many frames are checked, and the last one.
     let frames_max = effort::sample_size(10, 40);
-    let (mut problems, mut checked) = (Vec::new(), BTreeMap::<&str, usize>::new());
+    let mut problems = Vec::new();
+    let mut checked = BTreeMap::<&str, usize>::new();
+
     let lessons = elara::book::SCENARIOS
         .iter()
         .filter(|(name, _)| name.starts_with("without/") || name.contains("short-split-brain"));
@@ -281,16 +301,19 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
         let options = RunOptions { keep_trace: true, ..RunOptions::default() };
         let runs = [&on, &off].map(|scenario| run(scenario, &options).expect("it runs"));
         let explanations = side_by_side([(&on, &runs[0]), (&off, &runs[1])]);
+
         for (run, explanation) in runs.iter().zip(&explanations) {
             let scene = Scene {
                 views: runs[1].overview.views.clone(),
                 ..Scene::outline(run, Some(explanation))
             };
-            let (animation, words) = (Animation::of(run, &scene), run.words());
+            let animation = Animation::of(run, &scene);
+            let words = run.words();
             let last = animation.frames.len() - 1;
             let mut has_red = false;
+
             for frame in (0..last).step_by(last.div_ceil(frames_max)).chain([last]) {
-                let past = Past {
+                let prefix = TracePrefix {
                     run,
                     words: &words,
                     events: &run.recording.trace[..animation.frames[frame].events],
@@ -299,7 +322,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
                     has_red |= panel.at(frame).any(is_red);
                     for title in panel.at(frame).filter_map(title) {
                         *checked.entry(panel.name).or_default() += 1;
-                        if !past.confirms(panel.name, &title) {
+                        if !prefix.confirms(panel.name, &title) {
                             problems.push(format!(
                                 "{file} ({:?}), frame {frame}: {title}",
                                 run.verdict
@@ -308,8 +331,9 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
                     }
                 }
             }
+
             let is_lesson_of_the_book =
-                elara_patterns::PATTERNS[..30].iter().any(|it| off.without == [it.name]);
+                elara_patterns::PATTERNS[..30].iter().any(|pattern| off.without == [pattern.name]);
             if has_red != (run.verdict == RunVerdict::Violation)
                 && (has_red || is_lesson_of_the_book)
             {
@@ -320,6 +344,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
             }
         }
     }
+
     assert!(
         problems.is_empty(),
         "{} problems:\n{}",
@@ -331,7 +356,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
 
 /// A paused leader still believes that it owns all keys, which no checker forbids.
 #[test]
-fn a_run_without_harm_has_no_red_though_two_nodes_own_a_key() {
+fn a_passing_run_has_no_red_though_two_nodes_own_a_key() {
     let changes = ["without=[]", "expect=ok", r#"faults=[{"at":"3s","pause":"n1","for":"4s"}]"#]
         .map(String::from);
     let (_, text) = elara::book::SCENARIOS
@@ -339,9 +364,11 @@ fn a_run_without_harm_has_no_red_though_two_nodes_own_a_key() {
         .find(|(name, _)| *name == "without/emergent-leader")
         .expect("it is shipped");
     let scenario = Scenario::parse("paused", text.as_bytes(), &changes).expect("it is valid");
+
     let run =
         run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() }).expect("it runs");
     assert_eq!(run.verdict, RunVerdict::Ok);
+
     let animation = Animation::of(&run, &Scene::of(&run, None));
     let shapes: Vec<&str> =
         animation.panels.iter().flat_map(|panel| panel.at(animation.frames.len())).collect();
@@ -350,12 +377,13 @@ fn a_run_without_harm_has_no_red_though_two_nodes_own_a_key() {
 }
 
 #[test]
-fn the_lost_writes_of_the_two_coasts_turn_red_when_the_link_is_back_and_are_counted() {
+fn lost_writes_turn_red_after_the_partition_heals_and_are_counted() {
     let scenario = common::load("scenarios/west-coast/9-short-split-brain.json");
     let run =
         run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() }).expect("it runs");
     let scene = Scene::of(&run, elara_explanation::Explanation::of_first(&scenario, &run).as_ref());
     let animation = Animation::of(&run, &scene);
+
     let answers = animation.panels.last().expect("the answers");
     let first_red = (0..animation.frames.len())
         .find(|frame| answers.at(*frame).any(is_red))

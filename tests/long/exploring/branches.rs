@@ -1,6 +1,6 @@
 //! Visitors of the playground click on everything. No action may fail, change the past, or break a
-//! system whose patterns are on. Only of a recovery phase may it take back the part after the
-//! healing.
+//! system whose patterns are on. One exception: an action in the recovery phase moves back to the
+//! start of that phase.
 
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
@@ -75,7 +75,8 @@ impl Visit {
         let overview = &self.run.overview;
         let nodes: Vec<_> = overview.cluster.nodes().collect();
         let is_now = |from, to| from < at && at <= to;
-        let with_status = |wanted: &[Option<bool>], action: fn(String) -> Action| -> Vec<Action> {
+
+        let for_nodes_in = |wanted: &[Option<bool>], action: fn(String) -> Action| -> Vec<Action> {
             let has_status = |node: &&_| {
                 let mut own = overview.health.downtimes().iter().filter(|down| down.node == **node);
                 let downtime = own.find(|down| is_now(down.from, down.to));
@@ -83,12 +84,21 @@ impl Visit {
             };
             nodes.iter().filter(has_status).map(|node| action(overview.name(*node))).collect()
         };
-        let (running, paused, down) = (None, Some(true), Some(false));
+        // The state of a node is `None` if it runs, and otherwise whether its downtime is a pause.
+        let running = None;
+        let paused = Some(true);
+        let down = Some(false);
+
         let names = &overview.cluster.names;
-        let cuts = names.iter().filter(|_| names.len() > 1).flat_map(|name| {
-            let others: Vec<_> = names.iter().filter(|other| *other != name).cloned().collect();
-            [others[..1].to_vec(), others].map(|side| Action::Cut([vec![name.clone()], side]))
-        });
+        let mut cuts = Vec::new();
+        if names.len() > 1 {
+            for name in names {
+                let others: Vec<_> = names.iter().filter(|other| *other != name).cloned().collect();
+                cuts.push(Action::Cut([vec![name.clone()], others[..1].to_vec()]));
+                cuts.push(Action::Cut([vec![name.clone()], others]));
+            }
+        }
+
         let active = overview.faults.iter().filter(|span| is_now(span.from, span.to));
         let heals = active.map(|span| span.fault.severed_links(&overview.cluster));
         let heals = heals
@@ -100,6 +110,7 @@ impl Visit {
             .map(|(from, to)| {
                 Action::Heal([from, to].map(|end| vec![overview.endpoint_name(end)]))
             });
+
         let mut in_flight: Vec<(u64, Action)> = Vec::new();
         for event in self.past(at) {
             in_flight.retain(|(sent, _)| *sent != event.cause);
@@ -108,17 +119,18 @@ impl Visit {
                 in_flight.push((event.number, Action::Drop { from, to, number }));
             }
         }
+
         [
-            with_status(&[running, paused], Action::Crash),
-            with_status(&[down], Action::Restart),
-            with_status(&[running], Action::Pause),
-            with_status(&[paused], Action::Resume),
-            cuts.collect(),
+            for_nodes_in(&[running, paused], Action::Crash),
+            for_nodes_in(&[down], Action::Restart),
+            for_nodes_in(&[running], Action::Pause),
+            for_nodes_in(&[paused], Action::Resume),
+            cuts,
             heals.collect(),
-            with_status(&[running, paused], Action::PowerOff),
-            with_status(&[running, paused], |_| Action::PullPlug),
-            with_status(&[running, paused, down], Action::Read),
-            with_status(&[running, paused, down], Action::Write),
+            for_nodes_in(&[running, paused], Action::PowerOff),
+            for_nodes_in(&[running, paused], |_| Action::PullPlug),
+            for_nodes_in(&[running, paused, down], Action::Read),
+            for_nodes_in(&[running, paused, down], Action::Write),
             in_flight.into_iter().map(|(_, drop)| drop).collect(),
         ]
     }
@@ -127,12 +139,14 @@ impl Visit {
         branch(&self.scenario, &self.run, at, action)
     }
 
-    /// Takes an action, by way of a file, and checks the result.
+    /// Takes an action, writes the resulting scenario as JSON, parses and runs it, and checks the
+    /// run.
     fn act(&self, at: Instant, action: &Action) -> Self {
         let path = format!("{}, {action:?} at {} ns", self.path, at.as_nanos());
         let edited = self.branch(at, action);
         let file = edited.unwrap_or_else(|why| panic!("{path}: {why}")).to_json();
         let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
+
         let Self { run, animation, path, .. } = &next;
         let taken = *next.scenario.branches.last().expect("it has the action");
         assert!(taken == at || (self.scenario.fault_window().to < taken && taken < at), "{path}");
@@ -197,6 +211,7 @@ fn every_action_works_and_every_lesson_takes_actions() {
         // Many animations end after the final reads, which makes their past the hardest to keep.
         let end = lesson.time(lesson.animation.frames.len() - 1);
         lesson.act(end, &Action::Read(lesson.scenario.cluster.names[0].clone()));
+
         let mut latest: Option<Visit> = None;
         for kind in (0..KINDS).filter(|kind| kind / 2 % turns == number % turns) {
             // A restart, say, is possible only after the action before it.
@@ -219,10 +234,14 @@ fn visit_at_random(lesson: &Visit, seed: u64, actions_max: u64) {
     for _ in 0..=random.below(actions_max) {
         let visit = latest.as_ref().unwrap_or(lesson);
         // Most visitors go on from their last action. Some rewind.
-        let last = visit.scenario.branches.last().filter(|_| random.below(5) > 0);
+        let last = match visit.scenario.branches.last() {
+            Some(last) if random.below(5) > 0 => Some(last),
+            _ => None,
+        };
         let times = (0..visit.animation.frames.len()).map(|frame| visit.time(frame));
         let times: Vec<Instant> = times.filter(|at| last.is_none_or(|last| at > last)).collect();
         let at = *random.pick(&times).expect("the animation goes on");
+
         let kinds: Vec<_> = visit.offers(at).into_iter().filter(|kind| !kind.is_empty()).collect();
         let kind = random.pick(&kinds).expect("a read is always possible");
         latest = Some(visit.act(at, random.pick(kind).expect("it is not empty")));
@@ -268,7 +287,7 @@ fn a_write_succeeds_only_on_a_side_with_a_majority_and_the_caption_says_why() {
         let last = visit.scenario.branches.last().expect("it has an action");
         visit.act(Instant::from_nanos(last.as_nanos() + 1_000_000), &action)
     };
-    let assert_tells = |visit: &Visit, parts: &[&str]| {
+    let assert_captions_have = |visit: &Visit, parts: &[&str]| {
         let captions = visit.captions_before(Instant::MAX).join("\n");
         assert!(parts.iter().all(|part| captions.contains(part)), "{captions}");
     };
@@ -276,15 +295,21 @@ fn a_write_succeeds_only_on_a_side_with_a_majority_and_the_caption_says_why() {
     let sides = ["e1 e2 e3", "w1 w2"].map(|side| side.split(' ').map(Into::into).collect());
     let cut = lesson.act(lesson.time(0), &Action::Cut(sides));
     let west = after(&cut, Action::Write("w1".into()));
-    assert_tells(&west, &["does not succeed", "has 2 of 5 nodes: no majority"]);
-    assert_tells(&after(&cut, Action::Write("e1".into())), &[" succeeds"]);
+    assert_captions_have(&west, &["does not succeed", "has 2 of 5 nodes: no majority"]);
+    assert_captions_have(&after(&cut, Action::Write("e1".into())), &[" succeeds"]);
 
     let four = lesson.act(lesson.time(0), &Action::Crash("w1".into()));
     let three = after(&four, Action::Crash("w2".into()));
     let write = Action::Write("e1".into());
-    assert_tells(&after(&three, write.clone()), &[" succeeds", "3 of 5 nodes there is a majority"]);
+    assert_captions_have(
+        &after(&three, write.clone()),
+        &[" succeeds", "3 of 5 nodes there is a majority"],
+    );
     let two = after(&three, Action::Crash("e3".into()));
-    assert_tells(&after(&two, write), &["does not succeed", "2 of 5 nodes there is no majority"]);
+    assert_captions_have(
+        &after(&two, write),
+        &["does not succeed", "2 of 5 nodes there is no majority"],
+    );
 }
 
 #[test]

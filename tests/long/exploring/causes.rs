@@ -20,9 +20,10 @@ const BUGS: &[(&str, &[&str])] = &[
     ("raft-kv", &["idempotent-receiver", "majority-quorum", "read-index"]),
 ];
 
-fn swept(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> SweepReport {
+fn sweep_without(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> SweepReport {
     let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
     let without = without.iter().map(|&off| off.to_owned()).collect();
+
     // Without versioned values, only one seed in 15 fails.
     let to = if system == "txn-kv" { 100 } else { 30 };
     let options = SweepOptions {
@@ -31,6 +32,7 @@ fn swept(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> Sw
         failures_max,
         ..SweepOptions::default()
     };
+
     let system = shipped(&scenario.system).expect("it comes with elara");
     sweep(system, &scenario, &options).expect("it runs")
 }
@@ -38,28 +40,34 @@ fn swept(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> Sw
 #[test]
 fn most_failures_of_a_bug_share_a_cause_and_other_bugs_have_others() {
     let failures_max = effort::sample_size(NonZeroU64::new(3), None);
-    let (mut failures, mut elsewhere) = (0, 0);
+    let mut failures = 0;
+    let mut outside_main_cause = 0;
     for (system, patterns) in BUGS {
         let mut causes = BTreeMap::new();
         for pattern in *patterns {
-            let report = swept(system, &[pattern], failures_max);
+            let report = sweep_without(system, &[pattern], failures_max);
             let main = report.causes.iter().max_by_key(|cause| cause.runs);
             let main = main.unwrap_or_else(|| panic!("nothing breaks without {pattern}"));
             println!("{system} without {pattern}: {:?}", report.causes);
+
             failures += report.failures.len() as u64;
-            elsewhere += report.failures.len() as u64 - main.runs;
+            outside_main_cause += report.failures.len() as u64 - main.runs;
             let other = causes.insert(main.cause.clone(), pattern);
             assert_eq!(other, None, "{pattern} has the same cause: {}", main.cause);
         }
     }
-    assert!(elsewhere * 10 <= failures, "{elsewhere} of {failures} are not in the main group");
+
+    assert!(
+        outside_main_cause * 10 <= failures,
+        "{outside_main_cause} of {failures} are not in the main group"
+    );
 }
 
 #[test]
 fn two_bugs_in_one_program_are_two_causes() {
-    let report = swept("raft-kv", &["majority-quorum", "idempotent-receiver"], None);
+    let report = sweep_without("raft-kv", &["majority-quorum", "idempotent-receiver"], None);
     for rule in ["at-most-once", "leader-completeness"] {
         let mut causes = report.causes.iter();
-        assert!(causes.any(|it| it.cause == rule), "{rule}: {:#?}", report.causes);
+        assert!(causes.any(|cause| cause.cause == rule), "{rule}: {:#?}", report.causes);
     }
 }

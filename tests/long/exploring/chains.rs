@@ -1,4 +1,4 @@
-//! An explanation has what its violation depends on.
+//! An explanation has the steps that its violation depends on.
 
 use elara::prelude::*;
 use elara_explanation::{Explanation, ExplanationStep};
@@ -11,12 +11,12 @@ use crate::common::program::{elara, out};
 use crate::common::{self, judge};
 
 fn traced(without: &[&str]) -> RunOptions {
-    let without = without.iter().map(|&it| it.to_owned()).collect();
+    let without = without.iter().map(|&pattern| pattern.to_owned()).collect();
     RunOptions { without, keep_events: true, ..RunOptions::default() }
 }
 
-/// The explanation of a failing run, which the judge has accepted, and its text.
-fn judged(scenario: &Scenario, run: &RunReport) -> (Explanation, String) {
+/// The explanation of a failing run, checked against the trace, and its text.
+fn checked_explanation(scenario: &Scenario, run: &RunReport) -> (Explanation, String) {
     let explanation = Explanation::of_first(scenario, run).expect("the run fails");
     assert_eq!(judge::problems(&explanation, run), [""; 0]);
     let text = explanation.lines().join("\n");
@@ -34,18 +34,20 @@ impl Node for LongestLogWins {
     type Timer = u64;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        for scene in 1..=4 {
-            ctx.set_timer(scene, Duration::from_millis(100 * scene));
+        for phase in 1..=4 {
+            ctx.set_timer(phase, Duration::from_millis(100 * phase));
         }
     }
 
-    fn on_timer(&mut self, scene: u64, ctx: &mut Context<'_, Self>) {
+    fn on_timer(&mut self, phase: u64, ctx: &mut Context<'_, Self>) {
         let append = |ctx: &mut Context<'_, Self>, index, view| {
-            let (digest, index) = (10 * view + index, LogIndex(index));
+            let digest = 10 * view + index;
+            let index = LogIndex(index);
             ctx.claim(Claim::Append { index, generation: Generation(view), digest });
             ctx.claim(Claim::Durable { index });
         };
-        match (scene, ctx.id().0) {
+
+        match (phase, ctx.id().0) {
             (1, 0) => (1..=2).for_each(|index| append(ctx, index, 0)),
             (1, 1) => ctx.claim_role(Generation(1), Role::Leader),
             (2, 1 | 2) => append(ctx, 1, 1),
@@ -77,8 +79,10 @@ fn a_view_change_is_shown_with_the_log_that_it_keeps() {
         "faults": [{ "at": "0s", "link": { "from": "n3", "to": "n1", "delay": "20ms" } }] }"#;
     let scenario = Scenario::parse("views", text.as_bytes(), &[]).expect("it is right");
     let system = opaque("own", |_| LongestLogWins { has_won: false });
+
     let run = elara_run::run_on(&system, &scenario, &traced(&[])).expect("it runs");
-    let (_, text) = judged(&scenario, &run);
+    let (_, text) = checked_explanation(&scenario, &run);
+
     for step in
         ["n1 becomes leader of generation 3", "n1 has an entry of generation 0 (#0001) at index 1"]
     {
@@ -88,7 +92,7 @@ fn a_view_change_is_shown_with_the_log_that_it_keeps() {
 }
 
 #[test]
-fn harmless_faults_do_not_change_the_mistake() {
+fn harmless_faults_do_not_change_the_root_cause() {
     let faults = r#"faults=[{ "at": "2s", "crash": "e3", "restart": "100ms" },
         { "at": "10s", "partition": ["east", "west"], "for": "4s" },
         { "at": "11.6s", "clock": { "nodes": "w1", "step": "1ms" } },
@@ -96,8 +100,10 @@ fn harmless_faults_do_not_change_the_mistake() {
     let changes = [faults, "duration=15s", "watch.to=13s"].map(str::to_owned);
     let text = include_bytes!("../../../scenarios/west-coast-partition.json");
     let scenario = Scenario::parse("west", text, &changes).expect("it is right");
+
     let run = elara_run::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
-    let (explanation, text) = judged(&scenario, &run);
+    let (explanation, text) = checked_explanation(&scenario, &run);
+
     let mistake = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
     assert!(mistake.ends_with("(2 of 5: not a majority)"), "{text}");
     assert!(text.contains(" are cut for 4 s") && explanation.other_faults == 0, "{text}");
@@ -107,6 +113,7 @@ fn harmless_faults_do_not_change_the_mistake() {
 fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
     let scenario = common::load(common::POWER_FAILURE);
     let run = elara_run::run(&scenario, &traced(&["write-ahead-log"])).expect("it runs");
+
     let command = ["run", "total-power-failure", "--without", "write-ahead-log", "-v"];
     let [short, verbose] = [&command[..4], &command].map(|arguments| {
         let report = out(&elara(arguments));
@@ -116,5 +123,7 @@ fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
         assert!(report.contains(" lose power"), "{report}");
         numbers.len()
     });
-    assert!(short < verbose && verbose == judged(&scenario, &run).0.steps.len());
+
+    let (explanation, _) = checked_explanation(&scenario, &run);
+    assert!(short < verbose && verbose == explanation.steps.len());
 }

@@ -11,22 +11,30 @@ use elara_crash_test::finding::Mistake;
 use elara_run::report::RunVerdict;
 use temp_dir::TempDir;
 
-/// Replaces a file and acknowledges that, with or without the sync of the file and that of its
-/// directory.
-fn replacing(syncs_file: bool, syncs_directory: bool) -> CrashTest<'static> {
+/// The syncs with which a file is replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Syncs {
+    FileOnly,
+    DirectoryOnly,
+    Both,
+}
+
+/// Replaces a file and acknowledges that.
+fn replacing(syncs: Syncs) -> CrashTest<'static> {
     let run = move || -> io::Result<()> {
         let mut file = File::create("state.new")?;
         file.write_all(b"new")?;
-        if syncs_file {
+        if syncs != Syncs::DirectoryOnly {
             file.sync_all()?;
         }
         fs::rename("state.new", "state")?;
-        if syncs_directory {
+        if syncs != Syncs::FileOnly {
             File::open(".")?.sync_all()?;
         }
         println!("replaced");
         Ok(())
     };
+
     let check = |acknowledged: &[&str]| match (&*fs::read("state").unwrap(), acknowledged) {
         (b"old", []) | (b"new", [] | ["replaced"]) => Ok(()),
         (found, _) => Err(format!("found {} bytes after {acknowledged:?}", found.len())),
@@ -36,11 +44,14 @@ fn replacing(syncs_file: bool, syncs_directory: bool) -> CrashTest<'static> {
 
 #[test]
 fn each_crash_test_of_a_loop_has_its_own_report_and_only_the_lines_of_run_are_acknowledgements() {
-    for (syncs_file, syncs_directory, missing) in
-        [(false, true, Some("state.new")), (true, false, Some("directory")), (true, true, None)]
-    {
+    for (syncs, missing) in [
+        (Syncs::DirectoryOnly, Some("state.new")),
+        (Syncs::FileOnly, Some("directory")),
+        (Syncs::Both, None),
+    ] {
         println!("this line acknowledges nothing");
-        let report = replacing(syncs_file, syncs_directory).report();
+        let report = replacing(syncs).report();
+
         assert!(report.doubts.is_empty(), "{report:?}");
         let findings: Vec<_> = report.groups.iter().map(|group| &group.finding).collect();
         assert_eq!(findings.len(), usize::from(missing.is_some()), "{findings:?}");
@@ -78,33 +89,36 @@ fn a_run_that_writes_nothing_does_not_pass() {
 #[test]
 #[should_panic(expected = "no space in the plan")]
 fn a_failure_of_the_setup_is_shown() {
-    replacing(true, true).setup(|| Err("no space in the plan")).expect_ok();
+    replacing(Syncs::Both).setup(|| Err("no space in the plan")).expect_ok();
 }
 
 #[test]
 #[should_panic(expected = "has not come to its crash test again")]
 fn a_test_that_does_not_come_to_its_crash_test_again_does_not_pass() {
     let thread = thread::Builder::new().name("no test has this name".to_owned());
-    let ended = thread.spawn(|| replacing(true, true).expect_ok()).unwrap().join();
+    let ended = thread.spawn(|| replacing(Syncs::Both).expect_ok()).unwrap().join();
     std::panic::resume_unwind(ended.unwrap_err());
 }
 
 /// The test starts itself again with the variables that its failure has printed.
 #[test]
 fn a_failure_is_replayed_and_exported_with_the_variables_that_it_prints() {
-    let failure = catch_unwind(|| replacing(false, true).expect_ok()).unwrap_err();
+    let failure = catch_unwind(|| replacing(Syncs::DirectoryOnly).expect_ok()).unwrap_err();
     let message = failure.downcast_ref::<String>().unwrap();
     if env::var_os("ELARA_REPLAY").is_some() {
         assert!(message.contains("1 different state"), "{message}");
         return;
     }
+
     let name = thread::current().name().unwrap().to_owned();
     let (_, rest) = message.split_once("ELARA_REPLAY='").expect(message);
     let (replay, _) = rest.split_once(&format!("' cargo test {name} -- --exact")).expect(message);
+
     let folder = TempDir::new().unwrap();
     let mut test = Command::new(env::current_exe().unwrap());
     test.args([&name, "--exact"]).env("ELARA_REPLAY", replay);
     let output = test.env("ELARA_EXPORT", folder.child("crashed")).output().unwrap();
+
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     let state = fs::read(folder.child("crashed/state")).unwrap();
     assert!(state.iter().all(|byte| *byte == 0), "{state:?}");

@@ -11,7 +11,7 @@ use elara_run::systems::shipped;
 
 use crate::common;
 
-fn tested(without: &[&str]) -> ScenarioCrashReport {
+fn crash_test_without(without: &[&str]) -> ScenarioCrashReport {
     let mut scenario = common::load(common::POWER_FAILURE);
     scenario.workload.clients[0].count = 1;
     scenario.without = without.iter().map(ToString::to_string).collect();
@@ -20,6 +20,7 @@ fn tested(without: &[&str]) -> ScenarioCrashReport {
         tears_sectors: true,
         ..CrashOptions::default()
     };
+
     let system = shipped(&scenario.system).expect("it comes with elara");
     crash_test_scenario(system, &scenario, Some(Duration::from_millis(400)), &options)
         .expect("it runs")
@@ -27,7 +28,7 @@ fn tested(without: &[&str]) -> ScenarioCrashReport {
 
 #[test]
 fn no_crash_point_loses_an_acknowledged_write() {
-    let report = tested(&[]).report;
+    let report = crash_test_without(&[]).report;
     assert_eq!(report.verdict(), RunVerdict::Ok, "{:#?}", report.lines());
     assert!(
         report.points.tested == report.points.of && report.points.of > 100,
@@ -38,18 +39,19 @@ fn no_crash_point_loses_an_acknowledged_write() {
 
 #[test]
 fn without_the_write_ahead_log_its_sync_is_missing_and_each_record_replays() {
-    let ScenarioCrashReport { report, records } = tested(&["write-ahead-log"]);
+    let ScenarioCrashReport { report, records } = crash_test_without(&["write-ahead-log"]);
     let mut conclusions = report.groups.iter().map(|group| &group.finding.conclusion);
     assert!(
-        conclusions.any(|it| it.starts_with("Missing fsync of") && it.contains(".log")),
+        conclusions.any(|text| text.starts_with("Missing fsync of") && text.contains(".log")),
         "{:#?}",
         report.lines()
     );
+
     for (_, record) in records {
         let run = common::run(&record, record.seed, &[]);
         assert_eq!(
             (run.verdict, Some(run.digest)),
-            (RunVerdict::Violation, record.failure.map(|it| it.digest))
+            (RunVerdict::Violation, record.failure.map(|failure| failure.digest))
         );
     }
 }

@@ -1,7 +1,9 @@
-//! Brute force judges the states that a crash test visits, for random programs on three files.
+//! Compares the states that a crash test visits with brute force, for random programs on three
+//! files.
 //!
-//! It shares no code with the search: it takes every subset of the unsynced changes and sectors,
-//! with every length of each file. The disk's own random power failures judge it in turn.
+//! The brute force shares no code with the search: it takes every subset of the unsynced changes
+//! and sectors, with every length of each file. It is checked in turn against the disk's own random
+//! power failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
@@ -21,14 +23,15 @@ use elara_simulation::world::options::DiskOptions;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Brute force ends here. A program with more lists of losses at one point is replaced, and
-/// counted.
+/// The limit of the brute force. A program with more lists of losses at one crash point is skipped,
+/// and counted.
 const LISTS_MAX: usize = 1 << 16;
 
 /// All that a check can see: the number of acknowledgements, and the digest of each file.
 type State = (usize, [u64; 3]);
 
-/// A file as a check judges it, which knows the contents that the program has written.
+/// The condition of a file, as seen by a check that knows the contents that the program has
+/// written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Condition {
     Missing,
@@ -37,7 +40,8 @@ enum Condition {
     Damaged,
 }
 
-/// Each of these could be the only one that some check refuses.
+/// A class of states that a check can tell apart. Each could be the only one that some check
+/// rejects.
 type Failure = (usize, [Condition; 3]);
 
 struct Program {
@@ -66,10 +70,13 @@ fn take_step(
     sizes: &[u64],
     random: &mut Stream,
 ) -> DiskStep {
-    let (now, index) = (time(number), random.below(3) as usize);
-    let (name, other) = (NAMES[index], NAMES[(index + 1 + random.below(2) as usize) % 3]);
+    let now = time(number);
+    let index = random.below(3) as usize;
+    let name = NAMES[index];
+    let other = NAMES[(index + 1 + random.below(2) as usize) % 3];
     let size = *random.pick(sizes).unwrap();
     let data = vec![number as u8 + 1; size as usize];
+
     let mut kind = DiskStepKind::Write;
     let result = match disk.open(now, name, OpenMode::Existing).result {
         Err(_) => disk.open(now, name, OpenMode::New).result.map(drop),
@@ -95,19 +102,18 @@ fn take_step(
             }
         }
     };
+
     result.unwrap();
     let effect = disk.last_effect();
-    let (kind, blank) = (
-        effect.change.map_or(kind, DiskStepKind::Change),
-        DiskStep::acknowledgement(String::new(), effect.call),
-    );
+    let kind = effect.change.map_or(kind, DiskStepKind::Change);
+    let blank = DiskStep::acknowledgement(String::new(), effect.call);
     DiskStep { kind, path: name.to_owned(), inode: effect.inode, bytes: effect.bytes, ..blank }
 }
 
 impl Program {
     fn random(seed: u64, options: &CrashOptions<'_>) -> Self {
-        let [mut random, faults, power] =
-            [Purpose::User, Purpose::Disk, Purpose::Power].map(|it| Stream::new(seed, it, 0, 0));
+        let [mut random, faults, power] = [Purpose::User, Purpose::Disk, Purpose::Power]
+            .map(|purpose| Stream::new(seed, purpose, 0, 0));
         let sizes: &[u64] =
             if options.tears_sectors { &[2, 5] } else { &[10, 100, 512, 700, 1500, 4096] };
         let file_system = options.file_system;
@@ -116,33 +122,41 @@ impl Program {
             faults,
             power,
         );
+
         for (name, byte) in NAMES.iter().zip(100..).skip(random.below(3) as usize) {
             let file = disk.open(Instant::ZERO, name, OpenMode::New).result.unwrap();
             let data = vec![byte; 2 * *random.pick(sizes).unwrap() as usize];
             disk.write(Instant::ZERO, file, 0, &data).result.unwrap();
         }
         disk.power_failure_with(time(0), &[]);
-        let (mut steps, mut disks) = (Vec::new(), vec![disk.clone()]);
+
+        let mut steps = Vec::new();
+        let mut disks = vec![disk.clone()];
         for number in 0..4 + random.below(7) as usize {
             steps.push(take_step(&mut disk, number, sizes, &mut random));
             disk.begin_handler();
             disks.push(disk.clone());
         }
-        let versions = disks.iter().flat_map(|disk| NAMES.map(|it| read(&mut disk.clone(), it)));
+
+        let versions =
+            disks.iter().flat_map(|disk| NAMES.map(|name| read(&mut disk.clone(), name)));
         Self { versions: versions.flatten().collect(), steps, disks, visited: Mutex::default() }
     }
 
-    fn look_at(&self, at: usize, disk: &mut SimulatedDisk) -> (State, Failure) {
-        let acknowledged = self.steps[..at].iter().filter(|it| it.is_acknowledgement()).count();
+    fn observe(&self, at: usize, disk: &mut SimulatedDisk) -> (State, Failure) {
+        let acknowledged = self.steps[..at].iter().filter(|step| step.is_acknowledgement()).count();
         let files = NAMES.map(|name| read(disk, name));
         let condition = |file: &Option<Vec<u8>>| {
             let Some(bytes) = file else { return Condition::Missing };
-            match self.versions.iter().position(|it| it == bytes) {
+            match self.versions.iter().position(|version| version == bytes) {
                 Some(index) => Condition::Version(index),
-                None if self.versions.iter().any(|it| it.starts_with(bytes)) => Condition::CutOff,
+                None if self.versions.iter().any(|version| version.starts_with(bytes)) => {
+                    Condition::CutOff
+                }
                 None => Condition::Damaged,
             }
         };
+
         let files = files.each_ref();
         ((acknowledged, files.map(Digest::of)), (acknowledged, files.map(condition)))
     }
@@ -150,15 +164,18 @@ impl Program {
     fn crash(&self, at: usize, losses: &[Loss]) -> (State, Failure) {
         let mut disk = self.disks[at].clone();
         disk.power_failure_with(time(at), losses);
-        self.look_at(at, &mut disk)
+        self.observe(at, &mut disk)
     }
 
+    /// All possible states, or `None` if there are too many.
     fn brute_force(&self, options: &CrashOptions<'_>) -> Option<BTreeMap<State, Failure>> {
         let points = (1..self.disks.len()).map(|at| {
             let choices = choices(&self.unsynced(&options.point(at)), options.tears_sectors);
-            let count = choices.iter().map(|it| it.len() + 1).fold(1, usize::saturating_mul);
+            let count =
+                choices.iter().map(|choice| choice.len() + 1).fold(1, usize::saturating_mul);
             (count <= LISTS_MAX).then_some((at, choices, count))
         });
+
         let mut states = BTreeMap::new();
         for (at, choices, count) in points.collect::<Option<Vec<_>>>()? {
             for mut number in 0..count {
@@ -169,12 +186,14 @@ impl Program {
                 });
                 states.extend([self.crash(at, &losses.collect::<Vec<_>>())]);
             }
+
             for seed in 0..20 {
-                let (mut disk, half) = (self.disks[at].clone(), Probability::per_million(500_000));
+                let mut disk = self.disks[at].clone();
+                let half = Probability::per_million(500_000);
                 let tearing = if options.tears_sectors { half } else { Probability::NEVER };
                 disk.set_power_odds(half, tearing, Stream::new(seed, Purpose::Power, 0, 0));
                 let drawn = disk.power_failure(time(at));
-                assert!(states.contains_key(&self.look_at(at, &mut disk).0), "{drawn:?}");
+                assert!(states.contains_key(&self.observe(at, &mut disk).0), "{drawn:?}");
             }
         }
         Some(states)
@@ -183,21 +202,27 @@ impl Program {
 
 /// Sets of losses. A power failure takes at most one of each.
 fn choices(unsynced: &Unsynced, tears_sectors: bool) -> Vec<Vec<Loss>> {
-    let mut choices: Vec<_> = unsynced.changes.iter().map(|it| vec![it.loss()]).collect();
+    let mut choices: Vec<_> = unsynced.changes.iter().map(|change| vec![change.loss()]).collect();
     let mut tears = Vec::new();
     for file in &unsynced.files {
         let sectors = file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));
-        let starts: BTreeSet<u64> = sectors.map(|it| unsynced.boundary(file, it)).collect();
+        let starts: BTreeSet<u64> = sectors.map(|offset| unsynced.boundary(file, offset)).collect();
         let ends = starts.iter().skip(1).chain([&file.len]);
         let pieces = starts.iter().zip(ends).map(|(start, end)| LostPart::Bytes(*start..*end));
-        choices.extend(pieces.map(|it| vec![file.loss(it)]));
+        choices.extend(pieces.map(|piece| vec![file.loss(piece)]));
+
         let lengths = starts.iter().chain(&file.lengths).chain([&file.durable_len]);
-        let has_changes = unsynced.changes.iter().any(|it| it.inode == file.inode);
+        let has_changes = unsynced.changes.iter().any(|change| change.inode == file.inode);
         let lengths: BTreeSet<_> =
-            lengths.filter(|it| has_changes || **it >= file.durable_len).collect();
-        choices.push(lengths.into_iter().map(|it| file.loss(LostPart::Tail(*it))).collect());
-        let rests = (1..file.len).map(|it| LostPart::Bytes(it..it.next_multiple_of(SECTOR)));
-        tears.extend(rests.take_while(|_| tears_sectors).map(|it| file.loss(it)));
+            lengths.filter(|length| has_changes || **length >= file.durable_len).collect();
+        choices
+            .push(lengths.into_iter().map(|length| file.loss(LostPart::Tail(*length))).collect());
+
+        let rests =
+            (1..file.len).map(|offset| LostPart::Bytes(offset..offset.next_multiple_of(SECTOR)));
+        if tears_sectors {
+            tears.extend(rests.map(|rest| file.loss(rest)));
+        }
     }
     choices.push(tears);
     choices
@@ -229,8 +254,13 @@ impl Subject for Program {
 
 /// Compares this many programs, and prints the figures.
 fn compare(programs: usize, runs_until_stopped: bool) {
-    let (mut failures, mut states, mut complete, mut too_large) = ([0; 2], [0; 2], 0, 0);
-    let judged = (0..).filter_map(|seed| {
+    // The totals of the search and of the brute force, in this order.
+    let mut failures = [0; 2];
+    let mut states = [0; 2];
+    let mut complete = 0;
+    let mut too_large = 0;
+
+    let cases = (0..).filter_map(|seed| {
         let options = CrashOptions {
             file_system: FileSystem::ALL[seed as usize % 2],
             tears_sectors: seed % 10 >= 8,
@@ -243,10 +273,15 @@ fn compare(programs: usize, runs_until_stopped: bool) {
         too_large += usize::from(all.is_none());
         Some((seed, options, program, all?))
     });
-    for (seed, options, program, all) in judged.take(programs) {
+
+    for (seed, options, program, all) in cases.take(programs) {
         let untried = visit(&program, &options, &|_| None).untried_states.unwrap();
         let visited = program.visited.into_inner().unwrap();
-        assert!(visited.keys().all(|it| all.contains_key(it)), "seed {seed}: an impossible state");
+
+        assert!(
+            visited.keys().all(|state| all.contains_key(state)),
+            "seed {seed}: an impossible state"
+        );
         assert!((all.len() - visited.len()) as u64 <= untried, "seed {seed}: it claims too much");
         complete += usize::from(untried == 0);
         for (index, seen) in [visited, all].iter().enumerate() {
@@ -254,6 +289,7 @@ fn compare(programs: usize, runs_until_stopped: bool) {
             failures[index] += seen.values().collect::<BTreeSet<_>>().len();
         }
     }
+
     println!(
         "found, all: failures {failures:?}, states {states:?}; {complete} programs complete, \
          {too_large} too large"
@@ -264,10 +300,12 @@ fn compare(programs: usize, runs_until_stopped: bool) {
 
 #[test]
 fn the_default_finds_what_brute_force_finds_and_claims_no_state_that_it_skips() {
-    compare(effort::sample_size(20, 1_000), false);
+    let runs_until_stopped = false;
+    compare(effort::sample_size(20, 1_000), runs_until_stopped);
 }
 
 #[test]
-fn with_enough_time_no_state_is_left() {
-    compare(6, true);
+fn a_search_without_a_limit_visits_every_state() {
+    let runs_until_stopped = true;
+    compare(6, runs_until_stopped);
 }

@@ -24,10 +24,10 @@ use crate::common;
 use crate::common::clusters::opaque;
 
 /// Systems whose rules few readers know. Their explanations have few steps.
-const SHORT: &[&str] = &["quorum-kv", "txn-kv", "consistent-core", "partition-log"];
+const SHORT_SYSTEMS: &[&str] = &["quorum-kv", "txn-kv", "consistent-core", "partition-log"];
 const SHORT_STEPS_MAX: usize = 10;
 
-/// How many lines a reader is given, at 80 columns.
+/// The length limit of an explanation, at 80 columns.
 const LINES_MAX: usize = 36;
 
 /// Patterns that are off, and what the explanation of the shortest run without them must say.
@@ -171,8 +171,10 @@ const CAUSES: [(&str, &[&str]); 46] = [
 
 #[test]
 fn the_explanation_of_each_failure_names_its_cause() {
-    let wrong: Vec<String> =
-        CAUSES.iter().filter_map(|(pattern, causes)| explained_wrongly(pattern, causes)).collect();
+    let wrong: Vec<String> = CAUSES
+        .iter()
+        .filter_map(|(pattern, causes)| explanation_problem(pattern, causes))
+        .collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
@@ -182,6 +184,7 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
     let compare = ["compare", "without/generation-clock", "--format", "json"];
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
     let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
+
     let (_, later) = text.rsplit_once("n1 crashes").expect("n1 restarts");
     for step in ["n3 commits another entry", "n1 becomes leader of generation 3"] {
         assert!(later.contains(step), "{step} is missing in {later}");
@@ -189,13 +192,14 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
 }
 
 /// The problem of the explanation of the failure without a pattern, if it has one.
-fn explained_wrongly(pattern: &str, causes: &[&str]) -> Option<String> {
+fn explanation_problem(pattern: &str, causes: &[&str]) -> Option<String> {
     let scenario = common::load(&format!("scenarios/without/{pattern}.json"));
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
     let explanation = explain(system, &scenario, checker).expect("it fails").explanation;
     let text = explanation.lines().join("\n");
-    let is_short = SHORT.contains(&scenario.system.description.name);
+
+    let is_short = SHORT_SYSTEMS.contains(&scenario.system.description.name);
     let problem = if let Some(cause) = causes.iter().find(|cause| !text.contains(**cause)) {
         format!("lacks {cause:?}")
     } else if explanation_text(&explanation.lines(), 80).lines().count() > LINES_MAX
@@ -220,6 +224,7 @@ fn an_explanation_is_the_same_with_and_without_a_trace() {
         assert!(text.starts_with("Violation: "), "{text}");
         text
     };
+
     assert_eq!(explanation(&[]), explanation(&["--trace".as_ref(), trace.as_os_str()]));
 }
 
@@ -230,22 +235,28 @@ fn the_first_step_is_the_write_that_was_lost() {
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("it runs");
+
     let explanation = Explanation::of_first(&scenario, &run).expect("writes are lost");
-    let found =
-        run.violations.iter().find(|it| it.checker == explanation.checker).expect("it is reported");
+    let found = run
+        .violations
+        .iter()
+        .find(|violation| violation.checker == explanation.checker)
+        .expect("it is reported");
     let is_first = |event: &&HistoryEvent| event.request == found.found.requests[0];
     let lost = run.recording.history.iter().find(is_first).expect("a write is lost");
+
     let lost = elara_base::words::operations::clause(&lost.operation);
     assert!(explanation.steps[0].sentence().contains(&lost), "{lost}: {explanation:?}");
 }
 
 #[test]
-fn of_a_long_run_the_explanation_has_only_what_matters() {
+fn the_explanation_of_a_long_run_has_only_the_relevant_steps() {
     let scenario = common::load("scenarios/west-coast-partition.json");
     let without = vec!["majority-quorum".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
     let system = shipped(&scenario.system).expect("it comes with elara");
     let run = run_on(system, &scenario, &options).expect("it runs");
+
     let explanation = Explanation::of(&scenario, &run, &run.violations[0]);
     let text = explanation.lines().join("\n");
     assert!(
@@ -253,6 +264,7 @@ fn of_a_long_run_the_explanation_has_only_what_matters() {
         "{text}"
     );
     assert!(explanation.violation.ends_with(" acknowledged writes are lost"), "{text}");
+
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
         "violation of majority-election: w2 becomes leader",
@@ -268,7 +280,7 @@ fn of_a_long_run_the_explanation_has_only_what_matters() {
 }
 
 #[test]
-fn a_bounded_read_that_is_too_old_is_explained_by_what_it_had_to_see() {
+fn a_stale_bounded_read_is_explained_by_the_staleness_bound() {
     let text = r#"{ "elara": 1, "name": "slow-clock", "cluster": { "nodes": 3 }, "duration": "4s",
         "system": { "kind": "raft-kv", "options": { "staleness-bound": "500ms" } },
         "workload": { "keys": 1, "operations": { "write": 1 }, "clients": [{ "count": 2 },
@@ -277,17 +289,19 @@ fn a_bounded_read_that_is_too_old_is_explained_by_what_it_had_to_see() {
             { "at": "1.5s", "restart": "n1" }, { "at": "2s", "partition": [["n3"], ["n1", "n2"]] }],
         "checks": { "only": ["bounded-staleness"] } }"#;
     let scenario = Scenario::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
+
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("n3 answers for too long");
     let text = explanation.lines().join("\n");
+
     assert!(explanation.violation.contains(", though the staleness bound is 500 ms"), "{text}");
     assert!(!text.contains("legal order") && !text.contains("that write"), "{text}");
     // n1 ran when it was to be started.
     assert!(text.contains("the clock of n3 drifts") && !text.contains("without effect"), "{text}");
 }
 
-/// Has no room for anything.
+/// Rejects every request.
 struct Full;
 
 #[derive(Clone, Debug, Hash)]
@@ -307,11 +321,12 @@ impl Node for Full {
 }
 
 #[test]
-fn a_write_that_fails_was_answered() {
+fn a_rejected_write_is_explained_with_its_error() {
     let scenario = Scenario {
         workload: WorkloadOptions::of(1, &[("write", 1)]),
         ..Scenario::new("full", SystemChoice::own(), Cluster::of_size(1))
     };
+
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(&opaque("own", |_| Full), &scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("it makes no progress");
@@ -340,6 +355,7 @@ impl Node for Remover {
             let held = held.and_then(|held| held.parse().ok()).map_or(Value::Nil, Value::Int);
             return ctx.reply(request.token, Reply::ok(held));
         }
+
         let new = disk.open("new", OpenMode::Any).expect("the disk is sound");
         disk.write(new, 0, request.operation.value.to_string().as_bytes()).expect("it is sound");
         disk.sync(new).expect("it is sound");
@@ -362,10 +378,12 @@ fn a_crash_between_two_changes_of_the_disk_is_explained_as_one() {
         "faults": [{ "at": "50ms", "upon": { "disk-operation": 4 }, "crash": "there",
             "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("remover", text.as_bytes(), &[]).expect("it is right");
+
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(&opaque("own", |_| Remover), &scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("the register is gone");
     let text = explanation.lines().join("\n");
+
     let between = "n1 is interrupted between the removal of a file and the renaming of a file";
     assert!(text.contains(between), "{text}");
 }
@@ -381,8 +399,9 @@ fn messages_have_the_names_of_their_protocol_also_inside_a_wrapper() {
         let scenario = common::load(&format!("scenarios/{file}.json"));
         let options = RunOptions { keep_events: true, ..RunOptions::default() };
         let run = elara_run::run(&scenario, &options).expect("it runs");
+
         let words = run.words();
-        let text: String = run.recording.trace.iter().map(|it| words.line(it)).collect();
+        let text: String = run.recording.trace.iter().map(|event| words.line(event)).collect();
         assert!(text.contains(&format!(" receives {name} from ")), "{file}");
         assert!(!text.contains("message core"), "{file}");
     }

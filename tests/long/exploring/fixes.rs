@@ -28,7 +28,8 @@ impl Node for Transfer {
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let (journal, records) = Journal::open(&mut ctx.disk(), "halves").expect("no disk fails");
-        (self.journal, self.recovered) = (Some(journal), records.len());
+        self.journal = Some(journal);
+        self.recovered = records.len();
         if let Some(check) = self.check {
             check(self.recovered);
         }
@@ -42,13 +43,22 @@ impl Node for Transfer {
             (Some(0 | 1), false) => 1,
             _ => return,
         };
+
         let journal = self.journal.as_mut().expect("it has started");
         (0..halves).for_each(|_| journal.append(&mut ctx.disk(), &[]).expect("no disk fails"));
         ctx.set_timer(step + 1, Duration::from_micros(100));
     }
 }
 
-fn transfers(other_steps: u64, is_atomic: bool) -> Cluster<Transfer> {
+/// Whether a transfer writes its two records in one step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writes {
+    Atomic,
+    Separate,
+}
+
+fn transfers(other_steps: u64, writes: Writes) -> Cluster<Transfer> {
+    let is_atomic = writes == Writes::Atomic;
     with_state("own", move |_| Transfer { other_steps, is_atomic, ..Transfer::default() })
         .always("atomic", |nodes| nodes.iter().all(|node| node.recovered != 1))
 }
@@ -63,23 +73,24 @@ fn a_bug_that_an_edit_has_moved_is_found_again_and_a_fix_passes() {
         "cluster": { "nodes": 1 },
         "workload": { "clients": [] }, "faults": [{ "at": "100.35ms", "crash": "n1" }],
         "duration": "1s" }"#;
-    let buggy = transfers(3, false);
+    let buggy = transfers(3, Writes::Separate);
     let scenario = elara::scenario::parse(&buggy, json).expect("it is valid");
     let message = failure_of(|| expect_ok_on(&buggy, &scenario, 1..=1));
     let record = saved_file(&message);
     assert!(failure_of(|| expect_fixed(&buggy, record)).contains("the recorded run fails"));
 
     for other_steps in [0, 2, 4, 5, 15] {
-        let edited = transfers(other_steps, false);
+        let edited = transfers(other_steps, Writes::Separate);
         let fails = |file| {
             run_on(&edited, &load_for(&edited, file), &RunOptions::default())
                 .expect("it runs")
                 .fails()
         };
+
         assert!(!fails(record), "the edit hides the bug");
         let message = failure_of(|| expect_fixed(&edited, record));
         assert!(message.contains("still fails in ") && fails(saved_file(&message)), "{message}");
-        expect_fixed(&transfers(other_steps, true), record);
+        expect_fixed(&transfers(other_steps, Writes::Atomic), record);
     }
 }
 
@@ -141,6 +152,7 @@ fn a_second_exception_of_a_program_is_not_reported_as_the_first() {
         }
     });
     place.write("echo.json", &scenario.to_string());
+
     let elara = |bug: &str, arguments: &str| {
         place.write("echo.py", &ECHO.replace("BUG", bug));
         let output = place.command(arguments).env("ELARA_TRUST", "1").output().expect("it runs");
@@ -169,8 +181,10 @@ fn replay_has_one_exit_code_for_each_answer() {
     let place = Place::new();
     fs::create_dir(place.path("suite")).expect("there is room");
     place.refused("replay suite", "it has no .json file");
+
     place.elara("shrink without/read-index -o record.json");
     let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
+
     let replay = |name: &str, pointer: &str, value: Json, code: i32, expected: &str| {
         let mut edited = record.clone();
         match edited.pointer_mut(pointer) {
@@ -187,6 +201,7 @@ fn replay_has_one_exit_code_for_each_answer() {
         );
         printed
     };
+
     // By then, the follower has caught up for the read.
     let read = "/workload/script/1/at";
     let at = record.pointer(read).and_then(Json::as_str).expect("the script has a read");
@@ -200,6 +215,7 @@ fn replay_has_one_exit_code_for_each_answer() {
         "Ok: not reproduced in 1,000 variations",
     );
     assert!(fixed.contains("With the recorded code, "), "{fixed}");
+
     fs::copy(place.path("suite/fixed.json"), place.path("suite/copy.json")).expect("there is room");
     assert_eq!(place.elara("replay suite").status.code(), Some(0));
     fs::remove_file(place.path("suite/copy.json")).expect("it is there");

@@ -31,7 +31,7 @@ fn each_pattern_of_the_book_has_a_lesson() {
 
 #[test]
 fn the_captions_of_each_lesson_fit_both_runs() {
-    for name in common::shipped().iter().filter(|it| it.starts_with("scenarios/lessons/")) {
+    for name in common::shipped().iter().filter(|file| file.starts_with("scenarios/lessons/")) {
         let off = common::load(name);
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
@@ -51,6 +51,7 @@ fn a_read_is_dirty_only_once_its_write_is_gone() {
     let animation = animation(&lesson("high-water-mark"), RunOptions::default());
     let answers = animation.panels.last().expect("the answers");
     let has = |frame, text| answers.at(frame).any(|shape| shape.contains(text));
+
     let answered =
         (0..animation.frames.len()).find(|frame| has(*frame, "ok: 20")).expect("it is read");
     assert!(!has(answered, "dirty read") && has(animation.frames.len(), "dirty read: 20"));
@@ -99,10 +100,11 @@ fn compaction_moves_records_down_the_levels() {
 }
 
 #[test]
-fn another_run_has_no_captions_of_the_lesson() {
+fn a_changed_run_does_not_show_the_captions_of_the_lesson() {
     let scenario = lesson("heartbeat");
     let changed = scenario.set("network.loss=0.000001").expect("it is valid");
     assert!(!animation(&changed, RunOptions::default()).is_lesson);
+
     let seed = RunOptions { seed: Some(scenario.seed + 1), ..RunOptions::default() };
     let without = RunOptions { without: vec!["read-index".into()], ..RunOptions::default() };
     for options in [seed, without] {
@@ -122,7 +124,7 @@ fn a_step_without_its_event_is_named() {
 }
 
 #[test]
-fn no_file_of_another_run_has_the_captions() {
+fn files_of_changed_runs_do_not_have_the_captions() {
     let place = common::place::Place::new();
     let caption = "Now nobody watches the heartbeats";
     for (command, has_captions) in [
@@ -138,7 +140,7 @@ fn no_file_of_another_run_has_the_captions() {
 }
 
 #[test]
-fn a_replay_of_another_seed_draws_the_same_as_its_run() {
+fn a_replay_with_another_seed_has_the_animation_of_its_run() {
     let place = common::place::Place::new();
     let [run, replay] = ["run", "replay"].map(|command| {
         place.elara(&format!("{command} lessons/heartbeat --seed 5 --report {command}.json"));
@@ -152,7 +154,7 @@ fn a_replay_of_another_seed_draws_the_same_as_its_run() {
 fn a_fault_that_is_moved_before_the_lesson_is_shown() {
     let moved = lesson("heartbeat").set("faults[0].at=710ms").expect("it is valid");
     let run = elara_run::run(&moved, &RunOptions::default()).expect("it runs");
-    assert_eq!(run.overview.lesson.map(|it| it.from.as_millis()), Some(710));
+    assert_eq!(run.overview.lesson.map(|lesson| lesson.from.as_millis()), Some(710));
 }
 
 #[test]

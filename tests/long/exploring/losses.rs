@@ -10,7 +10,7 @@ use crate::common::program::out;
 const MISSING: &str = "Missing fsync of";
 
 /// One node that stores writes, and loses power under load.
-fn place(faults: &Value, without: &[&str]) -> Place {
+fn folder_with(faults: &Value, without: &[&str]) -> Place {
     let place = Place::new();
     let scenario = json!({
         "elara": 1, "name": "power", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
@@ -37,9 +37,10 @@ fn text(place: &Place, arguments: &str) -> String {
 
 #[test]
 fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
-    let place = place(&json!([power_failure()]), &["write-ahead-log"]);
+    let place = folder_with(&json!([power_failure()]), &["write-ahead-log"]);
     let (shrunk, _) =
         place.document("shrink power.json -o short.json --report page.json --format json");
+
     let finding = &shrunk["finding"];
     let log = "lsm-log/00000000000000000001.log";
     let conclusion = format!("{MISSING} {log} before that acknowledgement.");
@@ -54,6 +55,7 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
 
     let record: Value = serde_json::from_str(&place.read("short.json")).expect("it is JSON");
     assert_eq!(record["faults"][0]["loses"], json!({ "n1": [format!("writes {log}")] }));
+
     let printed =
         ["run power.json", "sweep power.json --seeds 1 --no-remember", "replay short.json"];
     let texts = printed.map(|command| text(&place, command));
@@ -65,14 +67,14 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
 #[test]
 fn no_sync_is_missing_if_the_disk_has_lied() {
     let lie = json!({ "at": "100ms", "disk": { "nodes": "n1", "lying-sync": 1 } });
-    let place = place(&json!([lie, power_failure()]), &[]);
+    let place = folder_with(&json!([lie, power_failure()]), &[]);
     let run = text(&place, "run power.json -v");
     assert!(run.contains("had reported as synced") && !run.contains(MISSING), "{run}");
 }
 
 #[test]
 fn the_export_has_the_disk_before_its_recovery() {
-    let place = place(&json!([power_failure()]), &["write-ahead-log"]);
+    let place = folder_with(&json!([power_failure()]), &["write-ahead-log"]);
     let log_bytes = |folder: &str, survival: u8| {
         place.elara(&format!(
             "run power.json --set disk.survival={survival} --set disk.tearing=0 --export {folder}"
@@ -80,8 +82,10 @@ fn the_export_has_the_disk_before_its_recovery() {
         let log = place.path(folder).join("n1/lsm-log/00000000000000000001.log");
         fs::metadata(log).expect("it was exported").len()
     };
+
     assert_eq!(log_bytes("lost", 0), 512, "only the header was synced");
     assert!(log_bytes("kept", 1) > 1_000);
+
     place.refused("run power.json --export lost", "cannot export to lost");
     place.elara("run power.json --set faults=[] --export none");
     assert_eq!(place.files("none"), ["at-end"]);
@@ -89,8 +93,8 @@ fn the_export_has_the_disk_before_its_recovery() {
 }
 
 #[test]
-fn a_crash_test_passes_a_sound_node_and_records_the_mistake_of_another() {
-    let place = place(&json!([]), &[]);
+fn a_crash_test_passes_a_correct_node_and_records_the_bug_of_a_broken_one() {
+    let place = folder_with(&json!([]), &[]);
     let (sound, code) = place.document("crash-test power.json --until 60ms --format json");
     assert_eq!((code, &sound["points"]["tested"]), (Some(0), &sound["points"]["of"]), "{sound:#}");
     assert!(sound["points"]["of"].as_u64() >= Some(9), "{sound:#}");
@@ -101,8 +105,9 @@ fn a_crash_test_passes_a_sound_node_and_records_the_mistake_of_another() {
     assert_eq!((report.clone(), code), place.document(&format!("{broken} --jobs 3")));
     let [group] = &report["groups"].as_array().expect("a list")[..] else { panic!("{report:#}") };
     assert_eq!((code, &group["finding"]["mistake"]), (Some(1), &json!("missing-sync")));
+
     let replay =
-        group["replay"].as_str().and_then(|it| it.strip_prefix("elara ")).expect("a command");
+        group["replay"].as_str().and_then(|line| line.strip_prefix("elara ")).expect("a command");
     let replayed = place.elara(replay);
     assert_eq!(replayed.status.code(), Some(1));
     assert!(out(&replayed).contains(MISSING), "{}", out(&replayed));

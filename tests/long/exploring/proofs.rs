@@ -20,7 +20,9 @@ fn failure(
     let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
     let text = std::fs::read(&file).expect("it is shipped");
     let scenario = Scenario::parse(&file, &text, &settings).expect("it is valid");
-    let (seed, without) = (Some(seed), vec![off.to_owned()]);
+
+    let seed = Some(seed);
+    let without = vec![off.to_owned()];
     let options = RunOptions { seed, without, keep_events: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("it fails");
@@ -32,13 +34,15 @@ fn the_write_and_the_deletion_prove_that_a_value_has_come_back() {
     let (scenario, run, mut explanation) = failure("lsm-store", "tombstone-retention", 3, &[]);
     let function = |step: &ExplanationStep| match &run.recording.event(*step.events.first()?)?.fact
     {
-        Fact::History(it) => Some(it.operation.function.to_string()),
+        Fact::History(event) => Some(event.operation.function.to_string()),
         _ => None,
     };
+
     explanation.steps.retain(|step| function(step).is_some());
     let functions: Vec<String> = explanation.steps.iter().filter_map(function).collect();
     assert_eq!(functions, ["write", "delete", "read"]);
     assert_eq!(proof::problem(&scenario, &run, &explanation), None);
+
     for position in 0..explanation.steps.len() {
         let mut shorter = explanation.clone();
         shorter.steps.remove(position);
@@ -59,6 +63,7 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
         let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");
         add_diagnosis(system, &scenario, &run, &mut explanation, Effort::Brief, &|| false)
             .expect("it can be run");
+
         let text = explanation.lines().join("\n");
         assert_eq!(!explanation.experiments.is_empty(), is_blamed, "{text}");
         assert!(!text.contains("journal of ext4"), "{text}");

@@ -32,6 +32,7 @@ fn a_sweep_injects_only_the_faults_that_the_protocol_survives() {
     let runs = effort::sample_size(60, 300);
     let options = SweepOptions { seeds: Seeds { from: 1, to: runs }, ..SweepOptions::default() };
     let report = sweep(&system, &system.scenario(), &options).expect("it can be run");
+
     assert!(
         report.as_expected() && report.ok == runs,
         "{:?} {:?}",
@@ -95,10 +96,12 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     let message = failure_of(|| test(1));
     let seed = *seeds.take().last().expect("a case has failed");
     assert!(message.contains("\ncounterexample: 3 nodes, "), "{message}");
+
     let guide = include_str!("../../../docs/guides/property-tests.md");
     let (_, sample) = guide.split_once("```text\nTest failed: ").expect("it shows a failure");
     let (sample, _) = sample.split_once("\nreplay: ").expect("it shows the command");
     assert!(sample.split("...\n").all(|quote| message.contains(quote)), "{message}");
+
     assert!(!replay_on(&viewstamped(), saved_file(&message)).violations.is_empty());
     let saved = fs::read_to_string(regressions).expect("proptest has written it");
     assert!(saved.ends_with(&format!("# shrinks to case = seed {seed}\n")), "{saved}");

@@ -1,5 +1,5 @@
 //! Shrinking keeps a failure real: random failures of systems that lack a pattern are shrunk, and
-//! each result is judged by further runs.
+//! each result is checked by further runs.
 
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::systems::shipped;
@@ -25,14 +25,17 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
     let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
-    let patient = Scenario { recovery: 2 * original.recovery, ..record.clone() };
+    let longer_recovery = Scenario { recovery: 2 * original.recovery, ..record.clone() };
     let correct = Scenario { without: Vec::new(), ..record.clone() };
+
     if !violated(&record).contains(checker) {
         Some("it does not fail")
-    } else if !violated(&patient).contains(checker) {
+    } else if !violated(&longer_recovery).contains(checker) {
         Some("it does not fail with more time to recover")
+    } else if !violated(&correct).is_empty() {
+        Some("the correct system fails too")
     } else {
-        (!violated(&correct).is_empty()).then_some("the correct system fails too")
+        None
     }
 }
 
@@ -47,13 +50,19 @@ fn a_shrunk_run_fails_with_the_original_recovery_phase_and_passes_on_the_correct
         let set = [&without, "duration=5s", r#"workload.think={"exponential":"200ms"}"#];
         let set = set.map(str::to_owned);
         let scenario = Scenario { seed, ..swarm(system, &set).unwrap() };
-        let checkers = Some(violated(&scenario)).filter(|checkers| !checkers.is_empty())?;
+
+        let checkers = violated(&scenario);
+        if checkers.is_empty() {
+            return None;
+        }
+
         let checker = checker.get(&checkers);
         let command = command(system, &set, seed);
         let flaw = flaw(&scenario, &shrunk(&scenario, checker, runs));
         println!("elara shrink {command} --checker {checker} --runs {runs}: {flaw:?}");
         Some(flaw)
     });
+
     let flaws: Vec<_> = results.take(effort::sample_size(2, 200)).flatten().collect();
     assert!(flaws.is_empty(), "{flaws:?}");
 }
@@ -73,6 +82,7 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
         );
         let scenario = Scenario::parse("split", text.as_bytes(), &[]).unwrap();
         let shrunk = shrunk(&scenario, "durability", 2_000);
+
         let read = &shrunk.report.recording.history.last().unwrap().operation;
         let explanation = shrunk.explanation().join("\n");
         assert!(read.is_read());

@@ -1,5 +1,5 @@
-//! Shrinking: what is left is what the failure needs, whatever the number of threads, and its
-//! record replays.
+//! Shrinking leaves only what the failure needs, whatever the number of threads, and its record
+//! replays.
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -33,7 +33,7 @@ use crate::common;
 use crate::common::clusters::opaque;
 use crate::common::rule::Rule;
 
-/// Says yes to everything.
+/// Acknowledges every request.
 struct Yes;
 
 #[derive(Clone, Debug, Hash)]
@@ -53,12 +53,17 @@ impl Node for Yes {
     }
 }
 
-/// Objects once n2 has crashed, n3 was paused, two keys were written and any was incremented: three
-/// operations and two faults, in any order.
+/// Reports a violation once n2 has crashed, n3 was paused, two keys were written and any was
+/// incremented: three operations and two faults, in any order.
 #[derive(Default)]
-struct Recipe([bool; 5]);
+struct PlantedFailure {
+    n2_crashed: bool,
+    n3_paused: bool,
+    written_keys: [bool; 2],
+    incremented: bool,
+}
 
-impl Checker for Recipe {
+impl Checker for PlantedFailure {
     fn property(&self) -> Property {
         Property::new("recipe", When::Always)
     }
@@ -70,20 +75,27 @@ impl Checker for Recipe {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         let node = event.node.map(|node| node.0);
         match &event.fact {
-            Fact::Stopped(Stop::Crash) if node == Some(1) => self.0[0] = true,
-            Fact::Paused if node == Some(2) => self.0[1] = true,
+            Fact::Stopped(Stop::Crash) if node == Some(1) => self.n2_crashed = true,
+            Fact::Paused if node == Some(2) => self.n3_paused = true,
             Fact::History(history) if history.phase == Phase::Invoke => {
                 let operation = &history.operation;
                 match (&*operation.function, operation.key.as_int()) {
-                    ("write", Some(3)) => self.0[2] = true,
-                    ("write", Some(5)) => self.0[3] = true,
-                    ("increment", _) => self.0[4] = true,
+                    ("write", Some(3)) => self.written_keys[0] = true,
+                    ("write", Some(5)) => self.written_keys[1] = true,
+                    ("increment", _) => self.incremented = true,
                     _ => {}
                 }
             }
             _ => {}
         }
-        if self.0 == [true; 5] { Err(Violation::new(event.at, "it is served")) } else { Ok(()) }
+
+        let has_faults = self.n2_crashed && self.n3_paused;
+        let has_operations = self.written_keys == [true; 2] && self.incremented;
+        if has_faults && has_operations {
+            Err(Violation::new(event.at, "it is served"))
+        } else {
+            Ok(())
+        }
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
@@ -91,8 +103,8 @@ impl Checker for Recipe {
     }
 }
 
-fn recipe() -> impl System {
-    opaque("own", |_| Yes).checker(Recipe::default)
+fn planted_system() -> impl System {
+    opaque("own", |_| Yes).checker(PlantedFailure::default)
 }
 
 fn at(seconds: u64) -> Instant {
@@ -100,7 +112,7 @@ fn at(seconds: u64) -> Instant {
 }
 
 /// Five nodes and four clients, with twelve faults of which two matter.
-fn busy() -> Scenario {
+fn busy_scenario() -> Scenario {
     let mut faults = Vec::new();
     for (number, node) in [1, 2, 0, 3, 4].into_iter().cycle().take(12).enumerate() {
         let target = Target::Node(NodeId(node));
@@ -114,6 +126,7 @@ fn busy() -> Scenario {
             .then_some(Duration::from_millis(700));
         faults.push(ScheduledFault::new(at(1 + number as u64), fault).lasting(lasts));
     }
+
     let mut scenario = Scenario {
         workload: WorkloadOptions::of(4, &[("write", 3), ("read", 3), ("increment", 1)]),
         faults,
@@ -152,12 +165,13 @@ fn shrunk(system: &dyn System, scenario: &Scenario) -> Shrunk {
     shrunk_with(system, scenario, (2, 20_000)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// The record says everything: whoever reads the file has the same run.
-fn replays(system: &dyn System, shrunk: &Shrunk) {
+/// Checks that the record alone reproduces the run.
+fn assert_replays(system: &dyn System, shrunk: &Shrunk) {
     let text = shrunk.scenario.to_json();
     let read =
         Scenario::parse("record.json", text.as_bytes(), &[]).expect("a record is a scenario");
     assert_eq!(read, shrunk.scenario);
+
     let report = run_on(system, &read, &RunOptions::default()).expect("it runs");
     let failure = read.failure.expect("it is a record");
     assert!(report.violation_of(&failure.id).is_some());
@@ -165,37 +179,42 @@ fn replays(system: &dyn System, shrunk: &Shrunk) {
 }
 
 #[test]
-fn exactly_what_a_planted_failure_needs_is_left() {
-    let shrunk = shrunk(&recipe(), &busy());
-    let kinds: Vec<&str> = shrunk.scenario.faults.iter().map(|it| it.fault.kind().name()).collect();
+fn shrinking_leaves_exactly_what_a_planted_failure_needs() {
+    let shrunk = shrunk(&planted_system(), &busy_scenario());
+
+    let kinds: Vec<&str> =
+        shrunk.scenario.faults.iter().map(|scheduled| scheduled.fault.kind().name()).collect();
     assert!(matches!(kinds[..], ["crash", "pause"] | ["pause", "crash"]), "{kinds:?}");
+
     let script = shrunk.scenario.workload.script.as_ref().expect("it is explicit");
-    let mut asked: Vec<String> = script
+    let mut operations: Vec<String> = script
         .iter()
         .map(|entry| match &*entry.operation.function {
             "increment" => "increment".into(),
             function => format!("{function} {}", entry.operation.key),
         })
         .collect();
-    asked.sort_unstable();
-    assert_eq!(asked, ["increment", "write 3", "write 5"]);
+    operations.sort_unstable();
+    assert_eq!(operations, ["increment", "write 3", "write 5"]);
+
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (12, 2));
     assert!(shrunk.before.operations > 100, "{}", shrunk.before.operations);
     assert_eq!((shrunk.after.operations, shrunk.after.clients, shrunk.after.nodes), (3, 1, 3));
     assert!(shrunk.complete && shrunk.after.virtual_ns < shrunk.before.virtual_ns / 4);
     assert_eq!(shrunk.scenario.network.link.loss, Probability::NEVER);
-    replays(&recipe(), &shrunk);
+    assert_replays(&planted_system(), &shrunk);
 }
 
 #[test]
 fn a_search_that_was_stopped_early_counts_the_operations_that_are_left() {
-    let shrunk = shrunk_with(&recipe(), &busy(), (1, 1)).unwrap_or_else(|error| panic!("{error}"));
+    let shrunk = shrunk_with(&planted_system(), &busy_scenario(), (1, 1))
+        .unwrap_or_else(|error| panic!("{error}"));
     assert!(!shrunk.complete && shrunk.scenario.workload.script.is_none());
     assert!(shrunk.after.operations > 3, "{}", shrunk.after.operations);
     assert_eq!(shrunk.after.operations, shrunk.report.invoked().count());
 }
 
-/// Objects to a delete that is asked for after a second.
+/// Reports a violation if a delete is invoked after one second.
 struct Late;
 
 impl Checker for Late {
@@ -227,15 +246,16 @@ impl Checker for Late {
 
 #[test]
 fn operations_that_only_pass_the_time_are_left_out() {
-    let asked = |function: &'static str, value| ScriptedOperation {
+    let scripted = |function: &'static str, value| ScriptedOperation {
         client: 0,
         at: Instant::ZERO,
         to: None,
         operation: Operation::new(function, 1, value),
     };
+
     // The client does one thing after the other, and each of the writes takes 20 ms.
-    let script =
-        std::iter::repeat_n(asked("write", Value::Int(1)), 60).chain([asked("delete", Value::Nil)]);
+    let script = std::iter::repeat_n(scripted("write", Value::Int(1)), 60)
+        .chain([scripted("delete", Value::Nil)]);
     let mut scenario = Scenario {
         workload: WorkloadOptions {
             script: Some(script.collect()),
@@ -245,14 +265,18 @@ fn operations_that_only_pass_the_time_are_left_out() {
         ..Scenario::new("patient", SystemChoice::own(), Cluster::of_size(1))
     };
     scenario.network.link.delay = Distribution::Constant(Duration::from_millis(10));
+
     let system = opaque("own", |_| Yes).checker(|| Late);
     let shrunk = shrunk(&system, &scenario);
     assert_eq!((shrunk.before.operations, shrunk.after.operations), (61, 1));
-    replays(&system, &shrunk);
+    assert_replays(&system, &shrunk);
 }
 
-/// Sells more than it has: how many it had, and how many are sold.
-struct Shop(u64, u64);
+/// Keeps selling when its stock is used up.
+struct Shop {
+    stock: u64,
+    sold: u64,
+}
 
 impl Node for Shop {
     type Message = Silence;
@@ -261,8 +285,8 @@ impl Node for Shop {
     fn on_start(&mut self, _: &mut Context<'_, Self>) {}
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        self.1 += 1;
-        ctx.claim(("sold", self.1, self.0));
+        self.sold += 1;
+        ctx.claim(("sold", self.sold, self.stock));
         ctx.reply(request.token, Reply::ok(0));
     }
 }
@@ -274,13 +298,14 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
             if sold <= had { Ok(()) } else { Err(format!("{sold} of {had} are sold")) }
         })
     };
-    let shop = opaque("shop", |config| Shop(config.limit("stock"), 0))
+    let shop = opaque("shop", |config| Shop { stock: config.limit("stock"), sold: 0 })
         .limit("stock", 300)
         .checker(never_more);
     let scenario = Scenario {
         workload: WorkloadOptions::of(4, &[("buy", 1)]),
         ..Scenario::new("sale", SystemChoice::of(shop.description()), Cluster::of_size(1))
     };
+
     let shrunk = shrunk(&shop, &scenario);
     assert!(shrunk.before.operations > 300);
     assert_eq!(shrunk.after.operations, 2, "one, and one more");
@@ -291,57 +316,65 @@ fn operations_that_only_make_one_late_message_likely_are_left_out() {
     // A follower that lags when the leader is paused is enough, but it lags in few of many moments.
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
     let mut scenario = common::paused_leader();
-    (scenario.seed, scenario.without) = (59, vec!["election-restriction".into()]);
+    scenario.seed = 59;
+    scenario.without = vec!["election-restriction".into()];
+
     let shrunk = shrunk_with(system, &scenario, (2, 8_000)).expect("it fails");
     assert!(shrunk.complete && shrunk.after.operations <= 12, "{:?}", shrunk.after);
-    replays(system, &shrunk);
+    assert_replays(system, &shrunk);
 }
 
 #[test]
-fn no_fault_and_no_operation_of_what_is_left_can_go() {
+fn every_remaining_fault_and_operation_is_needed() {
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
     let mut scenario = common::paused_leader();
     scenario.without = vec!["generation-clock".into()];
     let shrunk = shrunk(system, &scenario);
+
     let fails = |scenario: &Scenario| {
         let report = run_on(system, scenario, &RunOptions::default()).expect("it runs");
         report.violations.iter().any(|found| found.checker == shrunk.checker && !found.is_excused())
     };
     assert!(fails(&shrunk.scenario) && !shrunk.scenario.faults.is_empty());
-    for place in 0..shrunk.scenario.faults.len() {
+
+    for index in 0..shrunk.scenario.faults.len() {
         let mut without = shrunk.scenario.clone();
-        without.faults.remove(place);
-        assert!(!fails(&without), "fault {place} can go");
+        without.faults.remove(index);
+        assert!(!fails(&without), "fault {index} can go");
     }
+
     let script = shrunk.scenario.workload.script.clone().expect("it is explicit");
     assert!(!script.is_empty());
-    for place in 0..script.len() {
+    for index in 0..script.len() {
         let mut without = shrunk.scenario.clone();
-        without.workload.script.as_mut().expect("as before").remove(place);
-        assert!(!fails(&without), "operation {place} can go");
+        without.workload.script.as_mut().expect("as before").remove(index);
+        assert!(!fails(&without), "operation {index} can go");
     }
 }
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_threads() {
     let result = |shrunk: Shrunk| (shrunk.scenario.to_json(), shrunk.runs, shrunk.explanation);
-    let results = [1, 2, 3]
-        .map(|jobs| result(shrunk_with(&recipe(), &busy(), (jobs, 20_000)).expect("it fails")));
+    let results = [1, 2, 3].map(|jobs| {
+        result(shrunk_with(&planted_system(), &busy_scenario(), (jobs, 20_000)).expect("it fails"))
+    });
     assert_eq!(results[0], results[1]);
     assert_eq!(results[0], results[2]);
-    let short =
-        [1, 3].map(|jobs| result(shrunk_with(&recipe(), &busy(), (jobs, 40)).expect("it fails")));
+
+    let short = [1, 3].map(|jobs| {
+        result(shrunk_with(&planted_system(), &busy_scenario(), (jobs, 40)).expect("it fails"))
+    });
     assert_eq!(short[0], short[1]);
 }
 
 #[test]
-fn a_spent_budget_leaves_the_best_so_far_and_says_so() {
-    let whole = shrunk(&recipe(), &busy());
-    let part = shrunk_with(&recipe(), &busy(), (2, 30)).expect("it fails");
+fn a_spent_budget_gives_the_best_scenario_so_far_marked_incomplete() {
+    let whole = shrunk(&planted_system(), &busy_scenario());
+    let part = shrunk_with(&planted_system(), &busy_scenario(), (2, 30)).expect("it fails");
     assert_eq!((part.runs, part.complete), (30, false));
     assert!(part.after.operations > whole.after.operations);
     assert!(part.after.virtual_ns < part.before.virtual_ns);
-    replays(&recipe(), &part);
+    assert_replays(&planted_system(), &part);
 }
 
 #[test]
@@ -357,16 +390,18 @@ fn an_interrupted_search_returns_the_best_scenario_so_far() {
             STOPPED.fetch_or(step.runs >= 10, std::sync::atomic::Ordering::Relaxed);
         },
     };
-    let shrunk = shrink(&recipe(), &busy(), &options).expect("it fails");
+
+    let shrunk = shrink(&planted_system(), &busy_scenario(), &options).expect("it fails");
     assert!(!shrunk.complete && shrunk.runs >= 10);
-    replays(&recipe(), &shrunk);
+    assert_replays(&planted_system(), &shrunk);
 }
 
 #[test]
 fn a_run_that_does_not_fail_cannot_be_shrunk() {
-    let harmless = Scenario { faults: Vec::new(), ..busy() };
-    let error = shrunk_with(&recipe(), &harmless, (1, 100)).expect_err("it does not fail");
+    let harmless = Scenario { faults: Vec::new(), ..busy_scenario() };
+    let error = shrunk_with(&planted_system(), &harmless, (1, 100)).expect_err("it does not fail");
     assert!(error.to_string().contains("seed 1 does not fail"), "{error}");
+
     let options = ShrinkOptions {
         checker: Some("durability".into()),
         runs_max: 100,
@@ -375,10 +410,13 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
         stop: &|| false,
         watch: &|_| {},
     };
-    let error = shrink(&recipe(), &busy(), &options).expect_err("nobody asked durability");
+    let error =
+        shrink(&planted_system(), &busy_scenario(), &options).expect_err("nobody asked durability");
     assert!(error.to_string().contains("choose recipe instead"), "{error}");
+
     let options = ShrinkOptions { checker: None, stop: &|| true, ..options };
-    let error = shrink(&recipe(), &busy(), &options).expect_err("it may not run anything");
+    let error =
+        shrink(&planted_system(), &busy_scenario(), &options).expect_err("it may not run anything");
     assert_eq!(error, ShrinkError::Stopped, "nobody says that it does not fail");
 }
 
@@ -387,12 +425,13 @@ fn assert_shrinks_to_a_few_faults_and_operations(file: &str, off: &str) {
     let mut scenario = common::load(file);
     scenario.without.push(off.into());
     let shrunk = shrunk(system, &scenario);
+
     let size = shrunk.after;
     assert!(size.faults <= 5 && size.operations <= 12 && shrunk.complete, "{file}: {size:?}");
     let named = shrunk.scenario.about.contains(&format!("Without {off}: "));
     assert!(named || scenario.without.len() > 1, "{}", shrunk.scenario.about);
     assert!(shrunk.scenario.about.starts_with("Violation: "), "{}", shrunk.scenario.about);
-    replays(system, &shrunk);
+    assert_replays(system, &shrunk);
 }
 
 #[test]
@@ -414,7 +453,7 @@ fn a_jump_to_new_members_shrinks_to_a_few_faults_and_operations() {
 }
 
 #[test]
-fn answers_that_contradict_each_other_only_in_their_versions_show_those() {
+fn an_explanation_shows_versions_if_only_they_contradict_each_other() {
     let checker = "session-guarantees";
     let mut scenario = common::load("docs/examples/raft.json");
     scenario.without = vec!["read-index".into()];
@@ -433,6 +472,7 @@ fn the_program_writes_a_record_that_replays_elsewhere() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_elara"));
         command.args(arguments).current_dir(folder.path()).output().expect("the program starts")
     };
+
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/patterns/09-generation-clock.json");
     let ablated = ["shrink", file, "--without", "generation-clock"];
     let output = elara(
@@ -442,6 +482,7 @@ fn the_program_writes_a_record_that_replays_elsewhere() {
     let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
     let record = result["file"].as_str().expect("it names the file");
     assert!(record.starts_with("09-generation-clock-seed-1-without-generation-clock-"), "{record}");
+
     fs::create_dir(folder.path().join("kept")).expect("a folder");
     fs::rename(folder.path().join(record), folder.path().join("kept/it.json"))
         .expect("it is there");
@@ -450,6 +491,7 @@ fn the_program_writes_a_record_that_replays_elsewhere() {
     let replayed: serde_json::Value = serde_json::from_slice(&replay.stdout).expect("it is JSON");
     assert_eq!(replayed["digest"], result["digest"]);
     assert_eq!(replayed["violations"][0]["checker"], result["checker"]);
+
     // A record can be shrunk again, and is short already.
     let again = elara(&["shrink", "kept/it.json", "-o", "again.json", "--format", "json"]);
     let again: serde_json::Value = serde_json::from_slice(&again.stdout).expect("it is JSON");
@@ -457,6 +499,7 @@ fn the_program_writes_a_record_that_replays_elsewhere() {
         (&again["checker"], &again["after"]["faults"]),
         (&result["checker"], &result["after"]["faults"])
     );
+
     let refused = elara(&["shrink", file]);
     assert_eq!(refused.status.code(), Some(2));
     let complaint = String::from_utf8_lossy(&refused.stderr);

@@ -13,7 +13,7 @@ use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::run_on;
 
-/// When a value was written, and where; earlier than all is what was never written.
+/// When and where a value was written. `None`, for a key that was never written, is the earliest.
 type Stamp = Option<(WallTime, NodeId)>;
 
 #[derive(Clone, Debug, Hash)]
@@ -35,8 +35,8 @@ struct Pending {
     reads: bool,
 }
 
-/// Keeps the last value of each key at a majority: the last one by the clocks of those who took the
-/// writes. That is its bug.
+/// Keeps the last value of each key at a majority. Its bug: "last" is decided by the wall clocks of
+/// the nodes that took the writes.
 #[derive(Default)]
 struct LastWriteWins {
     data: BTreeMap<Value, (Stamp, Value)>,
@@ -45,19 +45,22 @@ struct LastWriteWins {
 }
 
 impl LastWriteWins {
-    fn held(&self, key: &Value) -> (Stamp, Value) {
+    fn stored(&self, key: &Value) -> (Stamp, Value) {
         self.data.get(key).cloned().unwrap_or((None, Value::Nil))
     }
 
     fn store(&mut self, key: Value, stamp: Stamp, value: Value) {
-        if stamp > self.held(&key).0 {
+        if stamp > self.stored(&key).0 {
             self.data.insert(key, (stamp, value));
         }
     }
 
     fn begin(&mut self, pending: Pending, ctx: &mut Context<'_, Self>) {
         self.requests += 1;
-        let (key, stamp, value) = (pending.key.clone(), pending.stamp, pending.value.clone());
+        let key = pending.key.clone();
+        let stamp = pending.stamp;
+        let value = pending.value.clone();
+
         if pending.reads {
             ctx.broadcast(&Word::Ask(self.requests, key));
         } else {
@@ -81,10 +84,10 @@ impl Node for LastWriteWins {
 
     fn on_start(&mut self, _: &mut Context<'_, Self>) {}
 
-    fn on_message(&mut self, from: NodeId, word: Word, ctx: &mut Context<'_, Self>) {
-        match word {
+    fn on_message(&mut self, from: NodeId, message: Word, ctx: &mut Context<'_, Self>) {
+        match message {
             Word::Ask(id, key) => {
-                let (stamp, value) = self.held(&key);
+                let (stamp, value) = self.stored(&key);
                 ctx.send(from, Word::Told(id, stamp, value));
             }
             Word::Store(id, key, stamp, value) => {
@@ -92,8 +95,11 @@ impl Node for LastWriteWins {
                 ctx.send(from, Word::Stored(id));
             }
             Word::Told(id, stamp, value) => {
-                if let Some(pending) = self.pending.get_mut(&id).filter(|it| it.stamp < stamp) {
-                    (pending.stamp, pending.value) = (stamp, value);
+                if let Some(pending) =
+                    self.pending.get_mut(&id).filter(|pending| pending.stamp < stamp)
+                {
+                    pending.stamp = stamp;
+                    pending.value = value;
                 }
                 if let Some(read) = self.answered(id, ctx.cluster_size()) {
                     // A value that was read must stay readable.
@@ -112,7 +118,7 @@ impl Node for LastWriteWins {
         let Request { token, operation, .. } = request;
         let reads = operation.function == functions::READ;
         let (stamp, value) = if reads {
-            self.held(&operation.key)
+            self.stored(&operation.key)
         } else {
             (Some((ctx.wall_clock().time, ctx.id())), operation.value)
         };
@@ -133,7 +139,7 @@ impl Message for Lock {}
 #[derive(Default)]
 struct Locks {
     working: BTreeMap<i64, Vec<ReplyToken>>,
-    held: BTreeSet<i64>,
+    stored: BTreeSet<i64>,
     queue: Vec<(i64, NodeId)>,
 }
 
@@ -143,15 +149,15 @@ impl Node for Locks {
 
     fn on_start(&mut self, _: &mut Context<'_, Self>) {}
 
-    fn on_message(&mut self, from: NodeId, word: Lock, ctx: &mut Context<'_, Self>) {
-        match word {
-            Lock::Take(key) if self.held.insert(key) => ctx.send(from, Lock::Given(key)),
+    fn on_message(&mut self, from: NodeId, message: Lock, ctx: &mut Context<'_, Self>) {
+        match message {
+            Lock::Take(key) if self.stored.insert(key) => ctx.send(from, Lock::Given(key)),
             Lock::Take(key) => self.queue.push((key, from)),
             Lock::Given(key) => ctx.set_timer(key, Duration::from_millis(2)),
             Lock::Free(key) => match self.queue.iter().position(|(wanted, _)| *wanted == key) {
                 Some(next) => ctx.send(self.queue.remove(next).1, Lock::Given(key)),
                 None => {
-                    self.held.remove(&key);
+                    self.stored.remove(&key);
                 }
             },
         }
@@ -202,9 +208,12 @@ fn violates(system: &dyn System, scenario: &Scenario, seed: u64, checker: &str) 
 fn shrunk(system: &dyn System, scenario: &Scenario, checker: &str) -> Shrunk {
     let options = ShrinkOptions { checker: Some(checker.into()), ..ShrinkOptions::default() };
     let shrunk = shrink(system, scenario, &options).unwrap_or_else(|error| panic!("{error}"));
-    let (before, after) = (shrunk.before, shrunk.after);
+
+    let before = shrunk.before;
+    let after = shrunk.after;
     assert!(before.operations > 100 && shrunk.complete, "{before:?}");
     assert!(after.faults <= 6 && after.operations <= 6, "{after:?}");
+
     let again = run_on(system, &shrunk.scenario, &RunOptions::default()).expect("it runs");
     assert!(again.violations.iter().any(|found| found.checker == checker));
     shrunk
@@ -219,6 +228,7 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
            "workload": { "clients": [{ "count": 4 }], "keys": 4, "routing": "roaming" },
            "duration": "15s""#,
     );
+
     let seed = (1..=50).find(|&seed| violates(&system, &scenario, seed, "linearizability"));
     scenario.seed = seed.expect("a later write gets an earlier stamp");
     let shrunk = shrunk(&system, &scenario, "linearizability");
@@ -226,7 +236,7 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
 }
 
 #[test]
-fn a_request_that_is_never_answered_needs_only_who_blocks_it() {
+fn an_unanswered_request_shrinks_to_the_operations_that_block_it() {
     let system = Described::new(&LOCKS, |_, _| Locks::default());
     let mut scenario = scenario(
         &system,
@@ -238,6 +248,7 @@ fn a_request_that_is_never_answered_needs_only_who_blocks_it() {
            ],
            "duration": "6s""#,
     );
+
     let fails = |seed: &u64| violates(&system, &scenario, *seed, "progress");
     let failing: Vec<u64> = (1..=50).filter(fails).take(2).collect();
     assert_eq!(failing.len(), 2, "a node crashes with a lock");

@@ -8,7 +8,7 @@ use std::path::Path;
 use elara::crash_test::{CrashTest, KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
 use elara_run::report::RunVerdict;
 
-const RIGHT: u8 = 0;
+const NO_MISTAKE: u8 = 0;
 const NO_SYNC: u8 = 1;
 const RECORD_FOR_EACH_KEY: u8 = 2;
 const KEEPS_TORN_RECORD: u8 = 3;
@@ -25,7 +25,7 @@ const SMALL: StoreWorkload = StoreWorkload {
     seed: 1,
 };
 
-/// A log with one line of JSON for each batch. A torn line is no JSON.
+/// A log with one line of JSON for each batch. A torn line does not parse.
 struct Log<const MISTAKE: u8> {
     file: File,
     content: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -50,6 +50,7 @@ impl<const MISTAKE: u8> KeyValueStore for Log<MISTAKE> {
     fn open(folder: &Path) -> StoreResult<Self> {
         let file = File::options().create(true).append(true).open(folder.join("log"))?;
         File::open(folder)?.sync_all()?;
+
         let mut log = Self { file, content: BTreeMap::new() };
         let mut valid_bytes = 0;
         for line in fs::read(folder.join("log"))?.split_inclusive(|byte| *byte == b'\n') {
@@ -58,6 +59,7 @@ impl<const MISTAKE: u8> KeyValueStore for Log<MISTAKE> {
             log.apply(record);
             valid_bytes += line.len() as u64;
         }
+
         if MISTAKE != KEEPS_TORN_RECORD {
             log.file.set_len(valid_bytes)?;
         }
@@ -65,7 +67,10 @@ impl<const MISTAKE: u8> KeyValueStore for Log<MISTAKE> {
     }
 
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {
-        Ok(self.content.get(key).filter(|_| MISTAKE != GET_FINDS_NOTHING).cloned())
+        if MISTAKE == GET_FINDS_NOTHING {
+            return Ok(None);
+        }
+        Ok(self.content.get(key).cloned())
     }
 
     fn commit(&mut self, mut puts: StoreEntries, deletes: Vec<Vec<u8>>) -> StoreResult<()> {
@@ -93,9 +98,9 @@ fn expect_complaint<const MISTAKE: u8>(expected: &str) {
 }
 
 #[test]
-fn a_right_store_passes_also_if_its_recovery_is_crashed_and_its_calls_fail() {
+fn a_correct_store_passes_with_crashes_in_recovery_and_failing_calls() {
     let workload = StoreWorkload { batches: 2, value_bytes_max: 16, ..SMALL };
-    let test = CrashTest::of_store::<Log<RIGHT>>(workload);
+    let test = CrashTest::of_store::<Log<NO_MISTAKE>>(workload);
     test.tear_sectors().crash_recovery().inject_errors().expect_ok();
 }
 

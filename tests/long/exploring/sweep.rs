@@ -26,7 +26,11 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 /// Keeps a count on its disk, and forgets to sync it: a power failure may take the count back.
-struct Counter(Option<FileId>, u64);
+#[derive(Default)]
+struct Counter {
+    file: Option<FileId>,
+    count: u64,
+}
 
 #[derive(Clone, Debug, Hash)]
 struct Tell(u64);
@@ -38,8 +42,8 @@ impl Node for Counter {
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let bytes = ctx.disk().read_all("count").unwrap_or_default();
-        self.1 = bytes.try_into().map_or(0, u64::from_le_bytes);
-        self.0 = ctx.disk().open("count", OpenMode::Any).ok();
+        self.count = bytes.try_into().map_or(0, u64::from_le_bytes);
+        self.file = ctx.disk().open("count", OpenMode::Any).ok();
         ctx.disk().sync_directory("").expect("the disk has no faults");
         ctx.cover(if ctx.is_first_start() { "counter.founded" } else { "counter.restarted" });
     }
@@ -47,11 +51,11 @@ impl Node for Counter {
     fn on_message(&mut self, _: NodeId, _: Tell, _: &mut Context<'_, Self>) {}
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let file = self.0.expect("opened at the start");
-        self.1 += 1;
-        ctx.disk().write(file, 0, &self.1.to_le_bytes()).expect("the disk has no faults");
-        ctx.claim(("counted", self.1));
-        ctx.reply(request.token, Reply::ok(self.1 as i64));
+        let file = self.file.expect("opened at the start");
+        self.count += 1;
+        ctx.disk().write(file, 0, &self.count.to_le_bytes()).expect("the disk has no faults");
+        ctx.claim(("counted", self.count));
+        ctx.reply(request.token, Reply::ok(self.count as i64));
     }
 }
 
@@ -70,7 +74,7 @@ static COUNTERS: Description = Description {
 };
 
 pub(super) fn counters() -> impl System {
-    Described::new(&COUNTERS, |_, _| Counter(None, 0)).checker(|| Box::new(never_twice()))
+    Described::new(&COUNTERS, |_, _| Counter::default()).checker(|| Box::new(never_twice()))
 }
 
 fn scenario() -> Scenario {
@@ -84,6 +88,7 @@ fn scenario() -> Scenario {
         "faults": [{ "at": "500ms", "power-failure": "all", "restart": "50ms" }],
         "duration": "2s", "coverage": ["counter.restarted", "counter.doubled"]
     }"#;
+
     // No run reaches the second coverage point, so it is not asked for in the runs themselves.
     let read = Scenario::parse_with(&[&COUNTERS], "counting.json", text.as_bytes(), &[]);
     let mut scenario = read.expect("it is valid");
@@ -95,26 +100,28 @@ pub(super) fn pool(jobs: usize) -> Pool {
     Pool::new(NonZeroUsize::new(jobs).expect("at least one"))
 }
 
-fn over(seeds: &str) -> SweepOptions {
+fn with_seeds(seeds: &str) -> SweepOptions {
     let seeds = Seeds::parse(seeds).expect("seeds");
     SweepOptions { seeds, command: "elara run counting.json".into(), ..SweepOptions::default() }
 }
 
-fn swept(options: &SweepOptions) -> SweepReport {
+fn sweep_counters(options: &SweepOptions) -> SweepReport {
     sweep(&counters(), &scenario(), options).expect("the scenario can be run")
 }
 
 #[test]
 fn threads_and_shards_change_nothing() {
-    let whole = swept(&SweepOptions { pool: pool(1), ..over("60") });
+    let whole = sweep_counters(&SweepOptions { pool: pool(1), ..with_seeds("60") });
     assert!((10..60).contains(&whole.failures.len()), "some seeds fail: {}", whole.failures.len());
     assert_eq!((whole.runs, whole.ok + whole.violations, whole.stopped), (60, 60, None));
     assert_eq!(whole.coverage["counter.restarted"], 60);
     assert_eq!(whole.faults["power-failure"], 60);
     assert!(whole.run_twice > 0 && whole.not_deterministic.is_empty());
+
     let failure = &whole.failures[0];
     assert_eq!(failure.checker, "never-twice");
     assert_eq!(failure.replay, format!("elara run counting.json --seed {}", failure.seed));
+
     let [cause] = &whole.causes[..] else { panic!("one bug has one cause: {:?}", whole.causes) };
     assert_eq!((&*cause.cause, cause.runs), ("never-twice", whole.failures.len() as u64));
     assert!(cause.message.contains(" gave out "), "{}", cause.message);
@@ -128,13 +135,15 @@ fn threads_and_shards_change_nothing() {
     );
     let never_twice = &whole.checkers["never-twice"];
     assert_eq!((never_twice.failed, never_twice.held), (cause.runs, 60 - cause.runs));
+
     for jobs in [2, 3] {
-        let again = swept(&SweepOptions { pool: pool(jobs), ..over("60") });
+        let again = sweep_counters(&SweepOptions { pool: pool(jobs), ..with_seeds("60") });
         assert_eq!(again, whole, "{jobs} threads");
     }
+
     let part = |index| {
         let shard = Some(Shard { index, of: 4 });
-        let report = swept(&SweepOptions { pool: pool(2), shard, ..over("60") });
+        let report = sweep_counters(&SweepOptions { pool: pool(2), shard, ..with_seeds("60") });
         assert_eq!((report.runs, report.shard), (15, shard));
         ShardReport { file: format!("{index}.json"), report }
     };
@@ -143,11 +152,13 @@ fn threads_and_shards_change_nothing() {
 }
 
 #[test]
-fn a_sweep_ends_with_the_failure_that_was_one_too_many() {
-    let all = swept(&over("60"));
+fn a_sweep_stops_at_its_failure_limit() {
+    let all = sweep_counters(&with_seeds("60"));
     let enough = NonZeroU64::new(3);
-    let stopped =
-        |jobs| swept(&SweepOptions { pool: pool(jobs), failures_max: enough, ..over("60") });
+    let stopped = |jobs| {
+        sweep_counters(&SweepOptions { pool: pool(jobs), failures_max: enough, ..with_seeds("60") })
+    };
+
     let one = stopped(1);
     assert_eq!(one.failures, all.failures[..3]);
     assert_eq!(one.runs, one.failures[2].seed, "the seeds before it, and no other");
@@ -163,7 +174,7 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
     let mut runs = 0;
     // The seeds that had failed already while an earlier one was interrupted.
     let mut later = Vec::new();
-    let mut watch = SweepObserver {
+    let mut observer = SweepObserver {
         stop: &|| stop.load(Ordering::Relaxed).then_some(Stopped::Interrupted),
         ended: &mut |ended| {
             if runs >= 20 && ended.run.seed > runs + 1 {
@@ -177,27 +188,31 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
             }
         },
     };
-    let options = SweepOptions { pool: pool(3), ..over("10000") };
-    let stopped =
-        sweep_with_observer(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
+
+    let options = SweepOptions { pool: pool(3), ..with_seeds("10000") };
+    let stopped = sweep_with_observer(&counters(), &scenario(), &options, &mut observer)
+        .expect("it can be run");
     assert_eq!(
         (stopped.runs, stopped.stopped),
         (runs + later.len() as u64, Some(Stopped::Interrupted))
     );
     assert!((20..10_000).contains(&runs));
-    let mut prefix = swept(&over(&runs.to_string()));
+
+    let mut prefix = sweep_counters(&with_seeds(&runs.to_string()));
     prefix.seeds = stopped.seeds;
     prefix.stopped = stopped.stopped;
     // Each thread may have been stopped in a repetition, which then does not count.
     assert!(prefix.run_twice <= stopped.run_twice + 3);
     assert!(stopped.run_twice <= prefix.run_twice + later.len() as u64);
     prefix.run_twice = stopped.run_twice;
+
     let outcome = |report: &SweepReport| {
         let failing: Vec<u64> = report.failures.iter().map(|failure| failure.seed).collect();
         (report.ok, report.unknown, failing)
     };
     let (ok, unknown, failing) = outcome(&prefix);
     assert_eq!((ok, unknown, [&failing[..], &later].concat()), outcome(&stopped));
+
     // A run that had found its violation when it was interrupted is kept, and is shorter than the
     // whole run.
     if later.is_empty() && stopped.failures.iter().all(|failure| failure.stopped.is_none()) {
@@ -211,8 +226,9 @@ fn failures_behind_a_run_that_is_cut_off_are_kept() {
     static STARTS: AtomicU64 = AtomicU64::new(0);
     let system = Described::new(&COUNTERS, |_, _| {
         STARTS.fetch_add(1, Ordering::Relaxed);
-        Counter(None, 0)
+        Counter::default()
     });
+
     let is_over = || STARTS.load(Ordering::Relaxed) > 20 * 6;
     let is_first = AtomicBool::new(true);
     let stop = || {
@@ -223,25 +239,25 @@ fn failures_behind_a_run_that_is_cut_off_are_kept() {
         is_over().then_some(Stopped::Interrupted)
     };
 
-    let options = SweepOptions { pool: pool(2), ..over("60") };
-    let mut watch = SweepObserver { stop: &stop, ended: &mut |_| {} };
+    let options = SweepOptions { pool: pool(2), ..with_seeds("60") };
+    let mut observer = SweepObserver { stop: &stop, ended: &mut |_| {} };
     let report = sweep_with_observer(
         &system.checker(|| Box::new(never_twice())),
         &scenario(),
         &options,
-        &mut watch,
+        &mut observer,
     );
 
     let found = report.expect("it can be run").failures;
-    let expected = swept(&over("3..=15")).failures;
+    let expected = sweep_counters(&with_seeds("3..=15")).failures;
     assert!(!expected.is_empty());
     for failure in expected {
-        assert!(found.iter().any(|it| it.seed == failure.seed), "seed {}", failure.seed);
+        assert!(found.iter().any(|other| other.seed == failure.seed), "seed {}", failure.seed);
     }
 }
 
 #[test]
-fn a_failure_that_was_written_down_is_the_same_run_again() {
+fn the_record_of_a_failure_reproduces_its_run() {
     let mut records = Vec::new();
     let mut scenario = scenario();
     let fault = r#"nemesis=[{ "power-failure": "any", "every": "400ms", "restart": "50ms" }]"#;
@@ -249,13 +265,15 @@ fn a_failure_that_was_written_down_is_the_same_run_again() {
     let systems: &[&'static Description] = &[&COUNTERS];
     scenario = Scenario::parse_with(systems, "random", text.as_bytes(), &[fault.into()])
         .expect("it is valid");
-    let mut watch = SweepObserver {
+
+    let mut observer = SweepObserver {
         stop: &|| None,
         ended: &mut |ended| records.extend(failure_scenario(&scenario, ended.run)),
     };
-    let report =
-        sweep_with_observer(&counters(), &scenario, &over("20"), &mut watch).expect("it can run");
+    let report = sweep_with_observer(&counters(), &scenario, &with_seeds("20"), &mut observer)
+        .expect("it can run");
     assert!(!records.is_empty() && records.len() == report.failures.len());
+
     for (record, failure) in records.iter().zip(&report.failures) {
         let text = record.to_json();
         let read = Scenario::parse_with(systems, "record.json", text.as_bytes(), &[])
@@ -271,31 +289,35 @@ fn a_failure_that_was_written_down_is_the_same_run_again() {
 
 #[test]
 fn remembered_seeds_run_first_and_those_outside_the_range_are_counted_apart() {
-    let all = swept(&over("1..=60"));
+    let all = sweep_counters(&with_seeds("1..=60"));
     let failing: Vec<u64> = all.failures.iter().map(|failure| failure.seed).collect();
-    let (inside, outside) = (failing[0], failing[failing.len() - 1]);
+    let inside = failing[0];
+    let outside = failing[failing.len() - 1];
     let range = format!("1..{outside}");
     let remembered = BTreeSet::from([inside, outside]);
-    let plain = swept(&over(&range));
+    let plain = sweep_counters(&with_seeds(&range));
+
     let mut order = Vec::new();
-    let mut watch =
+    let mut observer =
         SweepObserver { stop: &|| None, ended: &mut |ended| order.push(ended.run.seed) };
-    let options = SweepOptions { remembered, ..over(&range) };
-    let report =
-        sweep_with_observer(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
+    let options = SweepOptions { remembered, ..with_seeds(&range) };
+    let report = sweep_with_observer(&counters(), &scenario(), &options, &mut observer)
+        .expect("it can be run");
+
     assert_eq!(order[..2], [inside, outside]);
     assert_eq!(order.iter().filter(|seed| **seed == inside).count(), 1);
     assert_eq!((report.remembered.runs, report.remembered.failures), (1, 1));
     assert_eq!((report.runs, report.events), (plain.runs, plain.events));
     assert_eq!(report.failures.len(), plain.failures.len() + 1);
+
     let extra = |index| {
         let shard = Some(Shard { index, of: 2 });
-        swept(&SweepOptions { shard, ..options.clone() }).remembered.runs
+        sweep_counters(&SweepOptions { shard, ..options.clone() }).remembered.runs
     };
     assert_eq!((extra(1), extra(2)), (1, 0), "they are the first shard's");
 }
 
-/// Sends what it counts over all runs of the process.
+/// Is not deterministic: it sends a counter that all runs of the process share.
 struct Leaky;
 
 static STARTS: AtomicU64 = AtomicU64::new(0);
@@ -316,15 +338,18 @@ fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
     let mut scenario = scenario();
     scenario.coverage.clear();
     let leaky = Described::new(&COUNTERS, |_, _| Leaky);
+
     let mut different = BTreeSet::new();
-    let mut watch = SweepObserver {
+    let mut observer = SweepObserver {
         stop: &|| None,
         ended: &mut |ended| different.extend(ended.run.difference.as_ref().map(|_| ended.run.seed)),
     };
-    let report =
-        sweep_with_observer(&leaky, &scenario, &over("200"), &mut watch).expect("it can be run");
+    let report = sweep_with_observer(&leaky, &scenario, &with_seeds("200"), &mut observer)
+        .expect("it can be run");
+
     assert!((4..20).contains(&report.run_twice), "about 1 in 20: {}", report.run_twice);
     assert_eq!(different.len() as u64, report.run_twice);
+
     // The example of each cause is repeated too, for its explanation.
     different.extend(report.causes.iter().map(|cause| cause.example.seed));
     assert_eq!(report.not_deterministic, Vec::from_iter(different));
@@ -340,7 +365,7 @@ fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
 fn coverage_points_that_no_run_reached_are_named_and_doubts_are_grouped() {
     let mut scenario = scenario();
     scenario.coverage.push("counter.doubled".into());
-    let report = sweep(&counters(), &scenario, &over("30")).expect("it can be run");
+    let report = sweep(&counters(), &scenario, &with_seeds("30")).expect("it can be run");
     let missing = ["counter.doubled", RECOVERY_INTERRUPTED].map(str::to_owned);
     assert_eq!(report.never_reached, BTreeSet::from(missing));
     assert_eq!(report.unknown + report.violations, 30);
@@ -367,13 +392,13 @@ impl System for Broken {
 #[test]
 #[should_panic(expected = "the run of seed 7 panicked: out of order")]
 fn a_panic_of_elara_itself_ends_the_sweep_and_names_the_seed() {
-    let options = SweepOptions { pool: pool(1), ..over("1000000") };
+    let options = SweepOptions { pool: pool(1), ..with_seeds("1000000") };
     let _ = sweep(&Broken::default(), &scenario(), &options);
 }
 
 #[test]
-fn a_sweep_without_an_unknown_pattern_is_refused() {
-    let options = SweepOptions { without: vec!["pre-vote".into()], ..over("1000000") };
+fn switching_off_an_unknown_pattern_is_refused() {
+    let options = SweepOptions { without: vec!["pre-vote".into()], ..with_seeds("1000000") };
     let error = sweep(&counters(), &scenario(), &options).expect_err("it has no such pattern");
     assert!(error.message.contains("pre-vote"), "{error}");
 }

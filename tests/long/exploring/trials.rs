@@ -47,9 +47,10 @@ impl System for Flaky {
     }
 }
 
-/// Lets the machine fail in the first run of `work`, then in the one that is `step` runs later, and
-/// so on. The text that `work` returns must have the error. Returns its text without any error.
-fn report_each_error(step: usize, work: impl Fn(&Flaky) -> String) -> String {
+/// Lets the machine fail in the first run of `work`, then `step` runs later, and so on. The text
+/// that `work` returns must name the error each time. Returns the text of the attempt without an
+/// error.
+fn assert_each_error_is_reported(step: usize, work: impl Fn(&Flaky) -> String) -> String {
     for failing_run in (0..u64::MAX).step_by(step) {
         let system = Flaky { failing_run, runs: AtomicU64::new(0) };
         let text = work(&system);
@@ -63,7 +64,7 @@ fn report_each_error(step: usize, work: impl Fn(&Flaky) -> String) -> String {
 }
 
 /// A failure that needs a power failure with a loss, and none of the other faults.
-fn failing() -> Scenario {
+fn failing_scenario() -> Scenario {
     let text = r#"{
         "elara": 1, "name": "flaky", "system": { "kind": "counters" }, "cluster": { "nodes": 1 },
         "workload": { "clients": [{ "count": 1 }], "operations": { "increment": 1 },
@@ -77,6 +78,7 @@ fn failing() -> Scenario {
         "checks": { "only": ["never-twice"] }, "duration": "400ms"
     }"#;
     let scenario = elara::scenario::parse(&counters(), text).expect("it is valid");
+
     let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
     let report = sweep(&counters(), &scenario, &options).expect("it runs");
     Scenario { seed: report.failures[0].seed, ..scenario }
@@ -88,22 +90,24 @@ fn the_examples_of_a_sweep_do_not_depend_on_threads() {
         let seeds = Seeds { from: 1, to: 20 };
         let options =
             SweepOptions { seeds, pool: pool(jobs), shrinks: true, ..SweepOptions::default() };
-        sweep(&counters(), &failing(), &options).expect("it runs")
+        sweep(&counters(), &failing_scenario(), &options).expect("it runs")
     };
-    let alone = swept(1);
-    let text = alone.causes[0].explanation.join("\n");
+
+    let one_thread = swept(1);
+    let text = one_thread.causes[0].explanation.join("\n");
     assert!(text.contains(", 1 fault (shrunk from ") && text.contains(", 4 faults)"), "{text}");
     for jobs in [2, 3, 8] {
-        assert_eq!(swept(jobs), alone, "{jobs} threads");
+        assert_eq!(swept(jobs), one_thread, "{jobs} threads");
     }
 }
 
 #[test]
 fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
-    let scenario = failing();
+    let scenario = failing_scenario();
     let seeds = Seeds { from: scenario.seed, to: scenario.seed };
     let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
-    let text = report_each_error(effort::sample_size(23, 5), |system| {
+
+    let text = assert_each_error_is_reported(effort::sample_size(23, 5), |system| {
         let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
         match sweep_with_observer(system, &scenario, &options, &mut observer) {
             Ok(report) => report.causes[0].explanation.join(" "),
@@ -113,14 +117,15 @@ fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
             }
         }
     });
+
     assert!(text.contains("(shrunk from ") && text.contains("Missing fsync"), "{text}");
 }
 
 #[test]
 fn shrinking_ends_at_an_error_in_any_run() {
-    let scenario = failing();
+    let scenario = failing_scenario();
     let step = effort::sample_size(23, 5);
-    let text = report_each_error(step, |system| {
+    let text = assert_each_error_is_reported(step, |system| {
         match shrink(system, &scenario, &ShrinkOptions::default()) {
             Ok(shrunk) => shrunk.scenario.to_json(),
             Err(error) => error.to_string(),
@@ -132,9 +137,9 @@ fn shrinking_ends_at_an_error_in_any_run() {
 #[test]
 fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
     // Without candidates the network stays random, so one run traces the fates of the messages.
-    let scenario = failing().set("network.loss=0.000001").expect("it is valid");
+    let scenario = failing_scenario().set("network.loss=0.000001").expect("it is valid");
     let options = ShrinkOptions { runs_max: 1, ..ShrinkOptions::default() };
-    report_each_error(1, |system| match shrink(system, &scenario, &options) {
+    assert_each_error_is_reported(1, |system| match shrink(system, &scenario, &options) {
         Ok(shrunk) => shrunk.scenario.to_json(),
         Err(error) => error.to_string(),
     });
@@ -142,9 +147,10 @@ fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
 
 #[test]
 fn variations_end_at_an_error_in_any_run() {
-    let record = shrink(&counters(), &failing(), &ShrinkOptions::default()).expect("it fails");
+    let record =
+        shrink(&counters(), &failing_scenario(), &ShrinkOptions::default()).expect("it fails");
     let failure = record.scenario.failure.as_ref().expect("it is a record");
-    let text = report_each_error(effort::sample_size(7, 1), |system| {
+    let text = assert_each_error_is_reported(effort::sample_size(7, 1), |system| {
         match search(system, &record.scenario, failure, &record.report, &|| false, &mut |_| {}) {
             Ok(found) => found.report.lines().join(" "),
             Err(error) => error.message,
@@ -155,10 +161,10 @@ fn variations_end_at_an_error_in_any_run() {
 
 #[test]
 fn a_crash_test_ends_at_an_error_in_any_run() {
-    let mut scenario = failing();
+    let mut scenario = failing_scenario();
     scenario.faults.clear();
     let until = Some(Duration::from_millis(100));
-    let text = report_each_error(3, |system| {
+    let text = assert_each_error_is_reported(3, |system| {
         match crash_test_scenario(system, &scenario, until, &CrashOptions::default()) {
             Ok(tested) => tested.report.lines().join(" "),
             Err(error) => error,
@@ -169,10 +175,10 @@ fn a_crash_test_ends_at_an_error_in_any_run() {
 
 #[test]
 fn a_failed_test_names_its_violation_and_an_error_in_any_rerun() {
-    let scenario = failing();
+    let scenario = failing_scenario();
     // Without shrinking, the reruns are those of the explanation.
     for runs in [0, 10] {
-        report_each_error(1, |system| {
+        assert_each_error_is_reported(1, |system| {
             let budget = ShrinkBudget { runs, ..ShrinkBudget::default() };
             let message = check_case(system, &scenario, budget).expect_err("it fails");
             assert!(message.contains("never-twice") || system.failing_run == 0, "{message}");

@@ -40,17 +40,17 @@ fn comparison_problems(scenario: &Scenario, runs: [&RunReport; 2]) -> Vec<String
         .collect()
 }
 
-/// The judgements of many explanations.
+/// The results of checking many explanations.
 #[derive(Default)]
-struct Judgements {
+struct Findings {
     runs: usize,
     problems: Vec<String>,
     /// The commands of the runs whose explanations show no broken rule.
     without_cause: Vec<String>,
 }
 
-impl Judgements {
-    /// Judges the first failing runs without some patterns, and returns whether there was any.
+impl Findings {
+    /// Checks the first failing runs without some patterns, and returns whether there was any.
     fn add(&mut self, file: &str, off: &[String]) -> bool {
         let wanted = effort::sample_size(1, 3);
         let seeds = if is_swarm(file) { wanted } else { wanted * SEEDS_EACH };
@@ -89,23 +89,23 @@ impl Judgements {
     }
 }
 
-/// Judges the ablations that some shipped scenarios list. Of a swarm, it judges all ablations of
+/// Checks the ablations that the selected scenarios list. For a swarm, it checks all ablations of
 /// the system.
-fn judge_ablations(is_selected: impl Fn(&str) -> bool) {
-    let mut judgements = Judgements::default();
+fn check_ablations(is_selected: impl Fn(&str) -> bool) {
+    let mut findings = Findings::default();
     for file in common::shipped().iter().filter(|file| is_selected(file)) {
         let scenario = common::load(file);
         for pair in &scenario.ablations {
-            let has_failed = judgements.add(file, &pair.off);
+            let has_failed = findings.add(file, &pair.off);
             assert!(has_failed || is_swarm(file), "{file}: no run failed without {:?}", pair.off);
         }
         if is_swarm(file) {
             for ablation in scenario.system.description.ablations {
-                judgements.add(file, &[ablation.name.to_owned()]);
+                findings.add(file, &[ablation.name.to_owned()]);
             }
         }
     }
-    judgements.assert_all_true();
+    findings.assert_all_true();
 }
 
 fn is_pattern_or_swarm(file: &str) -> bool {
@@ -114,20 +114,21 @@ fn is_pattern_or_swarm(file: &str) -> bool {
 
 #[test]
 fn the_explanations_of_the_ablations_of_patterns_and_swarms_are_true() {
-    judge_ablations(is_pattern_or_swarm);
+    check_ablations(is_pattern_or_swarm);
 }
 
 #[test]
 fn the_explanations_of_all_other_ablations_are_true() {
-    judge_ablations(|file| !is_pattern_or_swarm(file));
+    check_ablations(|file| !is_pattern_or_swarm(file));
 }
 
-/// So the two tests above judge a failure without each pattern.
+/// This ensures that the two tests above check a failure without each pattern.
 #[test]
 fn each_pattern_is_off_in_an_ablation_that_must_fail() {
     let files = common::shipped().into_iter().filter(|file| !is_swarm(file));
     let pairs = files.flat_map(|file| common::load(&file).ablations);
     let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
+
     for system in elara_scenario::book::descriptions() {
         for ablation in system.ablations {
             assert!(paired.contains(ablation.name), "{}", ablation.name);
@@ -141,6 +142,7 @@ fn only_the_run_that_loses_a_write_says_so() {
     let runs =
         [&[][..], &["majority-quorum".into()]].map(|off| traced(&scenario, scenario.seed, off));
     assert_eq!(comparison_problems(&scenario, runs.each_ref()), [""; 0]);
+
     let [with, without] = side_by_side(runs.each_ref().map(|run| (&scenario, run)))
         .map(|explanation| explanation.lines().join("\n"));
     assert!(
