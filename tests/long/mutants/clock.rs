@@ -1,9 +1,9 @@
 //! Mistakes that people make with timestamps, each a small wrong part in a correct system, and the
-//! judge that finds it.
+//! checker that finds it.
 //!
-//! In the first system nodes stamp messages, start again, and have clocks that are set anew. In the
-//! second, one node keeps a register, and the others read and write it for their clients, each with
-//! its own clock.
+//! In the first system, nodes stamp messages and restart with clocks that are reset. In the second,
+//! one node keeps a register, and the others read and write it for their clients, each with its own
+//! clock.
 
 use std::hash::Hash;
 use std::time::Duration;
@@ -44,16 +44,16 @@ enum Stamped {
     Answer(HybridTime),
 }
 
-struct Clocked {
+struct StampingNode {
     mistake: Mistake,
     clock: HybridClock,
     /// The greatest timestamp that the node has acted upon.
     known: HybridTime,
 }
 
-const FAR: Duration = Duration::from_millis(400);
+const AHEAD_MAX: Duration = Duration::from_millis(400);
 
-impl Clocked {
+impl StampingNode {
     fn save(time: HybridTime, ctx: &mut Context<'_, Self>) {
         let mut disk = ctx.disk();
         let file = disk.open("clock", OpenMode::Any).expect("no disk faults");
@@ -64,21 +64,23 @@ impl Clocked {
     }
 
     fn stamp(&mut self, ctx: &mut Context<'_, Self>) -> HybridTime {
-        let shown = ctx.wall_clock().time;
-        if let Some(until) = self.clock.reservation(shown) {
+        let wall_time = ctx.wall_clock().time;
+        if let Some(until) = self.clock.reservation(wall_time) {
             let is_snapshot = self.mistake == Mistake::RestartFromSnapshotStamp;
             Self::save(if is_snapshot { self.clock.last() } else { until }, ctx);
             self.clock.reserve(until);
         }
-        let (now, after) = (self.clock.now(shown), self.known);
+
+        let now = self.clock.now(wall_time);
+        let after = self.known;
         self.known = self.known.max(now);
         let stamp = |time: HybridTime| Stamp { wall: time.time(), counter: time.counter() };
-        ctx.claim(Claim::Stamped { stamp: stamp(now), after: stamp(after), clock: shown });
+        ctx.claim(Claim::Stamped { stamp: stamp(now), after: stamp(after), clock: wall_time });
         now
     }
 }
 
-impl Node for Clocked {
+impl Node for StampingNode {
     type Message = Stamped;
     type Timer = ();
 
@@ -100,15 +102,17 @@ impl Node for Clocked {
 
     fn on_message(&mut self, from: NodeId, message: Stamped, ctx: &mut Context<'_, Self>) {
         let (Stamped::Question(seen) | Stamped::Answer(seen)) = message;
-        let limit = HybridTime::at(ctx.wall_clock().time).plus(FAR);
+        let limit = HybridTime::at(ctx.wall_clock().time).plus(AHEAD_MAX);
         if seen > limit && self.mistake != Mistake::NoLimitAhead {
             return;
         }
+
         let is_question = matches!(message, Stamped::Question(_));
         if is_question || self.mistake != Mistake::ObserveOnlyRequests {
             self.clock.observe(seen);
         }
         self.known = self.known.max(seen);
+
         if is_question {
             let now = self.stamp(ctx);
             ctx.send(from, Stamped::Answer(now));
@@ -136,31 +140,32 @@ fn run<N: Node<Message: Hash>>(
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Machines start again with clocks that are set anew.
+/// Machines restart with clocks that are reset.
 const RESTARTS: &str = r#""clock": { "offset": { "uniform": ["-50ms", "50ms"] },
   "reset-on-boot": true },
     "nemesis": [{ "power-failure": "any", "every": "200ms", "restart": "1ms" }]"#;
 /// One clock jumps far ahead.
-const WILD: &str = r#""faults": [{ "at": "2s", "clock": { "nodes": "n1", "step": "20s" } }]"#;
+const CLOCK_JUMP: &str = r#""faults": [{ "at": "2s", "clock": { "nodes": "n1", "step": "20s" } }]"#;
 
-fn stamps(mistake: Mistake, faults: &str, seed: u64) -> RunReport {
+fn run_stamping(mistake: Mistake, faults: &str, seed: u64) -> RunReport {
     let clock = HybridClock::restore(HybridTime(0));
-    run(move || Clocked { mistake, clock, known: HybridTime(0) }, &scenario(faults), seed)
+    run(move || StampingNode { mistake, clock, known: HybridTime(0) }, &scenario(faults), seed)
 }
 
 #[test]
 fn each_mistake_of_a_clock_is_found() {
-    for (seed, faults) in (1..=5).flat_map(|seed| [(seed, RESTARTS), (seed, WILD)]) {
-        let report = stamps(Mistake::None, faults, seed);
+    for (seed, faults) in (1..=5).flat_map(|seed| [(seed, RESTARTS), (seed, CLOCK_JUMP)]) {
+        let report = run_stamping(Mistake::None, faults, seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
+
     let mut mutants = Mutants::of("hybrid clocks");
-    for (mistake, judge, faults) in [
+    for (mistake, checker, faults) in [
         (Mistake::RestartFromSnapshotStamp, "clock-condition", RESTARTS),
-        (Mistake::NoLimitAhead, "clock-bounds", WILD),
+        (Mistake::NoLimitAhead, "clock-bounds", CLOCK_JUMP),
         (Mistake::ObserveOnlyRequests, "clock-condition", RESTARTS),
     ] {
-        mutants.hunt(&mistake, judge, 1..=20, |seed| stamps(mistake, faults, seed));
+        mutants.hunt(&mistake, checker, 1..=20, |seed| run_stamping(mistake, faults, seed));
     }
     mutants.assert_all_found();
 }
@@ -170,9 +175,9 @@ fn each_mistake_of_a_clock_is_found() {
 enum Wait {
     /// It waits first.
     BeforeRelease,
-    /// The write is there for all, and only the client waits.
+    /// The write is visible at once, and only its client waits.
     AfterRelease,
-    /// It waits until its clock shows the time, whatever it may be off.
+    /// It waits until its clock shows the time, and ignores the clock's error.
     UntilShown,
 }
 
@@ -210,13 +215,13 @@ impl Server {
         }
     }
 
-    fn hide(
+    fn hold_back(
         &mut self,
         time: WallTime,
-        it: (ReplyToken, Version, Option<Value>),
+        pending: (ReplyToken, Version, Option<Value>),
         ctx: &mut Context<'_, Self>,
     ) {
-        self.hidden.add(time, it);
+        self.hidden.add(time, pending);
         self.release(ctx);
     }
 }
@@ -235,14 +240,16 @@ impl Node for Server {
         if ctx.id() == NodeId(0) {
             return ctx.reply(request.token, Reply::Refused("it has no clients"));
         }
+
         let version = (self.clock.now(ctx.wall_clock().latest), ctx.id().0);
-        let (client, value) = (request.token, request.operation.value);
+        let client = request.token;
+        let value = request.operation.value;
         if request.operation.function == functions::READ {
             ctx.send(NodeId(0), Wire::Get(client, version));
         } else if self.wait == Wait::AfterRelease {
             ctx.send(NodeId(0), Wire::Put(client, version, value));
         } else {
-            self.hide(version.0.time(), (client, version, Some(value)), ctx);
+            self.hold_back(version.0.time(), (client, version, Some(value)), ctx);
         }
     }
 
@@ -257,7 +264,7 @@ impl Node for Server {
                 ctx.send(from, Wire::Got(client, value));
             }
             Wire::Done(client, version) if self.wait == Wait::AfterRelease => {
-                self.hide(version.0.time(), (client, version, None), ctx);
+                self.hold_back(version.0.time(), (client, version, None), ctx);
             }
             Wire::Done(client, _) => ctx.reply(client, Reply::ok(Value::Nil)),
             Wire::Got(client, value) => ctx.reply(client, Reply::ok(value)),
@@ -265,7 +272,7 @@ impl Node for Server {
     }
 }
 
-fn register(wait: Wait, seed: u64) -> RunReport {
+fn run_register(wait: Wait, seed: u64) -> RunReport {
     let scenario = scenario(
         r#""clock": { "offset": { "uniform": ["-20ms", "20ms"] } },
            "workload": { "clients": [{ "count": 6 }], "keys": 1, "think": "5ms",
@@ -283,12 +290,13 @@ fn register(wait: Wait, seed: u64) -> RunReport {
 #[test]
 fn each_mistake_of_a_wait_is_found() {
     for seed in 1..=5 {
-        let report = register(Wait::BeforeRelease, seed);
+        let report = run_register(Wait::BeforeRelease, seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
+
     let mut mutants = Mutants::of("the wait for clocks");
     for wait in [Wait::AfterRelease, Wait::UntilShown] {
-        mutants.hunt(&wait, "linearizability", 1..=20, |seed| register(wait, seed));
+        mutants.hunt(&wait, "linearizability", 1..=20, |seed| run_register(wait, seed));
     }
     mutants.assert_all_found();
 }

@@ -1,5 +1,5 @@
 //! Mistakes that people make with a consistent core, leases and watches, each a small change around
-//! the real consistent-core, and the judge that finds it.
+//! the real consistent-core, and the checker that finds it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -51,20 +51,21 @@ enum Mistake {
 }
 
 /// A node with a mistake.
-struct Careless {
+struct MutantNode {
     node: ConsistentCoreNode,
     mistake: Mistake,
     outbox: Outbox<Message, Timer>,
     /// When it last heard from each member, by its own clock.
-    heard: BTreeMap<Member, LocalTime>,
+    last_heard: BTreeMap<Member, LocalTime>,
     /// The owners of the partitions, as the data nodes know them.
-    informed: RefCell<Owners>,
-    update: u64,
+    known_owners: RefCell<Owners>,
+    /// The number of updates from the core so far.
+    update_count: u64,
 }
 
-type Ctx<'a> = Context<'a, Careless>;
+type Ctx<'a> = Context<'a, MutantNode>;
 
-impl Careless {
+impl MutantNode {
     fn new(mistake: Mistake, config: &SystemConfig) -> Self {
         let mut settings = settings(config);
         settings.parts = match mistake {
@@ -90,29 +91,32 @@ impl Careless {
             },
             _ => Parts::default(),
         };
+
         Self {
             node: ConsistentCoreNode::new(settings),
             mistake,
             outbox: Outbox::default(),
-            heard: BTreeMap::new(),
-            informed: RefCell::default(),
-            update: 0,
+            last_heard: BTreeMap::new(),
+            known_owners: RefCell::default(),
+            update_count: 0,
         }
     }
 
-    fn node(
+    /// Runs a handler of the real node, and tracks the owners in the messages that it sends.
+    fn delegate(
         &mut self,
         ctx: &mut Ctx<'_>,
         handle: impl FnOnce(&mut ConsistentCoreNode, &mut PartContext<'_, Message, Timer>),
     ) {
-        let (node, informed) = (&mut self.node, &self.informed);
-        let sends = |message: Message| {
-            let mut informed = informed.borrow_mut();
+        let node = &mut self.node;
+        let known_owners = &self.known_owners;
+        let on_send = |message: Message| {
+            let mut known_owners = known_owners.borrow_mut();
             match &message {
                 Message::Update(CoreUpdate {
                     content: OwnerUpdate::Owners { owners, .. }, ..
                 }) => {
-                    *informed = owners.clone();
+                    *known_owners = owners.clone();
                 }
                 Message::Update(CoreUpdate {
                     content: OwnerUpdate::Changes { changes, .. },
@@ -120,8 +124,8 @@ impl Careless {
                 }) => {
                     for change in changes {
                         match change.owner {
-                            Some(grant) => informed.insert(change.partition, grant),
-                            None => informed.remove(&change.partition),
+                            Some(grant) => known_owners.insert(change.partition, grant),
+                            None => known_owners.remove(&change.partition),
                         };
                     }
                 }
@@ -129,20 +133,21 @@ impl Careless {
             }
             message
         };
-        ctx.part(GroupId(0), &mut self.outbox, (sends, |timer| timer), |ctx| handle(node, ctx));
+
+        ctx.part(GroupId(0), &mut self.outbox, (on_send, |timer| timer), |ctx| handle(node, ctx));
     }
 
-    /// A message as this node takes it.
-    fn taken(&mut self, message: Message, now: LocalTime) -> Message {
+    /// Applies the mistake to an incoming message.
+    fn distort(&mut self, message: Message, now: LocalTime) -> Message {
         match (self.mistake, message) {
             (Mistake::LeaseFromReplyTime, Message::Update(update)) => {
                 Message::Update(CoreUpdate { renewed: update.renewed.map(|_| now), ..update })
             }
             (Mistake::RenewalWithoutChanges, Message::Update(update)) => {
-                self.update += 1;
-                let is_lost = matches!(&update.content,
+                self.update_count += 1;
+                let has_changes = matches!(&update.content,
                     OwnerUpdate::Changes { changes, .. } if !changes.is_empty());
-                let content = if is_lost && self.update.is_multiple_of(2) {
+                let content = if has_changes && self.update_count.is_multiple_of(2) {
                     OwnerUpdate::Nothing
                 } else {
                     update.content
@@ -157,15 +162,20 @@ impl Careless {
         }
     }
 
-    /// Ends the leases of members of whom this node has not heard for long.
+    /// Ends the leases of members from which this node has not heard for a second.
     fn revoke(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, lease) = (ctx.now(), Duration::from_secs(1));
-        let silent = self.heard.iter().filter(|(_, heard)| now.since(**heard) > lease);
+        let now = ctx.now();
+        let lease = Duration::from_secs(1);
+        let silent =
+            self.last_heard.iter().filter(|(_, last_heard)| now.since(**last_heard) > lease);
         let silent: Vec<Member> = silent.map(|(member, _)| *member).collect();
+
         for member in silent {
-            self.heard.remove(&member);
-            let informed = self.informed.borrow();
-            for (partition, grant) in informed.iter().filter(|(_, grant)| grant.holder == member) {
+            self.last_heard.remove(&member);
+            let known_owners = self.known_owners.borrow();
+            for (partition, grant) in
+                known_owners.iter().filter(|(_, grant)| grant.holder == member)
+            {
                 let revoker = Member { node: ctx.id(), generation: 0 };
                 let released = Some((*partition, grant.token));
                 let report = MemberReport { member: revoker, requested_at: now, released };
@@ -175,40 +185,41 @@ impl Careless {
     }
 }
 
-impl Node for Careless {
+impl Node for MutantNode {
     type Message = Message;
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
-        self.node(ctx, Node::on_start);
+        self.delegate(ctx, Node::on_start);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
         if self.mistake == Mistake::OldLeaderRevokes {
             self.revoke(ctx);
             if let Message::Report(report, _) | Message::Forwarded(report) = &message {
-                self.heard.insert(report.member, ctx.now());
+                self.last_heard.insert(report.member, ctx.now());
             }
         }
-        let message = self.taken(message, ctx.now());
-        self.node(ctx, |node, ctx| node.on_message(from, message, ctx));
+
+        let message = self.distort(message, ctx.now());
+        self.delegate(ctx, |node, ctx| node.on_message(from, message, ctx));
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
-        self.node(ctx, |node, ctx| node.on_timer(timer, ctx));
+        self.delegate(ctx, |node, ctx| node.on_timer(timer, ctx));
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Ctx<'_>) {
-        self.node(ctx, |node, ctx| node.on_request(request, ctx));
+        self.delegate(ctx, |node, ctx| node.on_request(request, ctx));
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<(), DiskError>, ctx: &mut Ctx<'_>) {
-        self.node(ctx, |node, ctx| node.on_disk(ticket, result, ctx));
+        self.delegate(ctx, |node, ctx| node.on_disk(ticket, result, ctx));
     }
 }
 
 fn run(mistake: Mistake, scenario: &Scenario, seed: u64) -> RunReport {
-    let system = Described::new(&DESCRIPTION, move |_, config| Careless::new(mistake, config));
+    let system = Described::new(&DESCRIPTION, move |_, config| MutantNode::new(mistake, config));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
@@ -227,10 +238,11 @@ fn with_faults(faults: &str, reads: u32) -> Scenario {
     Scenario::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A data node is cut off from most of the core, from all of it, or stands still.
+/// A data node is cut off from most of the core.
 const SPLIT: &str =
     r#"[{ "at": "4s", "partition": [["core-1", "data-1"], ["core-2", "core-3"]], "for": "4s" }]"#;
-const ALONE: &str = r#"[
+/// A data node is cut off from the whole core.
+const ISOLATED: &str = r#"[
     { "at": "3s", "partition": [["data-1"], ["core-1", "core-2", "core-3"]], "for": "1.3s" },
     { "at": "6s", "partition": [["data-2"], ["core-1", "core-2", "core-3"]], "for": "1.3s" }]"#;
 /// The leader of the core is paused. When it is back, a data node does not hear from the core, for
@@ -249,8 +261,8 @@ const LAGGING: &str = r#"[
     { "at": "7s", "pause": "core-3", "for": "1s" }]"#;
 
 #[test]
-fn without_a_mistake_the_judges_are_content() {
-    for faults in [SPLIT, ALONE, DEPOSED, SLOW, LAGGING] {
+fn without_a_mistake_nothing_is_found() {
+    for faults in [SPLIT, ISOLATED, DEPOSED, SLOW, LAGGING] {
         for seed in 1..=effort::sample_size(1, 3) {
             let report = run(Mistake::None, &with_faults(faults, 1), seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
@@ -261,20 +273,20 @@ fn without_a_mistake_the_judges_are_content() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("consistent-core");
-    for (mistake, judge, faults, saved_seed) in [
+    for (mistake, checker, faults, saved_seed) in [
         (Mistake::CachedOwnersAfterLeaseLoss, "linearizability", SPLIT, 15),
         (Mistake::LeaseFromReplyTime, "linearizability", SPLIT, 13),
         (Mistake::OldLeaderRevokes, "linearizability", DEPOSED, 82),
         (Mistake::ReadsBeforeItFences, "mutual-exclusion", SLOW, 4),
-        (Mistake::RenewalWithoutChanges, "linearizability", ALONE, 3),
+        (Mistake::RenewalWithoutChanges, "linearizability", ISOLATED, 3),
         (Mistake::ResumesOnLaggingNode, "watch-completeness", LAGGING, 1),
         (Mistake::ResumesAfterAGap, "watch-completeness", SPLIT, 1),
     ] {
-        // A new owner that writes at once raises the fence by that.
+        // Make writes rare: a new owner that writes at once raises the fence with that write.
         let reads = if mistake == Mistake::ReadsBeforeItFences { 40 } else { 1 };
         let scenario = with_faults(faults, reads);
         let seeds = saved_seed_first(saved_seed, 200);
-        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, &scenario, seed));
+        mutants.hunt(&mistake, checker, seeds, |seed| run(mistake, &scenario, seed));
     }
     mutants.assert_all_found();
 }

@@ -1,8 +1,8 @@
 //! Mistakes that people make in gossip and in the splitting of clusters, each a small wrong part in
-//! a correct system, and the judge that finds it.
+//! a correct system, and the checker that finds it.
 //!
-//! Both systems are the plainest that there are. In the first, each node sends all that it knows to
-//! a random other one. In the second, all nodes greet all others.
+//! Both systems are minimal. In the first, each node sends all its records to a random other one.
+//! In the second, all nodes send heartbeats (`Greeting`) to all others.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -60,15 +60,15 @@ enum Mistake {
     RejoinKeepsOldAge,
 }
 
-/// A node that tells others what it knows of all numbers. Each number is one node's.
-struct Teller {
+/// A node that gossips about one number for each node. Only that node changes its number.
+struct GossipNode {
     mistake: Mistake,
     /// Whether it looks for dead nodes. Then it talks to two others in a round, so that no live one
     /// is silent for long.
-    detects: bool,
+    detects_failures: bool,
     records: Records<u64>,
     /// When there was news of each node.
-    heard: BTreeMap<NodeId, LocalTime>,
+    last_heard: BTreeMap<NodeId, LocalTime>,
     /// The last claim about each node.
     claimed: BTreeMap<NodeId, u64>,
 }
@@ -77,13 +77,19 @@ struct Teller {
 struct Told(Vec<Record<u64>>);
 impl Message for Told {}
 
-impl Teller {
-    fn new(mistake: Mistake, detects: bool) -> Self {
+impl GossipNode {
+    fn new(mistake: Mistake, detects_failures: bool) -> Self {
         let records = Records::new(NodeId(0), 1, 0);
-        Self { mistake, detects, records, heard: BTreeMap::new(), claimed: BTreeMap::new() }
+        Self {
+            mistake,
+            detects_failures,
+            records,
+            last_heard: BTreeMap::new(),
+            claimed: BTreeMap::new(),
+        }
     }
 
-    fn take(&mut self, mut record: Record<u64>, ctx: &Context<'_, Self>) {
+    fn merge_record(&mut self, mut record: Record<u64>, ctx: &Context<'_, Self>) {
         let node = record.node;
         let known = self.records.get(node).map_or(Version::default(), |known| known.version);
         match self.mistake {
@@ -97,23 +103,27 @@ impl Teller {
             }
             _ => {}
         }
+
         let was_removed = self.mistake == Mistake::DeadRemovedTooEarly && self.is_dead(node, ctx);
         if !self.records.merge(vec![record]).is_empty() || was_removed {
-            self.heard.insert(node, ctx.now());
+            self.last_heard.insert(node, ctx.now());
         }
     }
 
     fn is_dead(&self, node: NodeId, ctx: &Context<'_, Self>) -> bool {
-        let heard = self.heard.get(&node);
-        let is_silent = heard.is_none_or(|heard| ctx.now().since(*heard) > 12 * ROUND);
-        self.detects && node != ctx.id() && is_silent
+        let last_heard = self.last_heard.get(&node);
+        let is_silent =
+            last_heard.is_none_or(|last_heard| ctx.now().since(*last_heard) > 12 * ROUND);
+        self.detects_failures && node != ctx.id() && is_silent
     }
 
     /// Each node's number is an object; a dead node has none.
     fn claim(&mut self, ctx: &mut Context<'_, Self>) {
         for node in ctx.nodes() {
-            let number = self.records.get(node).filter(|_| !self.is_dead(node, ctx));
-            let digest = number.map_or(0, |record| record.state);
+            let digest = match self.records.get(node) {
+                Some(record) if !self.is_dead(node, ctx) => record.state,
+                _ => 0,
+            };
             if self.claimed.insert(node, digest) != Some(digest) {
                 ctx.claim(Claim::Holds { object: u64::from(node.0), digest });
             }
@@ -121,7 +131,7 @@ impl Teller {
     }
 }
 
-impl Node for Teller {
+impl Node for GossipNode {
     type Message = Told;
     type Timer = ();
 
@@ -138,10 +148,12 @@ impl Node for Teller {
         let changes = is_early && ctx.random().below(10) == 0;
         let number = if changes { ctx.random().word() } else { self.records.own().state };
         self.records.update(number);
+
         let mut nodes: Vec<NodeId> = ctx.nodes().collect();
         let mut records = self.records.select(&nodes);
         ctx.random().shuffle(&mut nodes);
-        let mut peers = nodes[..if self.detects { 2 } else { 1 }].to_vec();
+        let mut peers = nodes[..if self.detects_failures { 2 } else { 1 }].to_vec();
+
         match self.mistake {
             Mistake::PeerNotRandom => peers = vec![NodeId(ctx.id().0 ^ 1)],
             Mistake::AlwaysTheSamePrefix => records.truncate(nodes.len() / 2),
@@ -151,6 +163,7 @@ impl Node for Teller {
             }
             _ => {}
         }
+
         for peer in peers {
             ctx.send(peer, Told(records.clone()));
         }
@@ -160,15 +173,17 @@ impl Node for Teller {
 
     fn on_message(&mut self, _: NodeId, Told(records): Told, ctx: &mut Context<'_, Self>) {
         for record in records {
-            self.take(record, ctx);
+            self.merge_record(record, ctx);
         }
         self.claim(ctx);
     }
 }
 
-/// A node that greets all others, and follows the oldest member. The first view has all nodes.
-struct Greeter {
+/// A node that sends heartbeats to all others, and follows the oldest member. The first view has
+/// all nodes.
+struct MembershipNode {
     mistake: Mistake,
+    /// The incarnation of this node. It changes whenever the node starts or goes down.
     life: u64,
     view: Option<View>,
     /// The leader that it named last, also before it went down.
@@ -194,7 +209,7 @@ impl Message for Greeting {}
 const STABLE_AFTER: Duration = Duration::from_millis(500);
 const EVERYTHING: KeyRange = KeyRange { first: 0, last: u64::MAX };
 
-impl Greeter {
+impl MembershipNode {
     fn new(mistake: Mistake) -> Self {
         let split = SplitRule::new(Vec::new(), STABLE_AFTER, LocalTime::ZERO);
         Self { mistake, life: 1, view: None, leader: None, split, greetings: BTreeMap::new() }
@@ -206,6 +221,7 @@ impl Greeter {
         if let Some(before) = before.filter(|before| !view.contains(*before)) {
             ctx.claim(Membership::Left { member: before.node });
         }
+
         ctx.claim(Membership::Viewed { view: view.number, leader: leader.node });
         if leader.node == ctx.id() {
             ctx.claim(Ownership::Owns { range: EVERYTHING, epoch: Generation(view.number) });
@@ -221,34 +237,40 @@ impl Greeter {
         self.view = None;
     }
 
-    /// The nodes that greeted lately and belong to no other cluster, with their lives.
-    fn here(&self, ctx: &Context<'_, Self>) -> Vec<Member> {
+    /// The nodes with a recent heartbeat that belong to no other cluster.
+    fn reachable_members(&self, ctx: &Context<'_, Self>) -> Vec<Member> {
         let own = self.view.as_ref().map_or(0, |view| view.number);
-        let is_here = |node: &NodeId| {
+        let is_reachable = |node: &NodeId| {
             let greeting = self.greetings.get(node);
             greeting.is_some_and(|(at, greeting)| {
                 let view = greeting.view.as_ref().map_or(0, |view| view.number);
                 ctx.now().since(*at) < 4 * ROUND && view <= own
             })
         };
+
         let member = |node: NodeId| Member { node, generation: self.greetings[&node].1.life };
-        ctx.nodes().filter(is_here).map(member).collect()
+        ctx.nodes().filter(is_reachable).map(member).collect()
     }
 
-    fn look(&mut self, ctx: &mut Context<'_, Self>) {
-        let here = self.here(ctx);
-        let is_here = |node: NodeId| here.iter().any(|member| member.node == node);
-        let missing: Vec<NodeId> = ctx.nodes().filter(|&node| !is_here(node)).collect();
-        let smaller = 2 * here.len() < ctx.cluster_size();
-        let even = 2 * here.len() == ctx.cluster_size();
+    /// Goes down if the split rule says so. Otherwise the oldest remaining member publishes a new
+    /// view if the members have changed.
+    fn update_view(&mut self, ctx: &mut Context<'_, Self>) {
+        let reachable = self.reachable_members(ctx);
+        let is_reachable = |node: NodeId| reachable.iter().any(|member| member.node == node);
+        let missing: Vec<NodeId> = ctx.nodes().filter(|&node| !is_reachable(node)).collect();
+        let is_minority = 2 * reachable.len() < ctx.cluster_size();
+        let is_even_split = 2 * reachable.len() == ctx.cluster_size();
+
         let mut decision = self.split.decide(missing.clone(), ctx.now());
         let Some(view) = self.view.clone() else { return };
         match self.mistake {
-            Mistake::DownBeforeStable if smaller => decision = SplitDecision::GoDown,
+            Mistake::DownBeforeStable if is_minority => decision = SplitDecision::GoDown,
             Mistake::MajorityOfCurrentView if decision == SplitDecision::GoDown => {
                 decision = SplitDecision::Stay;
             }
-            Mistake::EvenSplitWithoutTieBreak if even && decision == SplitDecision::GoDown => {
+            Mistake::EvenSplitWithoutTieBreak
+                if is_even_split && decision == SplitDecision::GoDown =>
+            {
                 decision = SplitDecision::Stay;
             }
             _ => {}
@@ -256,16 +278,21 @@ impl Greeter {
         if decision == SplitDecision::GoDown {
             return self.go_down(ctx);
         }
-        let back = |member: Member| here.iter().any(|it| it.node == member.node && *it != member);
+
+        let has_restarted = |member: Member| {
+            reachable.iter().any(|other| other.node == member.node && *other != member)
+        };
         let leaves = |member: Member| {
-            back(member) || decision == SplitDecision::Stay && missing.contains(&member.node)
+            has_restarted(member)
+                || decision == SplitDecision::Stay && missing.contains(&member.node)
         };
         let newcomers: Vec<Member> =
-            here.iter().copied().filter(|member| !view.contains(*member)).collect();
+            reachable.iter().copied().filter(|member| !view.contains(*member)).collect();
         let mut members = view.next_members(leaves, &newcomers);
         if self.mistake == Mistake::RejoinKeepsOldAge {
             members.sort_unstable();
         }
+
         let me = Member { node: ctx.id(), generation: self.life };
         let oldest = view.members.iter().copied().find(|member| !leaves(*member));
         if members != view.members && oldest == Some(me) {
@@ -275,7 +302,7 @@ impl Greeter {
     }
 }
 
-impl Node for Greeter {
+impl Node for MembershipNode {
     type Message = Greeting;
     type Timer = ();
 
@@ -299,7 +326,7 @@ impl Node for Greeter {
         let greeting = Greeting { life: self.life, view: self.view.clone() };
         self.greetings.insert(ctx.id(), (ctx.now(), greeting.clone()));
         ctx.broadcast(&greeting);
-        self.look(ctx);
+        self.update_view(ctx);
         ctx.set_timer((), ROUND);
     }
 
@@ -318,13 +345,13 @@ impl Node for Greeter {
     }
 }
 
-static TELLERS: Description = Description {
+static GOSSIP: Description = Description {
     promises: Some(&["convergence"]),
     staleness: |_, _| ROUND,
     ..Description::new("tellers")
 };
 
-static GREETERS: Description = Description {
+static MEMBERSHIP: Description = Description {
     promises: Some(&["leader-agreement", "ownership-cover"]),
     staleness: |_, _| ROUND,
     ..Description::new("greeters")
@@ -343,25 +370,29 @@ fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFau
         duration: Duration::from_secs(8),
         ..Scenario::new("mutants", SystemChoice::of(system), Cluster::of_size(nodes))
     };
-    let (fast, slow) = (Duration::from_millis(1), Duration::from_millis(3));
+
+    let fast = Duration::from_millis(1);
+    let slow = Duration::from_millis(3);
     scenario.network.link.delay = Distribution::Uniform(fast, slow);
     scenario
 }
 
-fn explain(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
+fn run_gossip(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
     let restart = Some(Distribution::Constant(Duration::from_millis(10)));
     let crash = Fault::Crash { target: Target::Node(NodeId(3)), restart };
-    let detects = heal_scope == HealScope::Majority;
+    let detects_failures = heal_scope == HealScope::Majority;
+
     // Records that overwrite each other at random become equal in the end, by chance. So the limit
     // is what gossip needs.
     let scenario = Scenario {
         heal_scope: Some(heal_scope),
         recovery: 30 * ROUND,
-        ..scenario(&TELLERS, 16, vec![at(7_900, crash)])
+        ..scenario(&GOSSIP, 16, vec![at(7_900, crash)])
     };
+
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(
-        &Described::new(&TELLERS, move |_, _| Teller::new(mistake, detects)),
+        &Described::new(&GOSSIP, move |_, _| GossipNode::new(mistake, detects_failures)),
         &scenario,
         &options,
     )
@@ -370,7 +401,7 @@ fn explain(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
 
 /// The leader restarts, then the cluster is split into two sides, and at last each node is alone
 /// for a moment.
-fn greet(mistake: Mistake, seed: u64) -> RunReport {
+fn run_membership(mistake: Mistake, seed: u64) -> RunReport {
     let nodes = if mistake == Mistake::EvenSplitWithoutTieBreak { 4 } else { 5 };
     let cut = |begin, sides: &[Range<u32>], millis| {
         let side = |side: &Range<u32>| {
@@ -384,6 +415,7 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
         };
         at(begin, Fault::Partition(cut)).lasting(Some(Duration::from_millis(millis)))
     };
+
     let restart = Some(Distribution::Constant(Duration::from_millis(1_500)));
     let alone: Vec<Range<u32>> = (0..nodes).map(|node| node..node + 1).collect();
     let faults = vec![
@@ -391,27 +423,28 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
         cut(3_500, &[0..2, 2..nodes], 2_000),
         cut(7_500, &alone, 400),
     ];
+
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    let system = Described::new(&GREETERS, move |_, _| Greeter::new(mistake));
-    run_on(&system, &scenario(&GREETERS, nodes as usize, faults), &options)
+    let system = Described::new(&MEMBERSHIP, move |_, _| MembershipNode::new(mistake));
+    run_on(&system, &scenario(&MEMBERSHIP, nodes as usize, faults), &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
-fn without_a_mistake_all_know_the_same_and_follow_one_leader() {
+fn without_a_mistake_all_nodes_converge_and_follow_one_leader() {
     for seed in 1..=effort::sample_size(3, 10) {
         for heal_scope in [HealScope::All, HealScope::Majority] {
-            let report = explain(Mistake::None, heal_scope, seed);
+            let report = run_gossip(Mistake::None, heal_scope, seed);
             assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
         }
-        let report = greet(Mistake::None, seed);
+        let report = run_membership(Mistake::None, seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
 }
 
 #[test]
 fn each_mistake_is_found() {
-    let mistakes = [
+    let gossip_mistakes = [
         (Mistake::MergeTakesLastReceived, HealScope::All),
         (Mistake::VersionNotResetWithGeneration, HealScope::All),
         (Mistake::DeadRemovedTooEarly, HealScope::Majority),
@@ -419,21 +452,23 @@ fn each_mistake_is_found() {
         (Mistake::PeerNotRandom, HealScope::All),
         (Mistake::AlwaysTheSamePrefix, HealScope::All),
     ];
-    let greeted = [
+    let membership_mistakes = [
         (Mistake::DownBeforeStable, "ownership-cover"),
         (Mistake::MajorityOfCurrentView, "ownership-cover"),
         (Mistake::EvenSplitWithoutTieBreak, "ownership-cover"),
         (Mistake::RejoinKeepsOldAge, "leader-agreement"),
     ];
-    let finds = |report: &RunReport, judge: &str| {
-        report.violations.iter().any(|found| *found.checker == *judge)
+
+    let finds = |report: &RunReport, checker: &str| {
+        report.violations.iter().any(|found| *found.checker == *checker)
     };
-    for (mistake, heal_scope) in mistakes {
-        let found = (1..=10).any(|seed| finds(&explain(mistake, heal_scope, seed), "convergence"));
+    for (mistake, heal_scope) in gossip_mistakes {
+        let found =
+            (1..=10).any(|seed| finds(&run_gossip(mistake, heal_scope, seed), "convergence"));
         assert!(found, "convergence does not find {mistake:?}");
     }
-    for (mistake, judge) in greeted {
-        let found = (1..=10).any(|seed| finds(&greet(mistake, seed), judge));
-        assert!(found, "{judge} does not find {mistake:?}");
+    for (mistake, checker) in membership_mistakes {
+        let found = (1..=10).any(|seed| finds(&run_membership(mistake, seed), checker));
+        assert!(found, "{checker} does not find {mistake:?}");
     }
 }

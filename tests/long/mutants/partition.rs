@@ -1,5 +1,5 @@
 //! Mistakes that people make in ordered channels and with high-water marks, each a small wrong part
-//! in partition-log, and the judge that finds it.
+//! in partition-log, and the checker that finds it.
 //!
 //! Time-outs are so short that leaders and connections change all the time.
 
@@ -31,14 +31,14 @@ enum Mistake {
     FollowerMarkWithinLastIndex,
     /// A follower cuts its log to its mark when the leader changes, as Kafka did before KIP-101.
     TruncateToMark,
-    /// A leader that proposes to do without a replica does without it at once.
+    /// A leader that proposes to remove a replica stops waiting for it at once.
     ShrinksBeforeItIsAgreed,
 }
 
 fn parts(mistake: Mistake) -> Parts {
-    let sound = Parts::default();
+    let correct = Parts::default();
     match mistake {
-        Mistake::None => sound,
+        Mistake::None => correct,
         Mistake::OldEpochFramesAccepted => Parts {
             receive: |channel, frame, last| {
                 let mut entries = frame.content.entries.iter();
@@ -46,28 +46,30 @@ fn parts(mistake: Mistake) -> Parts {
                 let is_old = frame.epoch < channel.epoch() && may_follow;
                 if is_old { vec![frame] } else { channel.receive(frame) }
             },
-            ..sound
+            ..correct
         },
-        Mistake::ResendFromSentNotAcknowledged => Parts { resume_after: |_, last| last, ..sound },
+        Mistake::ResendFromSentNotAcknowledged => Parts { resume_after: |_, last| last, ..correct },
         Mistake::ResendOverlapAppendedTwice => {
-            Parts { resume_after: |has, _| has.previous(), ..sound }
+            Parts { resume_after: |has, _| has.previous(), ..correct }
         }
-        Mistake::HeartbeatOnOtherSocket => Parts { is_broken: |_, _, _| false, ..sound },
-        Mistake::FollowerMarkWithinLastIndex => Parts { verified_through: |_, last| last, ..sound },
+        Mistake::HeartbeatOnOtherSocket => Parts { is_broken: |_, _, _| false, ..correct },
+        Mistake::FollowerMarkWithinLastIndex => {
+            Parts { verified_through: |_, last| last, ..correct }
+        }
         Mistake::TruncateToMark => {
-            Parts { truncate_after: |common, mark| common.min(mark), ..sound }
+            Parts { truncate_after: |common, mark| common.min(mark), ..correct }
         }
         Mistake::ShrinksBeforeItIsAgreed => Parts {
             add_required: |required, proposed| {
                 *required = proposed.members().iter().copied().collect();
             },
-            ..sound
+            ..correct
         },
     }
 }
 
 /// Leaders lose power, nodes are cut off, and messages are late or lost.
-const TROUBLE: &str = r#"{
+const SCENARIO: &str = r#"{
   "elara": 1, "name": "mutants", "cluster": { "nodes": 3 },
   "system": {
     "kind": "partition-log",
@@ -96,7 +98,7 @@ const LOSSY: &[&str] = &["nemesis=[]", "network.loss=0.05"];
 
 fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse("mutants", TROUBLE.as_bytes(), &set);
+    let scenario = Scenario::parse("mutants", SCENARIO.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let system = Described::new(&DESCRIPTION, move |_, config| {
         PartitionLog::new(Settings { parts: parts(mistake), ..settings(config) })
@@ -118,7 +120,7 @@ fn without_a_mistake_nothing_is_found() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("partition-log");
-    for (mistake, judge, set, saved_seed) in [
+    for (mistake, checker, set, saved_seed) in [
         (Mistake::OldEpochFramesAccepted, "ordered-channel", &[][..], 1),
         (Mistake::ResendFromSentNotAcknowledged, "log-matching", &[], 1),
         (Mistake::ResendOverlapAppendedTwice, "log-matching", &[], 1),
@@ -128,7 +130,7 @@ fn each_mistake_is_found() {
         (Mistake::ShrinksBeforeItIsAgreed, "durability", &[], 39),
     ] {
         let seeds = saved_seed_first(saved_seed, 200);
-        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, set, seed));
+        mutants.hunt(&mistake, checker, seeds, |seed| run(mistake, set, seed));
     }
     mutants.assert_all_found();
 }

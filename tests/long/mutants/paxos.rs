@@ -1,9 +1,8 @@
-//! Mistakes that people make in Paxos, each a small wrong part in a correct system, and the judge
+//! Mistakes that people make in Paxos, each a small wrong part in a correct system, and the checker
 //! that finds it.
 //!
-//! The system is the plainest that there is: one instance of [`paxos`](elara_patterns::paxos) for
-//! each slot of a log, and no leader. All nodes race for the next slots, and each finds out for
-//! itself what was chosen.
+//! The system is minimal: one instance of [`paxos`](elara_patterns::paxos) for each slot of a log,
+//! and no leader. All nodes race for the next slots, and each finds out for itself what was chosen.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,7 +41,7 @@ enum Mistake {
     AcceptLowerThanPromised,
     /// Numbers are rounds without a node.
     NumbersWithTies,
-    /// One promise is enough: it need not meet those who accepted.
+    /// One promise is enough, so the quorums of the two phases need not intersect.
     QuorumsThatDoNotMeet,
     /// An acceptor of an earlier number of this proposer counts again under the next.
     MixedBallotsCount,
@@ -71,22 +70,22 @@ struct Attempt {
     value: Option<u64>,
 }
 
-struct Racer {
+struct PaxosNode {
     mistake: Mistake,
     acceptors: BTreeMap<u64, Acceptor<u64>>,
     learned: BTreeMap<u64, u64>,
     highest: BallotNumber,
     attempt: Option<Attempt>,
-    /// The acceptors of each slot, if that is the mistake.
+    /// The acceptances of each slot from earlier ballots, for `MixedBallotsCount`.
     counted: BTreeMap<u64, Proposer<u64>>,
     received: u64,
     applied: u64,
-    answers: bool,
+    participates: bool,
 }
 
-type Ctx<'a> = Context<'a, Racer>;
+type Ctx<'a> = Context<'a, PaxosNode>;
 
-impl Racer {
+impl PaxosNode {
     fn new(mistake: Mistake) -> Self {
         Self {
             mistake,
@@ -97,24 +96,29 @@ impl Racer {
             counted: BTreeMap::new(),
             received: 0,
             applied: 0,
-            answers: true,
+            participates: true,
         }
     }
 
-    fn all(ctx: &mut Ctx<'_>, letter: &Letter) {
+    fn send_to_all(ctx: &mut Ctx<'_>, message: &Letter) {
         for node in ctx.nodes() {
-            ctx.send(node, letter.clone());
+            ctx.send(node, message.clone());
         }
     }
 
     fn try_next_slot(&mut self, ctx: &mut Ctx<'_>) {
         let open = (1..=SLOTS).filter(|slot| !self.learned.contains_key(slot));
         let open: Vec<u64> = open.take(2).collect();
-        let Some(&slot) = ctx.random().pick(&open).filter(|_| self.answers) else { return };
-        let ties = self.mistake == Mistake::NumbersWithTies;
-        let ballot = self.highest.next_for(if ties { NodeId(0) } else { ctx.id() });
+        let Some(&slot) = ctx.random().pick(&open) else { return };
+        if !self.participates {
+            return;
+        }
+
+        let has_ties = self.mistake == Mistake::NumbersWithTies;
+        let ballot = self.highest.next_for(if has_ties { NodeId(0) } else { ctx.id() });
         self.highest = ballot;
-        let meet = self.mistake != Mistake::QuorumsThatDoNotMeet;
+
+        let quorums_intersect = self.mistake != Mistake::QuorumsThatDoNotMeet;
         if let Some(before) = self.attempt.take()
             && self.mistake == Mistake::MixedBallotsCount
         {
@@ -124,26 +128,32 @@ impl Racer {
         self.attempt = Some(Attempt {
             slot,
             ballot,
-            promises: Proposer::new(if meet { NODES } else { 1 }),
+            promises: Proposer::new(if quorums_intersect { NODES } else { 1 }),
             acceptances: counted.unwrap_or_else(|| Proposer::new(NODES)),
             value: None,
         });
-        Self::all(ctx, &Letter::Prepare(slot, ballot));
+
+        Self::send_to_all(ctx, &Letter::Prepare(slot, ballot));
         let pause = ctx.random().duration(Duration::from_millis(8), Duration::from_millis(24));
         ctx.set_timer((), pause);
     }
 
-    /// Phase 1 is over: propose.
+    /// Begins phase 2, if a quorum has promised and nothing is proposed yet.
     fn propose(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(attempt) = self.attempt.as_mut().filter(|it| it.value.is_none()) else { return };
+        let Some(attempt) = &mut self.attempt else { return };
+        if attempt.value.is_some() {
+            return;
+        }
+
         let own = attempt.ballot.round * 100 + u64::from(ctx.id().0);
         let Some(value) = attempt.promises.value(|| own) else { return };
         attempt.value = Some(value);
         if value == own {
             ctx.claim(Agreement::Proposed { instance: attempt.slot, value });
         }
+
         let proposal = Proposal { ballot: attempt.ballot, value };
-        // A majority is enough to ask; and sometimes the proposer is stopped half way.
+        // Ask only a majority. Sometimes ask one node, as if the proposer had stopped half way.
         let mut nodes: Vec<NodeId> = ctx.nodes().collect();
         ctx.random().shuffle(&mut nodes);
         let asked = if ctx.random().below(2) == 0 { 1 } else { NODES / 2 + 1 };
@@ -159,6 +169,7 @@ impl Racer {
         if self.mistake == Mistake::LearnedSlotsForgotten {
             self.acceptors.remove(&slot);
         }
+
         while let Some(&digest) = self.learned.get(&(self.applied + 1)) {
             self.applied += 1;
             ctx.claim(Claim::Apply { index: LogIndex(self.applied), digest, request: None });
@@ -170,13 +181,13 @@ impl Racer {
     }
 }
 
-impl Node for Racer {
+impl Node for PaxosNode {
     type Message = Letter;
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
         // It keeps nothing on its disk, so after a crash it has lost its memory.
-        self.answers = ctx.is_first_start() || self.mistake == Mistake::WipedAcceptorAnswers;
+        self.participates = ctx.is_first_start() || self.mistake == Mistake::WipedAcceptorAnswers;
         self.try_next_slot(ctx);
     }
 
@@ -184,16 +195,16 @@ impl Node for Racer {
         self.try_next_slot(ctx);
     }
 
-    fn on_message(&mut self, from: NodeId, letter: Letter, ctx: &mut Ctx<'_>) {
-        match letter {
-            Letter::Prepare(slot, ballot) if self.answers => {
+    fn on_message(&mut self, from: NodeId, message: Letter, ctx: &mut Ctx<'_>) {
+        match message {
+            Letter::Prepare(slot, ballot) if self.participates => {
                 self.highest = self.highest.max(ballot);
                 let acceptor = self.acceptors.entry(slot).or_default();
                 if let Ok(accepted) = acceptor.prepare(ballot) {
                     ctx.send(from, Letter::Promise(slot, ballot, accepted.cloned()));
                 }
             }
-            Letter::Accept(slot, proposal) if self.answers => {
+            Letter::Accept(slot, proposal) if self.participates => {
                 let ballot = proposal.ballot;
                 let acceptor = self.acceptors.entry(slot).or_default();
                 if self.mistake == Mistake::AcceptLowerThanPromised {
@@ -208,6 +219,7 @@ impl Node for Racer {
                 if (attempt.slot, attempt.ballot) != (slot, ballot) {
                     return;
                 }
+
                 self.received += 1;
                 if let Some(accepted) = &mut accepted
                     && self.mistake == Mistake::AdoptLatestReceived
@@ -223,7 +235,9 @@ impl Node for Racer {
                     return;
                 }
                 attempt.acceptances.on_accepted(from);
-                if let Some(value) = attempt.value.filter(|_| attempt.acceptances.is_chosen()) {
+                if let Some(value) = attempt.value
+                    && attempt.acceptances.is_chosen()
+                {
                     self.learn(slot, value, ctx);
                     self.try_next_slot(ctx);
                 }
@@ -253,8 +267,9 @@ fn run(mistake: Mistake, faults: Vec<ScheduledFault>, seed: u64) -> RunReport {
     let link = &mut scenario.network.link;
     link.delay = Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(8));
     link.loss = Probability::per_million(20_000);
+
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&opaque("own", move |_| Racer::new(mistake)), &scenario, &options)
+    run_on(&opaque("own", move |_| PaxosNode::new(mistake)), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -281,9 +296,9 @@ fn each_mistake_is_found() {
         (Mistake::WipedAcceptorAnswers, "consensus"),
     ];
     let mut mutants = Mutants::of("Paxos");
-    for (mistake, judge) in mistakes {
+    for (mistake, checker) in mistakes {
         let faults = || if mistake == Mistake::WipedAcceptorAnswers { wipes() } else { Vec::new() };
-        mutants.hunt(&mistake, judge, 1..=60, |seed| run(mistake, faults(), seed));
+        mutants.hunt(&mistake, checker, 1..=60, |seed| run(mistake, faults(), seed));
     }
     mutants.assert_all_found();
 }

@@ -36,7 +36,7 @@ fn without_a_mistake_both_scenarios_are_ok() {
 
 #[test]
 fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
-    let sound = Parts::default();
+    let correct = Parts::default();
     let mutants: [(&str, &str, &str, Parts); 4] = [
         // The node sends its own vector with the write, and not the one that the client has read.
         (
@@ -51,7 +51,7 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
                     }
                     write_cart(own, all.as_ref(), contents, at)
                 },
-                ..sound
+                ..correct
             },
         ),
         // A client that adds to a cart sends no vector, as if it had read nothing.
@@ -61,7 +61,7 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
             CARTS,
             Parts {
                 write_cart: |_, _, contents, at| write_cart(None, None, contents, at),
-                ..sound
+                ..correct
             },
         ),
         // Each event gets the number of the last one that the node has seen, and not the next.
@@ -74,7 +74,7 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
                     let next = clock.tick();
                     Timestamp { counter: next.counter - 1, ..next }
                 },
-                ..sound
+                ..correct
             },
         ),
         // Nothing breaks the tie between two writes with the same number.
@@ -82,9 +82,13 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
             "equal_stamps_no_tiebreak",
             "linearizability",
             REGISTERS,
-            Parts { timestamp: |clock, _| Timestamp { node: NodeId(0), ..clock.tick() }, ..sound },
+            Parts {
+                timestamp: |clock, _| Timestamp { node: NodeId(0), ..clock.tick() },
+                ..correct
+            },
         ),
     ];
+
     let mut score = Mutants::of("quorum-kv");
     for (name, checker, file, parts) in mutants {
         score.hunt(&name, checker, 1..=50, |seed| run(file, parts, seed));

@@ -1,9 +1,9 @@
-//! Mistakes that people make in Raft, each a small wrong part in a correct system, and the judge
+//! Mistakes that people make in Raft, each a small wrong part in a correct system, and the checker
 //! that finds it.
 //!
-//! The system is the plainest that there is: it has no clients and no snapshots. A leader appends a
-//! number to its log at each heartbeat, and sends each follower the next two that it lacks.
-//! Time-outs are so short that leaders change all the time.
+//! The system is minimal: it has no clients and no snapshots. A leader appends a number to its log
+//! at each heartbeat, and sends each follower the next two that it lacks. Timeouts are so short
+//! that leaders change all the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,13 +35,13 @@ enum Mistake {
     CountSelfBeforeSync,
     /// Answers are counted, not nodes.
     CountAnswerTwice,
-    /// A follower applies up to the leader's mark whatever is in its log there.
+    /// A follower applies up to the leader's commit index, whatever is in its log there.
     FollowerAppliesUnverifiedTail,
-    /// A node that starts again cuts its log to the mark that it knew.
+    /// A node that restarts truncates its log to the commit index that it knew.
     TruncateToMark,
     /// A follower cuts its log after the entry that the message names, even if the message is old.
     TruncateOnEveryAppend,
-    /// A follower takes what leaves no gap.
+    /// A follower appends entries if they leave no gap, without checking the previous entry.
     SkipPreviousCheck,
 }
 
@@ -57,7 +57,7 @@ enum Letter {
         entries: Vec<(u64, u64)>,
         commit: u64,
     },
-    /// Through where the logs agree, or where they may: half as far.
+    /// A generation, and either the index through which the logs match or the index to retry after.
     Reply(u64, Result<u64, u64>),
 }
 
@@ -67,26 +67,26 @@ enum Timer {
     Heartbeat,
 }
 
-struct Plain {
+struct RaftNode {
     mistake: Mistake,
     generation: u64,
     voted_for: Option<NodeId>,
     log: Vec<(u64, u64)>,
-    /// Through where the log is on the disk.
+    /// The last index that is on the disk.
     durable: u64,
     role: Role,
     votes: Vec<NodeId>,
     next: BTreeMap<NodeId, u64>,
     matched: BTreeMap<NodeId, u64>,
-    /// Every answer, if that is the mistake.
+    /// The match index of every reply, for `CountAnswerTwice`.
     answers: Vec<u64>,
     commit: u64,
     applied: u64,
 }
 
-type Ctx<'a> = Context<'a, Plain>;
+type Ctx<'a> = Context<'a, RaftNode>;
 
-impl Plain {
+impl RaftNode {
     fn new(mistake: Mistake) -> Self {
         Self {
             mistake,
@@ -110,25 +110,30 @@ impl Plain {
 
     /// Generation and index of the last entry.
     fn last(&self) -> (u64, u64) {
-        (self.log.last().map_or(0, |entry| entry.0), self.end())
+        (self.log.last().map_or(0, |&(generation, _)| generation), self.end())
     }
 
     fn generation_at(&self, index: u64) -> Option<u64> {
-        if index == 0 { Some(0) } else { self.log.get(index as usize - 1).map(|entry| entry.0) }
+        if index == 0 {
+            return Some(0);
+        }
+        self.log.get(index as usize - 1).map(|&(generation, _)| generation)
     }
 
-    /// Writes everything to the end of the file. The last whole record counts.
+    /// Appends the whole state to the file as one record. Recovery uses the last complete record.
     fn save(&mut self, ctx: &mut Ctx<'_>) {
         let voted_for = self.voted_for.map_or(0, |node| u64::from(node.0) + 1);
         let mut words = vec![self.end(), self.generation, voted_for, self.commit];
         words.extend(self.log.iter().flat_map(|&(generation, value)| [generation, value]));
         let bytes: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
+
         let mut disk = ctx.disk();
         let file = disk.open("state", OpenMode::Any).expect("no disk faults");
         disk.append(file, &bytes).expect("no disk faults");
         disk.sync(file).expect("no disk faults");
         disk.sync_directory("").expect("no disk faults");
         disk.close(file);
+
         if self.end() > self.durable {
             ctx.claim(Claim::Durable { index: LogIndex(self.end()) });
         }
@@ -139,6 +144,7 @@ impl Plain {
         let bytes = ctx.disk().read_all("state").unwrap_or_default();
         let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("8 bytes"));
         let words: Vec<u64> = bytes.chunks_exact(8).map(word).collect();
+
         let mut rest = &words[..];
         while let [end, generation, voted_for, commit, entries @ ..] = rest
             && let Some((entries, later)) = entries.split_at_checked(2 * *end as usize)
@@ -154,19 +160,20 @@ impl Plain {
         self.durable = self.end();
     }
 
-    fn be(&mut self, role: Role, ctx: &mut Ctx<'_>) {
+    fn set_role(&mut self, role: Role, ctx: &mut Ctx<'_>) {
         self.role = role;
         ctx.claim_role(Generation(self.generation), role);
-        let patience = ctx.random().duration(Duration::from_millis(20), Duration::from_millis(60));
-        ctx.set_timer(Timer::Election, patience);
+        let timeout = ctx.random().duration(Duration::from_millis(20), Duration::from_millis(60));
+        ctx.set_timer(Timer::Election, timeout);
     }
 
-    /// Follows whoever has a newer generation.
+    /// Becomes a follower if `generation` is newer than its own.
     fn observe(&mut self, generation: u64, ctx: &mut Ctx<'_>) {
         if generation > self.generation {
-            (self.generation, self.voted_for) = (generation, None);
+            self.generation = generation;
+            self.voted_for = None;
             self.save(ctx);
-            self.be(Role::Follower, ctx);
+            self.set_role(Role::Follower, ctx);
         }
     }
 
@@ -183,13 +190,13 @@ impl Plain {
         if self.mistake == Mistake::HalfIsEnough { half } else { half + 1 }
     }
 
-    fn push(&mut self, entry: (u64, u64), ctx: &mut Ctx<'_>) {
-        self.log.push(entry);
-        let (generation, index) = (Generation(entry.0), LogIndex(self.end()));
-        ctx.claim(Claim::Append { index, generation, digest: entry.1 });
+    fn push(&mut self, (generation, value): (u64, u64), ctx: &mut Ctx<'_>) {
+        self.log.push((generation, value));
+        let index = LogIndex(self.end());
+        ctx.claim(Claim::Append { index, generation: Generation(generation), digest: value });
     }
 
-    fn cut(&mut self, through: u64, ctx: &mut Ctx<'_>) {
+    fn truncate_after(&mut self, through: u64, ctx: &mut Ctx<'_>) {
         if through < self.end() {
             ctx.claim(Claim::Truncate { from: LogIndex(through + 1) });
             self.log.truncate(through as usize);
@@ -198,51 +205,56 @@ impl Plain {
     }
 
     /// Appends a number, and sends each follower what it lacks, two entries at a time.
-    fn beat(&mut self, ctx: &mut Ctx<'_>) {
+    fn send_heartbeats(&mut self, ctx: &mut Ctx<'_>) {
         let value = self.generation << 32 | self.end();
         self.push((self.generation, value), ctx);
         if self.mistake != Mistake::CountSelfBeforeSync {
             self.save(ctx);
         }
+
         for peer in ctx.peers() {
             let before = self.next.get(&peer).copied().unwrap_or(self.end()) - 1;
             let previous = (self.generation_at(before).expect("it is in the log"), before);
             let entries = self.log[before as usize..].iter().take(2).copied().collect();
-            let (generation, commit) = (self.generation, self.commit);
+            let generation = self.generation;
+            let commit = self.commit;
             ctx.send(peer, Letter::Append { generation, previous, entries, commit });
         }
         ctx.set_timer(Timer::Heartbeat, Duration::from_millis(10));
     }
 
-    fn learn(&mut self, commit: u64, ctx: &mut Ctx<'_>) {
+    fn commit_and_apply(&mut self, commit: u64, ctx: &mut Ctx<'_>) {
         if commit > self.commit {
             self.commit = commit;
             ctx.claim(Claim::Commit { index: LogIndex(commit) });
         }
         while self.applied < self.commit.min(self.end()) {
-            let digest = self.log[self.applied as usize].1;
+            let (_, digest) = self.log[self.applied as usize];
             self.applied += 1;
             ctx.claim(Claim::Apply { index: LogIndex(self.applied), digest, request: None });
         }
     }
 
-    fn count(&mut self, ctx: &mut Ctx<'_>) {
+    fn advance_commit(&mut self, ctx: &mut Ctx<'_>) {
         let counts_early = self.mistake == Mistake::CountSelfBeforeSync;
-        let mut has = vec![if counts_early { self.end() } else { self.durable }];
+        let mut match_indexes = vec![if counts_early { self.end() } else { self.durable }];
         if self.mistake == Mistake::CountAnswerTwice {
-            has.extend(&self.answers);
+            match_indexes.extend(&self.answers);
         } else {
-            has.extend(self.matched.values());
+            match_indexes.extend(self.matched.values());
         }
-        has.sort_unstable_by(|a, b| b.cmp(a));
-        let decided = has.get(self.majority(ctx) - 1).copied().unwrap_or(0).min(self.end());
-        let is_own = self.generation_at(decided) == Some(self.generation);
-        if is_own {
-            self.learn(decided, ctx);
+
+        match_indexes.sort_unstable_by(|a, b| b.cmp(a));
+        let quorum_index =
+            match_indexes.get(self.majority(ctx) - 1).copied().unwrap_or(0).min(self.end());
+        let is_of_own_generation = self.generation_at(quorum_index) == Some(self.generation);
+        if is_of_own_generation {
+            self.commit_and_apply(quorum_index, ctx);
         }
     }
 
-    fn take(
+    /// Handles the entries of an `Append`. Returns the result for the `Reply`.
+    fn append_entries(
         &mut self,
         previous: (u64, u64),
         entries: Vec<(u64, u64)>,
@@ -253,15 +265,17 @@ impl Plain {
         if self.generation_at(index) != Some(generation) && !leaves_no_gap {
             return Err(self.end().min(index - 1) / 2);
         }
+
         if self.mistake == Mistake::TruncateOnEveryAppend {
-            self.cut(index, ctx);
+            self.truncate_after(index, ctx);
         }
+
         let verified = index + entries.len() as u64;
-        for (place, entry) in (index + 1..).zip(entries) {
-            if self.generation_at(place).is_some_and(|known| known != entry.0) {
-                self.cut(place - 1, ctx);
+        for (position, entry @ (entry_generation, _)) in (index + 1..).zip(entries) {
+            if self.generation_at(position).is_some_and(|known| known != entry_generation) {
+                self.truncate_after(position - 1, ctx);
             }
-            if place > self.end() {
+            if position > self.end() {
                 self.push(entry, ctx);
             }
         }
@@ -270,7 +284,7 @@ impl Plain {
     }
 }
 
-impl Node for Plain {
+impl Node for RaftNode {
     type Message = Letter;
     type Timer = Timer;
 
@@ -278,29 +292,31 @@ impl Node for Plain {
         ctx.claim(Claim::Recovering);
         self.load(ctx);
         for (index, &(generation, digest)) in (1..).zip(&self.log) {
-            let (index, generation) = (LogIndex(index), Generation(generation));
+            let index = LogIndex(index);
+            let generation = Generation(generation);
             ctx.claim(Claim::Append { index, generation, digest });
         }
         ctx.claim(Claim::Recovered { last: LogIndex(self.end()), applied: LogIndex(0), state: 0 });
         ctx.claim(Claim::Durable { index: LogIndex(self.end()) });
-        self.be(Role::Follower, ctx);
+        self.set_role(Role::Follower, ctx);
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         match timer {
-            Timer::Heartbeat if self.role == Role::Leader => self.beat(ctx),
+            Timer::Heartbeat if self.role == Role::Leader => self.send_heartbeats(ctx),
             Timer::Election if self.role != Role::Leader => {
-                (self.generation, self.votes) = (self.generation + 1, vec![ctx.id()]);
+                self.generation += 1;
+                self.votes = vec![ctx.id()];
                 self.vote(ctx.id(), ctx);
-                self.be(Role::Candidate, ctx);
+                self.set_role(Role::Candidate, ctx);
                 ctx.broadcast(&Letter::Ask(self.generation, self.last()));
             }
             _ => {}
         }
     }
 
-    fn on_message(&mut self, from: NodeId, letter: Letter, ctx: &mut Ctx<'_>) {
-        match letter {
+    fn on_message(&mut self, from: NodeId, message: Letter, ctx: &mut Ctx<'_>) {
+        match message {
             Letter::Ask(generation, last) => {
                 self.observe(generation, ctx);
                 let is_free = self.voted_for.is_none_or(|node| node == from);
@@ -315,11 +331,11 @@ impl Node for Plain {
                 if self.role == Role::Candidate && counts && !self.votes.contains(&from) {
                     self.votes.push(from);
                     if self.votes.len() >= self.majority(ctx) {
-                        self.be(Role::Leader, ctx);
+                        self.set_role(Role::Leader, ctx);
                         self.next = ctx.peers().map(|peer| (peer, self.end() + 1)).collect();
                         self.matched.clear();
                         self.answers.clear();
-                        self.beat(ctx);
+                        self.send_heartbeats(ctx);
                     }
                 }
             }
@@ -329,27 +345,29 @@ impl Node for Plain {
                     ctx.send(from, Letter::Reply(self.generation, Err(0)));
                     return;
                 }
-                self.be(Role::Follower, ctx);
-                let taken = self.take(previous, entries, ctx);
-                ctx.send(from, Letter::Reply(generation, taken));
-                if let Ok(verified) = taken {
+
+                self.set_role(Role::Follower, ctx);
+                let result = self.append_entries(previous, entries, ctx);
+                ctx.send(from, Letter::Reply(generation, result));
+                if let Ok(verified) = result {
                     let unverified = self.mistake == Mistake::FollowerAppliesUnverifiedTail;
                     let known = if unverified { self.end() } else { verified };
-                    self.learn(commit.min(known), ctx);
+                    self.commit_and_apply(commit.min(known), ctx);
                 }
             }
-            Letter::Reply(generation, taken) => {
+            Letter::Reply(generation, result) => {
                 self.observe(generation, ctx);
                 if self.role != Role::Leader || generation != self.generation {
                     return;
                 }
-                match taken {
+
+                match result {
                     Ok(through) => {
                         let matched = self.matched.entry(from).or_default();
                         *matched = through.max(*matched);
                         self.next.insert(from, (*matched + 1).min(self.log.len() as u64));
                         self.answers.push(through);
-                        self.count(ctx);
+                        self.advance_commit(ctx);
                     }
                     Err(end) => {
                         let known = self.matched.get(&from).copied().unwrap_or(0);
@@ -361,8 +379,8 @@ impl Node for Plain {
     }
 }
 
-/// Nodes lose power, stand still and are cut off, and messages are late.
-const TROUBLE: &str = r#"{
+/// Nodes lose power and are cut off, and messages are late.
+const SCENARIO: &str = r#"{
   "elara": 1, "name": "plain-raft", "system": { "kind": "own" }, "cluster": { "nodes": 4 },
   "network": { "delay": { "uniform": ["1ms", "12ms"] }, "loss": 0.02 },
   "disk": { "sync": "0.2ms", "survival": 0, "tearing": 0 },
@@ -384,7 +402,7 @@ const SLOW: &[&str] =
     &["duration=300ms", "nemesis=[]", r#"network.delay={"uniform":["1ms","40ms"]}"#];
 
 /// One of three nodes loses power again and again, and is back at once.
-const FORGETFUL: &[&str] = &[
+const POWER_FAILURES: &[&str] = &[
     "duration=500ms",
     "cluster.nodes=3",
     r#"network.delay={"uniform":["1ms","20ms"]}"#,
@@ -393,10 +411,10 @@ const FORGETFUL: &[&str] = &[
 
 fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse("plain-raft", TROUBLE.as_bytes(), &set);
+    let scenario = Scenario::parse("plain-raft", SCENARIO.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(&opaque("own", move |_| Plain::new(mistake)), &scenario, &options)
+    run_on(&opaque("own", move |_| RaftNode::new(mistake)), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -405,7 +423,7 @@ fn without_a_mistake_nothing_is_found() {
     for seed in 1..=15 {
         let report = run(Mistake::None, &[], seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
-        for set in [SLOW, FORGETFUL] {
+        for set in [SLOW, POWER_FAILURES] {
             let report = run(Mistake::None, set, seed);
             assert!(report.violations.is_empty(), "seed {seed}: {report}");
         }
@@ -415,8 +433,8 @@ fn without_a_mistake_nothing_is_found() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("Raft");
-    for (mistake, judge, set, saved_seed) in [
-        (Mistake::VoteNotDurable, "election-safety", FORGETFUL, 54),
+    for (mistake, checker, set, saved_seed) in [
+        (Mistake::VoteNotDurable, "election-safety", POWER_FAILURES, 54),
         (Mistake::CountVotesOfOldGeneration, "election-safety", SLOW, 36),
         (Mistake::HalfIsEnough, "election-safety", &[], 4),
         (Mistake::CountSelfBeforeSync, "leader-completeness", &[], 1),
@@ -427,7 +445,7 @@ fn each_mistake_is_found() {
         (Mistake::SkipPreviousCheck, "log-matching", &[], 19),
     ] {
         let seeds = saved_seed_first(saved_seed, 60);
-        mutants.hunt(&mistake, judge, seeds, |seed| run(mistake, set, seed));
+        mutants.hunt(&mistake, checker, seeds, |seed| run(mistake, set, seed));
     }
     mutants.assert_all_found();
 }

@@ -1,5 +1,5 @@
 //! Mistakes that people make in the service in front of a replicated log, each a small wrong part
-//! around the real Raft, and the judge that finds it.
+//! around the real Raft, and the checker that finds it.
 
 use std::collections::BTreeMap;
 
@@ -55,10 +55,11 @@ struct Numbered(RequestId, Option<Update>);
 
 impl Command for Numbered {
     fn encode(&self, writer: &mut Writer) {
-        writer.number(self.0.session);
-        writer.number(self.0.sequence);
-        writer.tag(u8::from(self.1.is_some()));
-        if let Some(update) = &self.1 {
+        let Self(request, update) = self;
+        writer.number(request.session);
+        writer.number(request.sequence);
+        writer.tag(u8::from(update.is_some()));
+        if let Some(update) = update {
             update.encode(writer);
         }
     }
@@ -81,8 +82,8 @@ struct Store {
 
 impl Store {
     fn executed(&self, request: RequestId) -> Option<Reply> {
-        let last = self.last.get(&request.session).filter(|last| last.0 >= request.sequence);
-        last.map(|(_, reply)| reply.clone())
+        let (sequence, reply) = self.last.get(&request.session)?;
+        (*sequence >= request.sequence).then(|| reply.clone())
     }
 }
 
@@ -109,20 +110,23 @@ impl StateMachine for Store {
     ) -> Result<ApplyResult, DiskError> {
         let done = Reply::Ok { value: Value::Nil, version: index.0 };
         let Some(update) = update else { return Ok(done.into()) };
+
         let remembers = match self.mistake {
             Mistake::CheckAtProposeNotAtApply => false,
             Mistake::TableOnLeaderOnly => self.leads,
             _ => true,
         };
-        if let Some(reply) = self.executed(*request).filter(|_| remembers) {
+        if remembers && let Some(reply) = self.executed(*request) {
             return Ok(reply.into());
         }
+
         let is_late = (machine.now().as_nanos() / 1_000_000).is_multiple_of(50);
         let applied = if self.mistake == Mistake::NondeterministicApply && is_late {
             done.into()
         } else {
             self.objects.apply(index, update, machine)?
         };
+
         if remembers || self.mistake == Mistake::CheckAtProposeNotAtApply {
             self.last.insert(request.session, (request.sequence, applied.reply.clone()));
         }
@@ -139,9 +143,14 @@ impl StateMachine for Store {
 
     fn encode(&self, writer: &mut Writer, machine: &mut Machine<'_>) -> Result<(), DiskError> {
         self.objects.encode(writer, machine)?;
-        let forgets = self.mistake == Mistake::TableNotInSnapshot;
-        writer.number(if forgets { 0 } else { self.last.len() as u64 });
-        for (session, (sequence, reply)) in self.last.iter().filter(|_| !forgets) {
+
+        if self.mistake == Mistake::TableNotInSnapshot {
+            writer.number(0);
+            return Ok(());
+        }
+
+        writer.number(self.last.len() as u64);
+        for (session, (sequence, reply)) in &self.last {
             let Reply::Ok { value, version } = reply else { panic!("increments succeed") };
             writer.number(*session);
             writer.number(*sequence);
@@ -157,9 +166,11 @@ impl StateMachine for Store {
         machine: &mut Machine<'_>,
     ) -> Option<Result<(), DiskError>> {
         let restored = self.objects.restore(reader, machine)?;
+
         self.last.clear();
         for _ in 0..reader.count()? {
-            let (session, sequence) = (reader.number()?, reader.number()?);
+            let session = reader.number()?;
+            let sequence = reader.number()?;
             let reply = Reply::Ok { value: reader.value()?, version: reader.number()? };
             self.last.insert(session, (sequence, reply));
         }
@@ -167,19 +178,19 @@ impl StateMachine for Store {
     }
 }
 
-/// Raft, with what it tells its host changed a little.
-struct Careless {
+/// Raft, with slightly changed outputs.
+struct MutantEngine {
     raft: raft_kv::Engine,
     mistake: Mistake,
     me: NodeId,
-    /// The host's belief.
+    /// Whether the host believes that it leads.
     leads: bool,
 }
 
 type Ctx<'a> = EngineContext<'a, raft_kv::Engine>;
-type Told = Output<<raft_kv::Engine as Engine>::Command>;
+type EngineOutput = Output<<raft_kv::Engine as Engine>::Command>;
 
-impl Engine for Careless {
+impl Engine for MutantEngine {
     type Command = <raft_kv::Engine as Engine>::Command;
     type Message = <raft_kv::Engine as Engine>::Message;
     type Settings = (RaftSettings, Mistake);
@@ -193,15 +204,15 @@ impl Engine for Careless {
         Ok(Self { raft, mistake: *mistake, me: ctx.id(), leads: false })
     }
 
-    fn next_output(&mut self) -> Option<Told> {
+    fn next_output(&mut self) -> Option<EngineOutput> {
         let output = self.raft.next_output()?;
         Some(match (self.mistake, output) {
             (Mistake::KeyedByIndexOnly, Output::Committed(position, payload)) => {
                 Output::Committed(Position { generation: Generation(0), ..position }, payload)
             }
             (Mistake::KeyedByIndexOnly, Output::Leader(leader)) => {
-                // A host that led does not learn that it no longer leads, so it dismisses nobody
-                // who waits.
+                // A host that led does not learn that it no longer leads, so it fails none of its
+                // waiting requests.
                 if self.leads {
                     return self.next_output();
                 }
@@ -281,15 +292,15 @@ impl Engine for Careless {
 
 fn with_store(mistake: Mistake, config: &SystemConfig) -> Replicated<Raft<Numbered>, Store> {
     let Settings { engine, options, rules, .. } = settings(config);
-    let (last, objects) = (BTreeMap::new(), KeyValue::default());
-    let state = Store { mistake, leads: false, last, objects };
+    let state =
+        Store { mistake, leads: false, last: BTreeMap::new(), objects: KeyValue::default() };
     Replicated::new(ServiceSettings { engine, options, rules, state })
 }
 
 fn with_engine(
     mistake: Mistake,
     config: &SystemConfig,
-) -> Replicated<Careless, Sessions<KeyValue>> {
+) -> Replicated<MutantEngine, Sessions<KeyValue>> {
     let Settings { engine, options, rules, state } = settings(config);
     Replicated::new(ServiceSettings { engine: (engine, mistake), options, rules, state })
 }
@@ -313,7 +324,7 @@ fn changed(name: &str, set: &[&str]) -> Scenario {
     Scenario::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Clients count, answers are lost, clients are impatient, and now and then all nodes start again.
+/// Clients increment counters and retry early, replies are lost, and all nodes restart each second.
 fn counters() -> Scenario {
     let crashes = [1, 2, 3, 4, 5].map(|at| {
         format!(
@@ -326,16 +337,16 @@ fn counters() -> Scenario {
 }
 
 /// The leader is back among the others before its clients give up.
-fn short_cut() -> Scenario {
+fn short_partition() -> Scenario {
     changed("14-request-waiting-list", &["faults[0].for=850ms"])
 }
 
 #[test]
-fn without_a_mistake_the_judges_are_content() {
+fn without_a_mistake_nothing_is_found() {
     for seed in 1..=2 {
         let report = run(with_store, Mistake::None, &counters(), seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
-        let report = run(with_engine, Mistake::None, &short_cut(), seed);
+        let report = run(with_engine, Mistake::None, &short_partition(), seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     }
 }
@@ -343,20 +354,21 @@ fn without_a_mistake_the_judges_are_content() {
 #[test]
 fn each_mistake_is_found() {
     let mut mutants = Mutants::of("the service");
-    for (mistake, judge) in [
+    for (mistake, checker) in [
         (Mistake::CheckAtProposeNotAtApply, "at-most-once"),
         (Mistake::TableOnLeaderOnly, "at-most-once"),
         (Mistake::TableNotInSnapshot, "at-most-once"),
         (Mistake::NondeterministicApply, "linearizability"),
     ] {
-        mutants.hunt(&mistake, judge, 1..=20, |seed| run(with_store, mistake, &counters(), seed));
+        mutants.hunt(&mistake, checker, 1..=20, |seed| run(with_store, mistake, &counters(), seed));
     }
+
     let followers = changed("33-raft-read-index", &["network.links[0].loss=0.2"]);
-    for (mistake, judge, scenario) in [
-        (Mistake::KeyedByIndexOnly, "durability", short_cut()),
+    for (mistake, checker, scenario) in [
+        (Mistake::KeyedByIndexOnly, "durability", short_partition()),
         (Mistake::WaitForCommitNotApplied, "linearizability", followers),
     ] {
-        mutants.hunt(&mistake, judge, 1..=20, |seed| run(with_engine, mistake, &scenario, seed));
+        mutants.hunt(&mistake, checker, 1..=20, |seed| run(with_engine, mistake, &scenario, seed));
     }
     mutants.assert_all_found();
 }

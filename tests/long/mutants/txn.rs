@@ -1,8 +1,8 @@
 //! Mistakes that people make with transactions over partitions and with ranges that move, each a
-//! small wrong part in a correct system, and the judge that finds it.
+//! small wrong part in a correct system, and the checker that finds it.
 //!
-//! Both systems are the plainest that there are. In the first, every node begins transactions in
-//! which all take part. In the second, a range is cut in two while others write to it.
+//! Both systems are minimal. In the first, every node begins transactions in which all take part.
+//! In the second, a range is split while others write to it.
 
 use std::hash::Hash;
 use std::time::Duration;
@@ -29,7 +29,7 @@ use crate::common::Mutants;
 use crate::common::clusters::opaque;
 
 const NODES: u64 = 4;
-/// A transaction's name is its coordinator's number times this, and a count.
+/// A transaction's id is its coordinator's number times this, plus a count.
 const COUNTS: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +37,8 @@ enum Mistake {
     None,
     /// A participant that said yes and hears nothing for long aborts.
     TimesOutAndAbortsAfterYes,
-    /// Whoever is in doubt is answered with an abort if there is no decision, but nobody writes
-    /// that down.
+    /// A participant in doubt is answered with an abort if there is no decision, but the
+    /// coordinator does not record that abort.
     PresumedAbortRacesCommit,
     /// A coordinator that misses a vote takes it for a yes.
     LostVoteCountedAsYes,
@@ -63,38 +63,44 @@ enum Timer {
     Waits(u64),
 }
 
-struct Voter {
+struct CommitNode {
     mistake: Mistake,
     count: u64,
+    /// Each transaction that this node coordinates, with its number of yes votes.
     coordinators: SortedMap<u64, (Coordinator<NodeId>, usize)>,
     participant: Participant<u64, (), ()>,
 }
 
-type Ctx<'a> = Context<'a, Voter>;
+type Ctx<'a> = Context<'a, CommitNode>;
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-fn decided(transaction: u64, commits: bool, ctx: &mut Ctx<'_>) {
+fn claim_decision(transaction: u64, commits: bool, ctx: &mut Ctx<'_>) {
     let decision = if commits { Decision::Commit } else { Decision::Abort };
     let participant = u64::from(ctx.id().0);
     ctx.claim(Agreement::Decided { transaction, participant, decision });
 }
 
-impl Voter {
+impl CommitNode {
     fn new(mistake: Mistake) -> Self {
-        let (coordinators, participant) = (SortedMap::new(), Participant::default());
-        Self { mistake, count: 0, coordinators, participant }
+        Self {
+            mistake,
+            count: 0,
+            coordinators: SortedMap::new(),
+            participant: Participant::default(),
+        }
     }
 
-    /// The coordinator decides, and tells all.
+    /// Decides as the coordinator, and sends the decision to all nodes.
     fn decide(&mut self, transaction: u64, commits: bool, ctx: &mut Ctx<'_>) {
         if self.coordinators.remove(&transaction).is_none() {
             return;
         }
+
         let commits = self.participant.decide(transaction, commits.then_some(())).is_some();
-        decided(transaction, commits, ctx);
+        claim_decision(transaction, commits, ctx);
         for node in ctx.nodes() {
             ctx.send(node, Letter::Decided(transaction, commits));
         }
@@ -105,6 +111,7 @@ impl Voter {
         let vote = if says_yes { CommitVote::Yes } else { CommitVote::No };
         let participant = u64::from(ctx.id().0);
         ctx.claim(Agreement::Voted { transaction, participant, vote });
+
         if says_yes {
             self.participant.prepare(transaction, ());
             ctx.set_timer(Timer::Waits(transaction), millis(8));
@@ -115,7 +122,7 @@ impl Voter {
     }
 }
 
-impl Node for Voter {
+impl Node for CommitNode {
     type Message = Letter;
     type Timer = Timer;
 
@@ -143,9 +150,10 @@ impl Node for Voter {
             Timer::Waits(transaction) if self.participant.prepared.contains_key(&transaction) => {
                 if self.mistake == Mistake::TimesOutAndAbortsAfterYes {
                     self.participant.finish(transaction);
-                    decided(transaction, false, ctx);
+                    claim_decision(transaction, false, ctx);
                     return;
                 }
+
                 let coordinator = NodeId((transaction / COUNTS) as u32);
                 if coordinator == ctx.id() {
                     return; // it will decide
@@ -157,8 +165,8 @@ impl Node for Voter {
         }
     }
 
-    fn on_message(&mut self, from: NodeId, letter: Letter, ctx: &mut Ctx<'_>) {
-        match letter {
+    fn on_message(&mut self, from: NodeId, message: Letter, ctx: &mut Ctx<'_>) {
+        match message {
             Letter::Prepare(transaction) => {
                 if !self.participant.has_ended(&transaction) {
                     let says_yes = self.vote(transaction, ctx);
@@ -185,7 +193,7 @@ impl Node for Voter {
             }
             Letter::Decided(transaction, commits) => {
                 if self.participant.finish(transaction).is_some() {
-                    decided(transaction, commits, ctx);
+                    claim_decision(transaction, commits, ctx);
                 }
             }
         }
@@ -194,7 +202,7 @@ impl Node for Voter {
 
 fn run<N: Node<Message: Hash>>(
     node: impl Fn() -> N + Send + Sync + 'static,
-    loss: u64,
+    loss_per_million: u64,
     seed: u64,
 ) -> RunReport {
     let mut scenario = Scenario {
@@ -204,20 +212,21 @@ fn run<N: Node<Message: Hash>>(
     };
     let link = &mut scenario.network.link;
     link.delay = Distribution::Uniform(millis(1), millis(8));
-    link.loss = Probability::per_million(loss);
+    link.loss = Probability::per_million(loss_per_million);
+
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&opaque("own", move |_| node()), &scenario, &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn transactions(mistake: Mistake, seed: u64) -> RunReport {
-    run(move || Voter::new(mistake), 20_000, seed)
+fn run_transactions(mistake: Mistake, seed: u64) -> RunReport {
+    run(move || CommitNode::new(mistake), 20_000, seed)
 }
 
 #[test]
 fn without_a_mistake_each_transaction_happens_everywhere_or_nowhere() {
     for seed in 1..=10 {
-        let report = transactions(Mistake::None, seed);
+        let report = run_transactions(Mistake::None, seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
 }
@@ -231,7 +240,7 @@ fn each_mistake_in_a_commitment_is_found() {
         Mistake::LostVoteCountedAsYes,
         Mistake::CommitOnMajorityOfVotes,
     ] {
-        mutants.hunt(&mistake, "atomic-commitment", 1..=20, |seed| transactions(mistake, seed));
+        mutants.hunt(&mistake, "atomic-commitment", 1..=20, |seed| run_transactions(mistake, seed));
     }
     mutants.assert_all_found();
 }
@@ -253,12 +262,16 @@ enum Order {
 }
 
 /// Nodes 0 and 1 have the keys, and node 2 writes and orders the split.
-struct Keeper {
+struct RangeNode {
     split: Split,
     ranges: KeyRanges,
 }
 
-impl Keeper {
+/// The two timers of node 2.
+const WRITE_TIMER: bool = false;
+const SPLIT_TIMER: bool = true;
+
+impl RangeNode {
     fn take(&mut self, range: KeyInterval, ctx: &mut Context<'_, Self>) {
         self.ranges.insert(range);
         let KeyInterval { first, last, epoch } = range;
@@ -266,7 +279,7 @@ impl Keeper {
     }
 }
 
-impl Node for Keeper {
+impl Node for RangeNode {
     type Message = Order;
     type Timer = bool;
 
@@ -274,15 +287,15 @@ impl Node for Keeper {
         match ctx.id() {
             NodeId(0) => self.take(KeyInterval { first: 0, last: 99, epoch: Generation(1) }, ctx),
             NodeId(2) => {
-                ctx.set_timer(false, millis(1));
-                ctx.set_timer(true, millis(500));
+                ctx.set_timer(WRITE_TIMER, millis(1));
+                ctx.set_timer(SPLIT_TIMER, millis(500));
             }
             _ => {}
         }
     }
 
-    fn on_timer(&mut self, splits: bool, ctx: &mut Context<'_, Self>) {
-        if splits {
+    fn on_timer(&mut self, timer: bool, ctx: &mut Context<'_, Self>) {
+        if timer == SPLIT_TIMER {
             ctx.send(NodeId(0), Order::Split);
             if self.split == Split::OutsideTheLog {
                 let epoch = Generation(2);
@@ -290,10 +303,11 @@ impl Node for Keeper {
             }
             return;
         }
+
         let key = ctx.random().below(100);
         ctx.send(NodeId(0), Order::Write(key));
         ctx.send(NodeId(1), Order::Write(key));
-        ctx.set_timer(false, Duration::from_micros(200));
+        ctx.set_timer(WRITE_TIMER, Duration::from_micros(200));
     }
 
     fn on_message(&mut self, _: NodeId, order: Order, ctx: &mut Context<'_, Self>) {
@@ -318,19 +332,20 @@ impl Node for Keeper {
     }
 }
 
-fn ranges(split: Split, seed: u64) -> RunReport {
-    run(move || Keeper { split, ranges: KeyRanges::default() }, 0, seed)
+fn run_ranges(split: Split, seed: u64) -> RunReport {
+    run(move || RangeNode { split, ranges: KeyRanges::default() }, 0, seed)
 }
 
 #[test]
 fn a_split_outside_the_log_gives_a_key_two_owners() {
     for seed in 1..=5 {
-        let report = ranges(Split::InTheLog, seed);
+        let report = run_ranges(Split::InTheLog, seed);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
     }
+
     let mut mutants = Mutants::of("key ranges");
     mutants.hunt(&Split::OutsideTheLog, "ownership-cover", 1..=20, |seed| {
-        ranges(Split::OutsideTheLog, seed)
+        run_ranges(Split::OutsideTheLog, seed)
     });
     mutants.assert_all_found();
 }
