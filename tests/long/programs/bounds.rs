@@ -14,7 +14,7 @@ const OPTIONS: &str = "-w echo --node-count 1 --time-limit 2 --seed 1";
 
 #[test]
 fn excessive_output_is_a_short_violation() {
-    for (offence, text) in [
+    for (misbehavior, text) in [
         ("floods-output", "n0 wrote a line of more than 16 MiB"),
         ("long-line", "n0 wrote a line of more than 16 MiB"),
         ("deep-line", "n0 wrote a line that is not a message"),
@@ -24,9 +24,9 @@ fn excessive_output_is_a_short_violation() {
         ("huge-index", "needs `index`, a whole number below 2^63"),
         ("far-indices", "n0 applies index 32769 after index 1"),
     ] {
-        let (code, report) = run(&format!("hostile.py {offence}"), OPTIONS);
-        assert!(report.len() < 5_000, "{offence}: the report has {} bytes", report.len());
-        assert!(code == 1 && report.contains(text), "{offence}: {report}");
+        let (code, report) = run(&format!("hostile.py {misbehavior}"), OPTIONS);
+        assert!(report.len() < 5_000, "{misbehavior}: the report has {} bytes", report.len());
+        assert!(code == 1 && report.contains(text), "{misbehavior}: {report}");
     }
 }
 
@@ -37,14 +37,14 @@ fn messages_that_nobody_expects_are_ignored() {
 }
 
 #[test]
-fn no_text_of_a_program_controls_the_terminal() {
+fn program_output_cannot_control_the_terminal() {
     let options = format!("{OPTIONS} -v --log-stderr --log-net --color never");
-    for (offence, starts) in [
+    for (misbehavior, starts) in [
         ("escapes", &["mark", "kind", "error", "log"][..]),
         ("escapes-and-exits", &["last"]),
         ("escapes-in-a-field", &["field"]),
     ] {
-        let (_, report) = run(&format!("hostile.py {offence}"), &options);
+        let (_, report) = run(&format!("hostile.py {misbehavior}"), &options);
         assert!(!report.contains(['\x1b', '\x07', '\r', '\u{9b}', '\u{202e}']), "{report:?}");
         for start in starts {
             assert!(report.contains(&format!("{start}\\u001b")), "no {start} in {report}");
@@ -62,6 +62,7 @@ fn a_command_that_cannot_be_started_is_bad_input() {
     assert!(made.expect("a shell starts").success());
     let file = failure_file("no-such-command").to_string();
     fs::write(folder.child("failure.json"), file).expect("there is room");
+
     for (arguments, remedy) in [
         ("run -w echo --node no-such-command", "install it, or give its path"),
         ("run -w echo --node foreign", "write ./foreign"),

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::runnable;
 use crate::common::place::Place;
 
-fn place(think: &serde_json::Value) -> Place {
+fn folder(think: &serde_json::Value) -> Place {
     let place = Place::new();
     let program =
         runnable(&format!("python3 {}/tests/programs/two_bugs.py", env!("CARGO_MANIFEST_DIR")));
@@ -24,12 +24,13 @@ fn place(think: &serde_json::Value) -> Place {
 
 #[test]
 fn a_sweep_has_one_cause_for_each_bug() {
-    let place = place(&json!({ "exponential": "50ms" }));
+    let place = folder(&json!({ "exponential": "50ms" }));
     let (sweep, _) =
         place.document("sweep two.json --seeds 10 --no-remember --trust --format json");
+
     let causes = sweep["causes"].as_array().expect("a list");
     let mut causes: Vec<String> =
-        causes.iter().map(|it| it["cause"].as_str().expect("a text").into()).collect();
+        causes.iter().map(|cause| cause["cause"].as_str().expect("a text").into()).collect();
     causes.sort();
     let exit = |error| format!("exit: it exited with code 1 (# has {error})");
     assert_eq!(causes, [exit("no room for request #"), exit("waited # s")]);
@@ -37,7 +38,7 @@ fn a_sweep_has_one_cause_for_each_bug() {
 
 #[test]
 fn shrinking_keeps_the_bug_that_it_began_with() {
-    let place = place(&json!("60ms"));
+    let place = folder(&json!("60ms"));
     let (shrunk, _) = place.document("shrink two.json --runs 40 --trust --format json");
     assert!(shrunk["explanation"][0].to_string().contains("has no room"), "{shrunk:#}");
     assert_eq!(shrunk["after"]["operations"], 6);

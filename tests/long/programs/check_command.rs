@@ -12,6 +12,7 @@ fn a_check_is_repeated_after_the_faults_and_the_run_ends_when_it_has_succeeded()
         "check": "read -r n < {server}; echo $((n + 1)) > app1; [ $n = 30 ]",
         "recovery": "60s",
     });
+
     let report = folder(&keys).document(0, RUN);
     assert!(report["held"].as_array().unwrap().contains(&"check".into()), "{report}");
     // It begins at 2 s, and pauses 30 times for half a second. Then the cluster settles.
@@ -19,7 +20,7 @@ fn a_check_is_repeated_after_the_faults_and_the_run_ends_when_it_has_succeeded()
 }
 
 #[test]
-fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
+fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_output() {
     for (check, reason) in [
         ("echo 3 jobs left; exit 2", "it exited with code 2 (3 jobs left) (check)"),
         ("echo 3 jobs left; sleep 99", "it is still running after 5 s (3 jobs left)"),
@@ -29,6 +30,7 @@ fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
         let folder = folder(&json!({ "check": check, "servers": servers }));
         let headline = format!("the check has not succeeded in 5.5 s without faults: {reason}");
         expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);
+
         let explanation = explanation(&folder, &[]);
         assert!(explanation.contains("7.52 s: administrator gives up the check"), "{explanation}");
         assert!(explanation.contains("app1 logs: the consumer stops"), "{explanation}");
@@ -42,7 +44,7 @@ fn a_check_leaves_the_command_of_a_fault_running() {
 }
 
 #[test]
-fn a_check_is_examined_before_the_run() {
+fn a_check_command_is_validated_before_the_run() {
     for (check, line, error) in [
         ("no-such-program", RUN, "no-such-program"),
         ("echo {servre}", RUN, "there is no placeholder `{servre}`"),

@@ -23,10 +23,12 @@ use crate::common::user::ELARA;
 /// `ctime`.
 fn state_of_files(folder: &Path) -> io::Result<Vec<String>> {
     let mut lines = Vec::new();
-    for path in fs::read_dir(folder)?.flatten().map(|it| it.path()).chain([folder.into()]) {
+    for path in fs::read_dir(folder)?.flatten().map(|entry| entry.path()).chain([folder.into()]) {
         let status = path.symlink_metadata()?;
         let content = if status.is_file() { fs::read_to_string(&path)? } else { String::new() };
-        let (mode, seconds, nanoseconds) = (status.mode(), status.ctime(), status.ctime_nsec());
+        let mode = status.mode();
+        let seconds = status.ctime();
+        let nanoseconds = status.ctime_nsec();
         lines.push(format!("{} {mode:o} {seconds}.{nanoseconds} {content}", path.display()));
     }
     lines.sort();
@@ -36,9 +38,11 @@ fn state_of_files(folder: &Path) -> io::Result<Vec<String>> {
 /// The name, the tracer, the pending signals, the limits and the priority of a process.
 fn state_of_process(id: u32) -> io::Result<Vec<String>> {
     let read = |name: &str| fs::read_to_string(format!("/proc/{id}/{name}"));
-    let (status, stat) = (read("status")?, read("stat")?);
+    let status = read("status")?;
+    let stat = read("stat")?;
+
     let is_kept = |line: &&str| {
-        ["Name", "TracerPid", "SigPnd", "ShdPnd"].iter().any(|it| line.starts_with(it))
+        ["Name", "TracerPid", "SigPnd", "ShdPnd"].iter().any(|field| line.starts_with(field))
     };
     let nice = stat.split(' ').nth(18);
     Ok(status
@@ -50,7 +54,7 @@ fn state_of_process(id: u32) -> io::Result<Vec<String>> {
         .collect())
 }
 
-fn is_untouched<T>(arrival: io::Result<T>) -> bool {
+fn has_received_nothing<T>(arrival: io::Result<T>) -> bool {
     arrival.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
@@ -65,14 +69,17 @@ fn a_program_reaches_no_file_socket_or_process_of_the_real_machine() -> io::Resu
         UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?,
     ];
     let datagrams = UnixDatagram::bind(folder.child("datagrams"))?;
-    let (tcp, udp) = (TcpListener::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
+    let tcp = TcpListener::bind("127.0.0.1:0")?;
+    let udp = UdpSocket::bind("127.0.0.1:0")?;
+
     // It ends when its input is closed, also if this test fails.
     let mut process = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn()?;
     let id = process.id();
     let before = (state_of_files(folder.path())?, state_of_process(id)?);
 
-    let (path, tcp_port, udp_port) =
-        (folder.path().display(), tcp.local_addr()?.port(), udp.local_addr()?.port());
+    let path = folder.path().display();
+    let tcp_port = tcp.local_addr()?.port();
+    let udp_port = udp.local_addr()?.port();
     let node = format!("outside.py {path} {id} {name} {tcp_port} {udp_port}");
     assert_ok(&node, "-w echo --node-count 1 --time-limit 3");
 
@@ -80,14 +87,15 @@ fn a_program_reaches_no_file_socket_or_process_of_the_real_machine() -> io::Resu
     assert!(process.wait()?.success(), "no signal has ended the process");
     for listener in listeners {
         listener.set_nonblocking(true)?;
-        assert!(is_untouched(listener.accept()), "{listener:?}");
+        assert!(has_received_nothing(listener.accept()), "{listener:?}");
     }
+
     datagrams.set_nonblocking(true)?;
     tcp.set_nonblocking(true)?;
     udp.set_nonblocking(true)?;
-    assert!(is_untouched(datagrams.recv(&mut [0])));
-    assert!(is_untouched(tcp.accept()));
-    assert!(is_untouched(udp.recv(&mut [0])));
+    assert!(has_received_nothing(datagrams.recv(&mut [0])));
+    assert!(has_received_nothing(tcp.accept()));
+    assert!(has_received_nothing(udp.recv(&mut [0])));
     Ok(())
 }
 
@@ -122,7 +130,7 @@ fn under_the_default_profile_of_docker_verdicts_are_right_and_random_addresses_a
 }
 
 #[test]
-fn a_machine_that_forbids_tracing_is_an_error_and_no_violation() {
+fn a_machine_that_forbids_tracing_is_an_error_and_not_a_violation() {
     let output = run_in_container("no-ptrace", "python3 tests/programs/echo.py", "-w echo");
     let error = stderr(&output);
     assert_eq!(output.status.code(), Some(2), "{error}");

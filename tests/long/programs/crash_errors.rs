@@ -12,7 +12,7 @@ use crate::common::crash_test::CrashFolder;
 use crate::common::needs;
 
 /// A folder with the program `errors`.
-fn built() -> CrashFolder {
+fn build_errors() -> CrashFolder {
     needs::tool("cc");
     let folder = CrashFolder::new();
     folder.write("errors.c", include_str!("../../programs/errors.c"));
@@ -20,8 +20,8 @@ fn built() -> CrashFolder {
     folder
 }
 
-/// The crash test of `errors`, which ignores the result of this call.
-fn ignoring(call: &str, size: usize, folder: &CrashFolder) -> String {
+/// The command line that crash-tests `errors`, which ignores the result of this call.
+fn line_ignoring(call: &str, size: usize, folder: &CrashFolder) -> String {
     folder.write("expected", &"x".repeat(size));
     let check = "! read _ || { [ -d folder -a -e marker -a -e twin -a ! -e old ] && exec cmp data \
         expected; }";
@@ -33,20 +33,22 @@ fn ignoring(call: &str, size: usize, folder: &CrashFolder) -> String {
 fn assert_ignores(folder: &CrashFolder, line: &str, words: &[&str]) {
     let report = folder.document(1, line);
     let [group] = &report["groups"].as_array().expect("a list")[..] else { panic!("{report:#}") };
+
     let finding = &group["finding"];
     let text = ["explanation", "conclusion", "places", "file-systems"]
-        .map(|it| finding[it].to_string())
+        .map(|key| finding[key].to_string())
         .concat();
     assert!(
-        finding["mistake"] == "ignored-error" && words.iter().all(|it| text.contains(it)),
+        finding["mistake"] == "ignored-error" && words.iter().all(|word| text.contains(word)),
         "{report:#}"
     );
+
     folder.expect(1, group["replay"].as_str().expect("a text"));
 }
 
 #[test]
 fn each_kind_of_call_fails_and_is_reported_as_the_program_saw_it() {
-    let folder = built();
+    let folder = build_errors();
     for (call, words) in [
         ("mkdir", "got ENOSPC from the creation of folder"),
         ("create", "got ENOSPC from the creation of marker"),
@@ -58,28 +60,28 @@ fn each_kind_of_call_fails_and_is_reported_as_the_program_saw_it() {
         ("remove", "got EIO from the removal of old"),
     ] {
         // These need no loss, and a kill leaves far fewer states.
-        let line = ignoring(call, 5000, &folder) + " --errors --faults kill";
+        let line = line_ignoring(call, 5000, &folder) + " --errors --faults kill";
         assert_ignores(&folder, &line, &[words]);
     }
 }
 
 #[test]
 fn a_program_that_exits_or_waits_for_room_passes() {
-    let folder = built();
+    let folder = build_errors();
     for call in ["none", "patient"] {
-        folder.expect(0, &(ignoring(call, 100, &folder) + " --errors --file-system posix"));
+        folder.expect(0, &(line_ignoring(call, 100, &folder) + " --errors --file-system posix"));
     }
 }
 
 #[test]
 fn on_ext4_no_close_fails_and_no_write_ends_inside_a_block() {
     needs::tool("addr2line");
-    let folder = built();
+    let folder = build_errors();
     for (call, words, place) in [
         ("close", "got EIO from a close of new", "is in main at errors.c:41."),
         ("count", "short count", "is in fill at errors.c:25, called from main at errors.c:39."),
     ] {
-        let line = ignoring(call, 100, &folder) + " --errors";
+        let line = line_ignoring(call, 100, &folder) + " --errors";
         folder.expect(0, &line);
         assert_ignores(&folder, &(line + " --file-system posix"), &[words, place, "[\"posix\"]"]);
     }
@@ -88,8 +90,8 @@ fn on_ext4_no_close_fails_and_no_write_ends_inside_a_block() {
 /// The kernel passes a long write to the disk in parts.
 #[test]
 fn an_error_late_in_a_long_write_is_a_short_count() {
-    let folder = built();
-    let line = ignoring("count", 1_100_000, &folder) + " --fail 5:EIO --at 12";
+    let folder = build_errors();
+    let line = line_ignoring("count", 1_100_000, &folder) + " --fail 5:EIO --at 12";
     assert_ignores(
         &folder,
         &line,
@@ -138,7 +140,7 @@ fn assert_unknown(report: &CrashReport, file: &str) {
 }
 
 #[test]
-fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_look_at_it() {
+fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_read_it() {
     for (check, change, file) in [
         ("read x < real; [ $x = 1 ]", "cp -p real a; echo 2 > real; touch -r a real", Some("real")),
         ("[ -s real ]", ": > real", Some("real")),
@@ -151,13 +153,16 @@ fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_look_at_it(
         ("[ -d . -a -s real ]", ": > new; : > tool", None),
         ("echo *", "echo 2 >> real", None),
     ] {
-        let (folder, once) = (CrashFolder::new(), Once::new());
+        let folder = CrashFolder::new();
+        let once = Once::new();
         folder.expect(0, "echo 1 > real; ln -s real link; cp /bin/true tool");
         let watch = &|_| once.call_once(|| drop(folder.expect(0, change)));
         let commands = commands(&folder, "for n in 1 2 3 4; do echo $n >> log; done", check);
+
         // The recoveries come after the change, even if all states were checked before it.
         let options = CrashOptions { watch, crashes_recovery: true, ..CrashOptions::default() };
         let report = crash_test(&commands, &options).unwrap();
+
         assert!(once.is_completed());
         match file {
             Some(file) => assert_unknown(&report, file),
@@ -188,6 +193,7 @@ fn the_steps_and_the_explanation_have_a_short_count_and_the_error_that_follows_i
         "elara crash-test --run 'dd if=text of=a bs=8K; mv a b' --check '[ ! -e b ] || cmp b text'";
     let words = ["got a short count", "got ENOSPC", "The check ran on the files as they were"];
     assert_ignores(&folder, &format!("{line} --fail 2:ENOSPC --at 4"), &words);
+
     let steps = folder.expect(0, &format!("{line} --fail 2:ENOSPC --steps"));
     assert!(steps.contains("2 got a short count") && steps.contains("3 got ENOSPC"), "{steps}");
     for wrong in ["--fail 9:EIO --steps", "--fail 2:EIO", "--lose 'writes a' --steps"] {
@@ -206,6 +212,7 @@ fn errors_come_before_the_further_states_of_a_power_failure() {
         stop: &|| states.load(Ordering::Relaxed) > 250,
         ..CrashOptions::default()
     };
+
     let report = crash_test(&commands(&folder, run, "true"), &options).unwrap();
     let errors = report.errors.expect("they were asked for");
     assert!(errors.tested == errors.of && errors.of > 0, "{report:#?}");

@@ -1,5 +1,5 @@
-//! Mistakes that a crash test finds only with several losses or a second life, and its words for
-//! them.
+//! Mistakes that a crash test finds only with several losses or with `--second-life`, and how it
+//! describes them.
 
 use serde_json::Value;
 
@@ -37,12 +37,14 @@ fn a_log_that_is_not_synced_before_its_table_needs_two_losses() {
     let folder = folder("cp before heap; : > wal", run, check);
     folder.write("before", &"1".repeat(8192));
     folder.write("after", &"2".repeat(8192));
+
     assert_eq!(
         only_mistake(&folder, "")["conclusion"],
         "Missing fsync of wal before the write to heap."
     );
-    let right = format!("{TEST} --env 'BARRIER=sync wal'");
-    let report = folder.expect(0, &right);
+
+    let correct = format!("{TEST} --env 'BARRIER=sync wal'");
+    let report = folder.expect(0, &correct);
     assert!(
         report.starts_with("Ok: each state that was tried") && report.contains(" of at most 65,5"),
         "{report}"
@@ -56,6 +58,7 @@ fn a_write_is_torn_in_its_middle_and_at_its_front() {
     folder.write("before", &"1".repeat(20_480));
     folder.write("after", &"2".repeat(20_480));
     assert_eq!(only_mistake(&folder, "--env 'LOOKS_WHOLE=2.*2'")["mistake"], "torn-write");
+
     folder.write("before", &"1".repeat(64));
     folder.write("after", &format!("{:1<64}", "1122"));
     let report = folder.expect(0, &format!("{TEST} --env 'LOOKS_WHOLE=.*'"));
@@ -63,6 +66,7 @@ fn a_write_is_torn_in_its_middle_and_at_its_front() {
         report.starts_with("Ok: every state passed") && report.contains("all 2 states"),
         "{report}"
     );
+
     assert_eq!(
         only_mistake(&folder, "--env 'LOOKS_WHOLE=.*' --torn-sectors")["mistake"],
         "torn-write"
@@ -75,7 +79,7 @@ fn more_time_finds_a_rare_state() {
     for (name, sectors) in
         [("before", "1111111111"), ("after", "2222222222"), ("rare", "1212121222")]
     {
-        folder.write(name, &sectors.chars().flat_map(|it| [it; 512]).collect::<String>());
+        folder.write(name, &sectors.chars().flat_map(|digit| [digit; 512]).collect::<String>());
     }
     assert_eq!(only_mistake(&folder, "--for 10m")["mistake"], "torn-write");
 }
@@ -93,6 +97,7 @@ fn a_second_life_must_not_trust_the_page_cache() {
     ] {
         folder.expect(0, &format!("{TEST} {options}"));
     }
+
     let finding = only_mistake(&folder, "--second-life");
     assert_eq!(
         finding["explanation"][0],
@@ -113,6 +118,7 @@ fn a_second_life_must_not_append_behind_a_torn_record() {
         let survivors = if faults == "kill" { "writes survived" } else { "nothing was lost" };
         assert!(finding["explanation"][0].to_string().contains(survivors), "{finding:#}");
     }
+
     folder.write("run", "mkdir lock && rmdir lock");
     assert!(folder.expect(3, &format!("{TEST} --second-life")).contains("The program failed in"));
 }
@@ -122,6 +128,7 @@ fn a_kill_loses_nothing_but_interrupts_a_rewrite() {
     let folder = folder("echo 1 > n", "echo 2 > m; mv m n", "[ -s n ]");
     assert_eq!(only_mistake(&folder, "")["mistake"], "missing-sync");
     folder.expect(0, &format!("{TEST} --faults kill"));
+
     folder.write("run", "echo 2 > n");
     assert_eq!(only_mistake(&folder, "--faults kill")["explanation"][1], "It was killed.");
 }
@@ -136,6 +143,7 @@ fn an_acknowledgement_is_only_called_early_if_its_work_follows_it() {
         finding["explanation"][0],
         "The program wrote 2 bytes to wal, synced wal, and printed `done`."
     );
+
     folder.write("run", "echo done; echo 1 > heap; sync heap");
     assert_eq!(only_mistake(&folder, "")["mistake"], "early-acknowledgement");
 }
@@ -146,7 +154,7 @@ fn an_error_is_only_called_ignored_if_the_program_goes_on_as_without_it() {
     for (reaction, mistake) in [("true", "ignored-error"), ("exec rm n", "after-error")] {
         let report = folder.document(1, &format!("{TEST} --errors --env 'REACTION={reaction}'"));
         let mut groups = report["groups"].as_array().unwrap().iter();
-        assert!(groups.all(|it| it["finding"]["mistake"] == mistake), "{report:#}");
+        assert!(groups.all(|group| group["finding"]["mistake"] == mistake), "{report:#}");
     }
 }
 
@@ -157,6 +165,7 @@ fn one_loop_is_one_mistake_and_two_functions_are_two() {
     let folder = folder("", &each("echo 1 > $it.next; mv $it.next $it"), &check);
     let report = folder.expect(1, TEST);
     assert!(report.contains("It was seen in 3 files") && !report.contains("Mistake 2"), "{report}");
+
     needs::tool("cc");
     needs::tool("addr2line");
     let save = |name| {
@@ -166,6 +175,7 @@ fn one_loop_is_one_mistake_and_two_functions_are_two() {
     let headers = "#include <fcntl.h>\n#include <stdio.h>\n#include <unistd.h>\n";
     folder.write("two.c", &[headers, &save("one"), &save("two"), main].concat());
     folder.write("run", "./two");
+
     assert!(
         folder
             .expect(1, &format!("cc -g two.c -o two && {TEST}"))
@@ -180,13 +190,16 @@ fn a_known_mistake_is_counted_and_hides_no_other() {
     let report = folder.expect(0, &line);
     assert!(report.starts_with("Ok: no new mistake, and 1 known one"), "{report}");
     assert!(field(&report, "Next").contains("--known"), "{report}");
+
     for shard in 1..=2 {
         folder.expect(0, &format!("{line} --shard {shard}/2 --out {shard}.json"));
     }
     assert_eq!(folder.expect(0, "elara merge 1.json 2.json").lines().next(), report.lines().next());
+
     assert!(folder.expect(1, &format!("{EXAMPLE} --known other")).contains("No mistake matches"));
     folder.write("save.sh", &folder.read("save.sh").replace("sync .", ""));
     assert!(folder.expect(1, &line).contains("Missing fsync of the working directory"));
+
     refused(&folder.output(&format!("{EXAMPLE} --known '('")), "regular expression");
     refused(&folder.output(&format!("{EXAMPLE} --known ''")), "every mistake");
 }

@@ -33,9 +33,11 @@ fn assert_reported(failure: &str, parts: &[&str]) {
     // With a trace, a violation needs no second run.
     elara.args("-w echo --node-count 1 --time-limit 12 --seed 1 --trace trace.jsonl".split(' '));
     let report = String::from_utf8(elara.output().expect("elara starts").stdout).expect("text");
+
     let mut rest = &*report;
     for part in parts {
-        rest = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in {report}")).1;
+        let (_, after) = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in {report}"));
+        rest = after;
     }
 }
 
@@ -47,19 +49,22 @@ fn strace_prints_the_calls_of_a_node_and_changes_no_result() {
         let report: serde_json::Value = documents.next().expect("a report").expect("it is JSON");
         (*code, report["digest"].as_str().expect("a digest").to_owned(), report["verdict"].clone())
     };
+
     let plain = run("echo.py", options);
     for (option, has_calls) in [("--strace", [true, true]), ("--strace=n1", [false, true])] {
         let traced = run("echo.py", &format!("{options} {option}"));
         assert_eq!(result(&traced), result(&plain));
-        let found = ["n0", "n1"].map(|node| traced.1.contains(&format!("s {node} calls read(0, ")));
-        assert_eq!(found, has_calls, "{}", traced.1);
+        let (_, text) = &traced;
+        let found = ["n0", "n1"].map(|node| text.contains(&format!("s {node} calls read(0, ")));
+        assert_eq!(found, has_calls, "{text}");
     }
+
     let (code, text) = run("echo.py", &format!("{options} --strace=n2"));
     assert!(code == 2 && text.contains("there is no node `n2`"), "{text}");
 }
 
 #[test]
-fn a_crash_shows_its_place() {
+fn a_crash_shows_its_backtrace() {
     let parts = ["(stuck) crashed", "at crashes (stuck.c:10)", "at main (stuck.c:21)"];
     assert_reported("crashes", &parts);
     assert_reported(
@@ -69,7 +74,7 @@ fn a_crash_shows_its_place() {
 }
 
 #[test]
-fn a_computation_without_end_shows_its_place() {
+fn an_endless_computation_shows_its_backtrace() {
     needs::tool("addr2line");
     let folder = build_stuck();
     let file = failure_file(&format!("{} computes", folder.child("stuck").display()));
@@ -104,13 +109,16 @@ fn a_debugger_sees_a_node_as_it_is_at_a_virtual_time() {
     let mut file = failure_file("./stuck hangs");
     file["duration"] = "8s".into();
     fs::write(folder.child("failure.json"), file.to_string()).expect("there is room");
+
     let replay = |breakpoint: &str| {
         let mut elara = Command::new(ELARA);
         elara.args(["replay", "failure.json", "--debug", breakpoint]).env("ELARA_TRUST", "1");
         elara.current_dir(folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
         elara.spawn().expect("elara starts")
     };
-    let (mut elara, mut line) = (replay("n0@3.5s"), String::new());
+
+    let mut elara = replay("n0@3.5s");
+    let mut line = String::new();
     BufReader::new(elara.stdout.take().expect("a pipe")).read_line(&mut line).expect("it is text");
     assert!(line.starts_with("gdb -p ") && line.ends_with("stuck hangs\n"), "{line}");
     let id = line.split(' ').nth(2).expect("it has an id");
@@ -129,6 +137,7 @@ fn a_debugger_sees_a_node_as_it_is_at_a_virtual_time() {
     let seen = debugger.output().expect("gdb starts");
     elara.stdin.as_mut().expect("a pipe").write_all(b"\n").expect("elara reads");
     assert!(elara.wait().expect("elara ends").success());
+
     let text = String::from_utf8_lossy(&seen.stdout);
     for part in ["$1 = 3\n", "counts () at", "spins (unused"] {
         assert!(text.contains(part), "no `{part}` in {seen:?}");

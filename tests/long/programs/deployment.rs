@@ -22,6 +22,7 @@ pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
     if !scenario["workload"].is_string() && scenario["workload"]["kind"].is_null() {
         scenario["workload"]["kind"] = json!("commands");
     }
+
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
     Scenario::parse_with(&known, "s.json", scenario.to_string().as_bytes(), &[])
 }
@@ -36,7 +37,7 @@ fn run_ok(keys: &Value) -> RunReport {
 }
 
 fn victims(run: &RunReport) -> Vec<String> {
-    run.overview.faults.iter().map(|it| run.overview.name(it.nodes[0])).collect()
+    run.overview.faults.iter().map(|span| run.overview.name(span.nodes[0])).collect()
 }
 
 #[test]
@@ -48,15 +49,18 @@ fn all_times_count_from_the_end_of_a_set_up_that_is_longer_than_the_duration() {
         "faults": [crash("0s", "db1"), crash("3s", "db2"), crash("5s", "A")],
         "workload": { "script": [{ "client": 0, "at": "2s", "do": "run" }] },
     }));
-    let (overview, start) = (&run.overview, run.overview.setup_end.unwrap());
+
+    let overview = &run.overview;
+    let start = run.overview.setup_end.unwrap();
     assert!(run.setup_ns > Some(20_000_000_000));
-    let times = overview.faults.iter().map(|it| it.from).chain([
+    let times = overview.faults.iter().map(|span| span.from).chain([
         overview.roles[0].at,
-        run.recording.history.iter().find(|it| it.phase == Phase::Invoke).unwrap().at,
-        overview.phases.iter().find(|it| it.stage == Stage::Recovery).unwrap().from,
+        run.recording.history.iter().find(|event| event.phase == Phase::Invoke).unwrap().at,
+        overview.phases.iter().find(|phase| phase.stage == Stage::Recovery).unwrap().from,
     ]);
     let times: Vec<_> = times.map(|at| at.since(start)).collect();
     assert_eq!(times, [0, 3, 5, 4, 2, 6].map(Duration::from_secs));
+
     expect(
         &folder(&json!({ "setup": "sleep 20", "setup-timeout": "19s" })),
         3,
@@ -73,6 +77,7 @@ fn a_failure_after_a_slow_set_up_shrinks_to_early_times_and_plain_names() {
         "faults": [{ "at": "3s", "power-failure": "A", "restart": "50ms" }],
     }));
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
+
     place.command("shrink s.json -o small.json --trust").output().unwrap();
     let small: Value = serde_json::from_str(&place.read("small.json")).unwrap();
     assert_eq!(small["faults"][0]["power-failure"], "db1");
@@ -86,16 +91,19 @@ fn a_kind_starts_after_the_migration_of_the_kind_on_which_it_depends() {
     let migrate = format!("sleep 9; {}", ask(json!({ "type": "write", "key": 99, "value": 77 })));
     let run = format!("{} | grep 77 && {IDLE}", ask(json!({ "type": "read", "key": 99 })));
     let mut app = json!({ "run": run, "ready": { "log": "77" } });
+
     let unordered = json!({ "servers": { "app": app }, "setup": migrate });
     expect(&folder(&unordered), 3, &["app1 was not ready", "`depends-on`", "app1 has ended"]);
+
     app["depends-on"] = "db".into();
     expect(&folder(&json!({ "servers": { "app": app, "db": { "setup": migrate } } })), 0, &[]);
+
     let failing = json!({ "servers": { "app": app, "db": { "setup": "echo no table; false" } } });
     expect(&folder(&failing), 3, &["failed: it exited with code 1 (no table)"]);
 }
 
 #[test]
-fn only_the_first_start_of_the_first_server_founds_the_cluster() {
+fn only_the_first_start_of_the_first_server_bootstraps_the_cluster() {
     let run = run_ok(&json!({
         "servers": { "db": {
             "count": 3, "bootstrap": format!("echo {{name}} founds; {IDLE}"),
@@ -109,7 +117,7 @@ fn only_the_first_start_of_the_first_server_founds_the_cluster() {
 }
 
 #[test]
-fn a_founder_that_was_not_ready_tries_again() {
+fn a_bootstrap_that_did_not_get_ready_is_repeated() {
     let bootstrap = format!("echo founds; mkdir tried && exec sleep 0.1; {IDLE}");
     let run = run_ok(&json!({ "servers": { "db": {
         "bootstrap": bootstrap, "run": IDLE, "ready": { "command": "sleep 3" },
@@ -125,6 +133,7 @@ fn a_crash_test_finds_its_steps_after_a_slow_set_up() {
         "setup": "sleep 9", "clients": { "count": 1 }, "workload": { "script": script },
     }));
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
+
     let output = place.command("crash-test s.json --trust").output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
 }
@@ -157,12 +166,15 @@ fn each_group_has_its_own_leader() {
         "servers": { "a": kind(1), "b": kind(2) },
         "faults": targets.map(pause), "checks": ["election-safety"],
     });
+
     assert_eq!(victims(&run_ok(&keys)), ["a1", "b2", "a2"]);
+
     let mut spared = keys.clone();
     spared["servers"]["b"]["spared"] = true.into();
     spared["faults"] = json!([pause("leader".into())]);
     spared["nemesis"] = json!([{ "every": "1s", "pause": { "follower": "all" }, "for": "1ms" }]);
-    assert!(victims(&run_ok(&spared)).iter().all(|it| it.starts_with('a')));
+    assert!(victims(&run_ok(&spared)).iter().all(|name| name.starts_with('a')));
+
     keys["servers"]["b"]["group"] = "a".into();
     expect(&folder(&keys), 1, &["election-safety"]);
 
@@ -170,12 +182,12 @@ fn each_group_has_its_own_leader() {
         "count": 2, "logs": { "leader": "shard (?<group>\\d) term (\\d)" },
         "run": format!("echo shard {{number}} term 7; {IDLE}"),
     });
-    let faults = ["s1", "s2"].map(|it| pause(json!({ "leader": it })));
+    let faults = ["s1", "s2"].map(|group| pause(json!({ "leader": group })));
     let run = run_ok(
         &json!({ "servers": { "s": shards }, "faults": faults, "checks": ["election-safety"] }),
     );
     assert_eq!(victims(&run), ["s1", "s2"]);
-    assert!(run.overview.leaders.iter().all(|it| it.generation.0 == 7));
+    assert!(run.overview.leaders.iter().all(|leader| leader.generation.0 == 7));
 }
 
 #[test]
@@ -184,6 +196,7 @@ fn a_shipped_server_gives_the_defaults_of_a_kind() {
     let scenario = parse(&json!({ "servers": { "cache": "redis", "kv": own } })).unwrap();
     let written: Value = serde_json::from_str(&scenario.to_json()).unwrap();
     assert_eq!(written["servers"]["cache"]["ready"]["port"], 6379);
+
     let kv = &written["servers"]["kv"];
     assert_eq!((&kv["count"], &kv["environment"]["ETCD_NAME"]), (&json!(5), &json!("x")));
     assert!(kv["environment"]["ETCD_INITIAL_CLUSTER"].is_string() && kv["use"].is_null());

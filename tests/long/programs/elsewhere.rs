@@ -26,6 +26,7 @@ impl Checkout {
         let checkout = Self { home: TempDir::new().expect("there is room"), name };
         checkout.write("main.py", include_str!("../../programs/surroundings.py"));
         checkout.write("../library/helper.py", "VERSION = 1");
+
         fs::create_dir_all(checkout.tools()).expect("there is room");
         // If this process wrote it, the child of another test could inherit the open file.
         let copied = Command::new("cp").arg("/bin/sh").arg(checkout.tools().join("tool")).status();
@@ -46,7 +47,7 @@ impl Checkout {
         fs::create_dir_all(path.parent().expect("it has a folder")).expect("there is room");
         fs::write(&path, content).expect("there is room");
         let modified = UNIX_EPOCH + Duration::from_secs(self.name.len() as u64);
-        File::open(path).and_then(|it| it.set_modified(modified)).expect("it is ours");
+        File::open(path).and_then(|file| file.set_modified(modified)).expect("it is ours");
     }
 
     fn read(&self, file: &str) -> String {
@@ -85,12 +86,14 @@ fn node() -> Value {
 
 /// Records a failure in one checkout, removes that, and returns another one with the record.
 fn recorded_elsewhere(scenario: &Value) -> Checkout {
-    let (first, second) = (Checkout::new("ci"), Checkout::new("a/longer path"));
+    let first = Checkout::new("ci");
+    let second = Checkout::new("a/longer path");
     first.write("it.json", &scenario.to_string());
     for (path, mode) in [("../library", 0o700), ("../library/helper.py", 0o600)] {
         fs::set_permissions(first.path(path), fs::Permissions::from_mode(mode))
             .expect("it is ours");
     }
+
     first.expect(1, "sweep it.json --seeds 1 --keep failures --trust");
     second.write(RECORD, &first.read(RECORD));
     second
@@ -98,9 +101,11 @@ fn recorded_elsewhere(scenario: &Value) -> Checkout {
 
 #[test]
 fn a_failure_of_a_node_replays_and_shrinks_in_another_checkout() {
-    let (second, third) = (recorded_elsewhere(&node()), Checkout::new("third"));
+    let second = recorded_elsewhere(&node());
+    let third = Checkout::new("third");
     assert!(!second.expect(1, &format!("replay {RECORD} --trust")).contains("differ"));
     second.elara(&format!("shrink {RECORD} --runs 3 -o small.json")).output().expect("it starts");
+
     third.write("small.json", &second.read("small.json"));
     third.write("settings", "");
     let printed = third.expect(1, "replay small.json --trust");
@@ -117,17 +122,21 @@ fn a_failure_of_a_server_replays_in_another_checkout() {
         "elara": 1, "name": "it", "servers": { "db": server }, "clients": clients,
         "workload": "commands", "duration": "2s",
     });
+
     recorded_elsewhere(&scenario).expect(1, &format!("replay {RECORD} --trust"));
 }
 
 #[test]
 fn replay_names_the_file_that_differs() {
-    let (checkout, replay) = (recorded_elsewhere(&node()), format!("replay {RECORD} --trust"));
+    let checkout = recorded_elsewhere(&node());
+    let replay = format!("replay {RECORD} --trust");
     checkout.write("../library/helper.py", "from added import VERSION");
     checkout.write("../library/added.py", "VERSION = 2");
+
     let printed = checkout.expect(1, &replay);
     assert!(printed.contains("longer path/library/helper.py has changed"), "{printed}");
     assert!(printed.contains("saw "), "changed code can use new files: {printed}");
+
     fs::remove_file(checkout.tools().join("tool")).expect("it is ours");
     assert!(checkout.expect(2, &replay).contains("bin/tool is missing"));
 }
@@ -137,11 +146,13 @@ fn a_recorded_path_needs_trust_even_if_the_command_has_it() {
     let checkout = recorded_elsewhere(&node());
     checkout.write("it.json", &node().to_string());
     checkout.expect(1, "sweep it.json --seeds 1 --keep own --trust");
+
     let error = assert_refused(&mut checkout.elara(&format!("replay {RECORD}")));
     assert!(
         error.contains("inputs.path: PATH=") && error.contains("inputs.directory: "),
         "{error}"
     );
+
     let own = checkout.elara("replay own/it-seed-1.json").env("PATH", "/bin").output();
     assert_eq!(own.expect("it starts").status.code(), Some(1));
 }
@@ -177,16 +188,19 @@ impl Checkout {
 
 #[test]
 fn programs_see_the_same_directory_and_path_in_every_checkout() {
-    let (plain, other) = (Checkout::new("ci"), Checkout::new("a/much/deeper path"));
+    let plain = Checkout::new("ci");
+    let other = Checkout::new("a/much/deeper path");
     other.install("unused", "");
     other.install("sort", "");
     other.write("__pycache__/main.pyc", "");
     other.write("../library/__pycache__/helper.pyc", "");
+
     let look = "tool -c 'pwd -P; echo $PATH; ls . ../library; cat __pycache__/main.pyc \
         ../library/helper.py'";
     let seen = plain.seen_by(look);
     assert!(seen.ends_with("VERSION = 1"), "{seen}");
     assert_eq!(seen, other.seen_by(look));
+
     other.write("../library/helper-1.0.dist-info/RECORD", "");
     assert_eq!(other.seen_by("ls ../library/__pycache__"), "helper.pyc\n", "pip has installed it");
 }
@@ -221,11 +235,13 @@ fn shards_and_remembered_seeds_name_a_package_that_has_changed() {
     let checkout = Checkout::new("ci");
     checkout.write("it.json", &server("exec package"));
     checkout.install("package", "sleep 0.5; kill -SEGV $$");
+
     let sweep =
         |shard| format!("sweep it.json --trust --seeds 2 --shard {shard}/2 --out {shard}.json");
     for arguments in [sweep(1), sweep(2), "merge 1.json 2.json".into()] {
         assert!(!checkout.expect(1, &arguments).contains("differ"));
     }
+
     checkout.install("package", "sleep 99");
     for (code, arguments) in
         [(0, &*sweep(2)), (1, "merge 1.json 2.json"), (0, "replay it.json --seed 1")]

@@ -16,8 +16,8 @@ const OPTIONS: &str = "-w echo --node-count 2 --time-limit 3 --rate 20";
 
 #[test]
 fn a_program_can_end_its_children_and_share_a_lock_with_them() {
-    for habit in ["end_a_child", "give_up_on_a_child", "share_a_lock"] {
-        assert_ok(&format!("everyday.py {habit}"), OPTIONS);
+    for behavior in ["end_a_child", "give_up_on_a_child", "share_a_lock"] {
+        assert_ok(&format!("everyday.py {behavior}"), OPTIONS);
     }
 }
 
@@ -46,7 +46,7 @@ fn a_large_transfer_arrives_whole() {
     );
 }
 
-/// To compare the gigabyte after each of the 600 requests would take many minutes.
+/// Comparing the gigabyte after each of the 600 requests would take many minutes.
 #[test]
 fn a_mapping_that_never_changes_costs_nothing() {
     let start = Instant::now();

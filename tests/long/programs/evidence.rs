@@ -1,4 +1,4 @@
-//! The words of real programs in reports: which ones are quoted, and that they stay as they are.
+//! The output of real programs in reports: which lines are quoted, and that they stay as they are.
 
 use serde_json::{Value, json};
 
@@ -7,8 +7,8 @@ use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 use crate::programs::servers::commands;
 
-/// It looks like the references of a checker.
-const SAID: &str = "node#0 has 0x00007f3a12345678";
+/// A line of a program that looks like the internal ids in a checker's message.
+const OUTPUT: &str = "node#0 has 0x00007f3a12345678";
 
 /// The data of a page are compressed, and are its longest word.
 const PRINT_PAGE_DATA: &str = r#"python3 -c 'import base64, re, zlib
@@ -21,21 +21,25 @@ fn server(run: &str) -> Value {
 
 #[track_caller]
 fn assert_in_order(text: &str, parts: &[&str]) {
-    parts.iter().fold(text, |rest, part| {
-        rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in its place:\n{text}")).1
-    });
+    let mut rest = text;
+    for part in parts {
+        let (_, after) =
+            rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in its place:\n{text}"));
+        rest = after;
+    }
 }
 
 #[test]
-fn no_output_rewrites_the_words_of_a_program() {
-    let fails = format!("sleep 1; echo '{SAID}'; exit 1");
+fn every_format_quotes_program_output_unchanged() {
+    let fails = format!("sleep 1; echo '{OUTPUT}'; exit 1");
     let client = json!({
-        "run": format!(r#"read x; echo '{{"unknown":"{SAID}"}}'"#),
+        "run": format!(r#"read x; echo '{{"unknown":"{OUTPUT}"}}'"#),
         "count": 1,
     });
+
     for (code, keys) in [
-        (1, json!({ "servers": server(&format!("sleep 1; echo 'panic: {SAID}'; sleep 99")) })),
-        (1, json!({ "servers": server(&format!("sleep 1; echo '{SAID}'; exit 139")) })),
+        (1, json!({ "servers": server(&format!("sleep 1; echo 'panic: {OUTPUT}'; sleep 99")) })),
+        (1, json!({ "servers": server(&format!("sleep 1; echo '{OUTPUT}'; exit 139")) })),
         (1, json!({ "servers": server(&fails), "forbid": ["exit"] })),
         (1, json!({ "servers": server(&fails), "recovery": "9s" })),
         (3, json!({ "setup": fails, "setup-timeout": "2s" })),
@@ -60,7 +64,7 @@ fn no_output_rewrites_the_words_of_a_program() {
             folder.expect(code, sweep),
         ] {
             let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(output.contains(SAID), "{keys}: {output}");
+            assert!(output.contains(OUTPUT), "{keys}: {output}");
             assert!(
                 !output.contains("#5678") && !output.contains("app1 has 0x"),
                 "{keys}: {output}"
@@ -70,7 +74,7 @@ fn no_output_rewrites_the_words_of_a_program() {
 }
 
 #[test]
-fn an_indented_error_explains_an_end() {
+fn an_indented_error_explains_an_exit() {
     let run = "sleep 1; echo Starting; echo '  10:00:00 [ERROR] no  id'; echo '  10:00:00 [INFO] \
         bye'; false";
     let folder = folder(&json!({ "servers": server(run), "forbid": ["exit"] }));
@@ -78,15 +82,16 @@ fn an_indented_error_explains_an_end() {
 }
 
 #[test]
-fn a_server_that_is_never_ready_shows_its_gravest_line_its_silence_and_its_waits() {
+fn a_server_that_is_never_ready_shows_its_worst_line_its_silence_and_its_waits() {
     let python = |code: &str| {
         runnable(&format!("python3 -c 'from socket import *; from select import *; {code}'"))
     };
     let healthy =
         python("s = create_server((\"\", 7)); print(\"serving\", flush=True); select([], [], [])");
     let connected = |code| python(&format!("s = create_connection((\"db1\", 7)); {code}"));
-    let (by_log, by_command) =
-        (json!({ "log": "serving" }), json!({ "command": "[ {server} = db1 ]" }));
+    let by_log = json!({ "log": "serving" });
+    let by_command = json!({ "command": "[ {server} = db1 ]" });
+
     for (stuck, ready, awaited) in [
         ("sleep 99".to_owned(), &by_command, "a timer."),
         ("flock f flock f true".to_owned(), &by_log, "a file lock."),
@@ -104,6 +109,7 @@ fn a_server_that_is_never_ready_shows_its_gravest_line_its_silence_and_its_waits
         );
         let servers = json!({ "db": { "count": 2, "run": run, "ready": ready } });
         let folder = folder(&json!({ "servers": servers, "setup-timeout": "3s" }));
+
         let parts = ["Node db2 ", "| ERROR no donor | ... | 13", "logged nothing for 2.", awaited];
         expect(&folder, 3, RUN, &parts);
         if *ready == by_command {
@@ -121,6 +127,7 @@ fn an_explanation_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start
         "servers": server(run), "faults": faults, "workload": "commands",
         "clients": commands("sleep 3; false"),
     });
+
     let explanation = explanation(&folder(&keys), &[]);
     assert_in_order(&explanation, &["app1 crashes", "app1 logs: journal corrupt"]);
     assert_eq!(explanation.matches("app1 logs").count(), 1, "{explanation}");
@@ -137,11 +144,13 @@ fn a_stuck_worker_shows_its_last_line_and_its_wait_and_a_healthy_server_nothing(
         python("s.bind((\"\", 7))\nwhile True: s.sendto(*s.recvfrom(9)); print(\"served\")");
     let ask = python("s.sendto(b\"job\", (\"broker1\", 7)); s.recv(9)");
     let worker = format!("sleep 1; {ask}; sleep 1; echo 'ERROR: no more jobs for me'; sleep 99");
+
     let servers = json!({ "broker": { "run": broker }, "worker": { "run": worker } });
     let keys = json!({
         "servers": servers, "workload": "commands",
         "clients": commands(&format!("sleep 6; {ask}; false")),
     });
+
     let explanation = explanation(&folder(&keys), &[]);
     let last_line = "worker1 logs: ERROR: no more jobs for me";
     assert_in_order(&explanation, &[last_line, "worker1 waits for a timer"]);
@@ -160,6 +169,7 @@ fn a_failed_test_is_a_step_at_its_time_with_its_name_and_message() {
         "test_bank.py",
         "import time\ndef test_sum():\n time.sleep(3)\n assert 9 == 10, 'a coin is gone'\n",
     );
+
     let output = folder.expect(1, RUN).split_whitespace().collect::<Vec<_>>().join(" ");
     let reason = "it exited with code 1 (test_sum: AssertionError: a coin is gone)";
     assert_in_order(&output, &[reason, "app1 is paused", ". 3.", "c0's command fails", reason]);
@@ -184,8 +194,10 @@ fn the_failed_test_is_found_in_the_output_of_other_runners() {
         "const test = require('node:test'); test('fine'); test('sum', () => { \
         throw Error('gone') })",
     );
+
     // Lines of `go test`, without and with `-v`. To compile its package `testing` takes too long.
-    let (result, line) = ("echo '--- FAIL: TestSum (0.00s)'", "echo '    a_test.go:4: gone'");
+    let result = "echo '--- FAIL: TestSum (0.00s)'";
+    let line = "echo '    a_test.go:4: gone'";
     for (runner, failure) in [
         (&*runnable("python3 -m unittest t"), "(test_sum: AssertionError: gone)"),
         ("rustc --test t.rs && env -u RUST_TEST_NOCAPTURE ./t", "(sum: gone)"),

@@ -20,6 +20,7 @@ fn commands(user: &User, work: &str) -> [Vec<String>; 4] {
         "nemesis": [], "duration": "1s",
     });
     user.write("it.json", &scenario);
+
     [
         &["run", "it.json"][..],
         &["sweep", "it.json", "--seeds", "2", "--jobs", "2"],
@@ -34,14 +35,16 @@ fn assert_remedy(command: &Command, output: &Output, remedy: &str) {
     let error = stderr(output);
     assert!(output.status.code() == Some(2) && error.contains(remedy), "{command:?}: {output:?}");
     // A sweep reports its results so far, which must have no failure.
-    let is_blameless = output.stdout.is_empty() || output.stdout.starts_with(b"Unknown, because");
-    assert!(is_blameless, "{command:?}: {output:?}");
+    let reports_no_failure =
+        output.stdout.is_empty() || output.stdout.starts_with(b"Unknown, because");
+    assert!(reports_no_failure, "{command:?}: {output:?}");
 }
 
-fn limited(user: &User, limit: &str) -> Command {
+fn elara_with_limit(user: &User, limit: &str) -> Command {
     needs::tool("prlimit");
     needs::tool("setpriv");
     let mut command = user.command("setpriv", &[]);
+
     // Root has no limit of processes. It stays the effective user, who may read the files.
     if fs::metadata(user.path("")).expect("it exists").uid() == 0 {
         command.args([
@@ -50,6 +53,7 @@ fn limited(user: &User, limit: &str) -> Command {
             "--inh-caps=-all",
         ]);
     }
+
     command.args(["prlimit", limit, ELARA]).env("ELARA_TRUST", "1");
     command
 }
@@ -59,6 +63,7 @@ fn a_limit_of_the_machine_is_named() {
     let user = User::new();
     let work = "for i in $(seq 40); do sleep 0.1 < file-$i & done; wait";
     (1..=40).for_each(|number| user.write(&format!("file-{number}"), &""));
+
     for (limit, remedy) in [
         ("--nproc=1", "`ulimit -u`"),
         ("--nproc=2", "`ulimit -u`"),
@@ -68,7 +73,7 @@ fn a_limit_of_the_machine_is_named() {
         ("--fsize=1000", "`ulimit -f`"),
     ] {
         for arguments in commands(&user, work) {
-            let mut command = limited(&user, limit);
+            let mut command = elara_with_limit(&user, limit);
             let output = command.args(arguments).output().expect("it starts");
             assert_remedy(&command, &output, remedy);
         }
@@ -87,7 +92,10 @@ fn a_soft_limit_of_memory_does_not_reach_programs() {
 /// The child of `parent` that has this command line.
 fn child_of(parent: u32, line: &[u8]) -> Option<Pid> {
     fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
-        fs::read(entry.path().join("cmdline")).ok().filter(|it| it == line)?;
+        if fs::read(entry.path().join("cmdline")).ok()? != line {
+            return None;
+        }
+
         let status = fs::read_to_string(entry.path().join("status")).ok()?;
         let id = entry.file_name().to_str()?.parse().ok()?;
         status.contains(&format!("\nPPid:\t{parent}\n")).then_some(Pid::from_raw(id))
@@ -108,13 +116,15 @@ fn a_kill_from_outside_is_not_the_programs_crash() {
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped());
             let mut elara = command.spawn().expect("it starts");
+
             while elara.try_wait().expect("it is our child").is_none() {
                 if child_of(elara.id(), victim.as_bytes())
-                    .is_some_and(|it| kill(it, Signal::SIGKILL).is_ok())
+                    .is_some_and(|pid| kill(pid, Signal::SIGKILL).is_ok())
                 {
                     break;
                 }
             }
+
             let output = elara.wait_with_output().expect("it ends");
             assert_remedy(&command, &output, "from outside the simulation");
         }

@@ -54,43 +54,59 @@ const WRONG_WITH_ERRORS: Row =
     ("w_retry_failed_sync", "ignored-error", &["a later fsync does not bring them back"]);
 
 /// A folder with the program. Its name begins with a dot, because some idioms read all other files.
-struct Idioms(CrashFolder);
+struct Idioms {
+    folder: CrashFolder,
+}
 
 impl Idioms {
     fn build() -> Self {
         needs::tool("cc");
         let folder = CrashFolder::new();
         fs::copy("tests/programs/idioms.sh", folder.path(".idioms.sh")).expect("there is room");
+
         let mut compiler = Command::new("cc");
         compiler.args(["-g", "-pthread", "tests/programs/idioms.c", "-o"]);
         assert!(compiler.arg(folder.path(".idioms")).status().expect("`cc` starts").success());
-        Self(folder)
+        Self { folder }
     }
 
     fn names(&self, prefix: &str) -> Vec<String> {
-        let all = self.0.expect(0, "./.idioms");
+        let all = self.folder.expect(0, "./.idioms");
         all.lines().filter(|name| name.starts_with(prefix)).map(str::to_owned).collect()
     }
 
     fn line(idiom: &str, options: &str) -> String {
         let [run, check] =
-            ["run", "check"].map(|it| format!("sh .idioms.sh {it} ./.idioms {idiom}"));
+            ["run", "check"].map(|action| format!("sh .idioms.sh {action} ./.idioms {idiom}"));
         format!("elara crash-test --run '{run}' --check '{check}' {options}")
     }
 
     fn assert_passes(&self, idiom: &str, options: &str) {
-        self.0.expect(0, &Self::line(idiom, options));
+        self.folder.expect(0, &Self::line(idiom, options));
     }
 
-    fn assert_fails(&self, (idiom, mistake, conclusions): Row, options: &str, on: &[&str]) {
-        let report = self.0.document(1, &Self::line(idiom, options));
+    fn assert_fails(
+        &self,
+        (idiom, mistake, conclusions): Row,
+        options: &str,
+        file_systems: &[&str],
+    ) {
+        let report = self.folder.document(1, &Self::line(idiom, options));
         let groups = report["groups"].as_array().expect("a list");
         assert_eq!(groups.len(), conclusions.len(), "{report:#}");
-        for (finding, conclusion) in groups.iter().map(|it| &it["finding"]).zip(conclusions) {
+
+        for (finding, conclusion) in groups.iter().map(|group| &group["finding"]).zip(conclusions) {
             let found = finding["conclusion"].as_str().expect("a text");
             assert!(finding["mistake"] == mistake && found.contains(conclusion), "{report:#}");
-            assert_eq!(finding["file-systems"].as_array().expect("a list"), on, "{report:#}");
-            assert!(on != ["posix"] || finding["is-forbidden-on-ext4"] == true, "{report:#}");
+            assert_eq!(
+                finding["file-systems"].as_array().expect("a list"),
+                file_systems,
+                "{report:#}"
+            );
+            assert!(
+                file_systems != ["posix"] || finding["is-forbidden-on-ext4"] == true,
+                "{report:#}"
+            );
         }
     }
 }
@@ -104,6 +120,7 @@ fn each_wrong_idiom_fails_on_ext4_with_its_cause_unless_the_journal_saves_it() {
     for (idiom, ..) in WRONG_ON_POSIX {
         idioms.assert_passes(idiom, "");
     }
+
     let rows = WRONG_ON_BOTH.len() + WRONG_ON_POSIX.len() + [WRONG_WITH_ERRORS].len();
     assert_eq!(idioms.names("w_").len(), rows, "each wrong idiom has its row");
 }
@@ -117,6 +134,7 @@ fn each_wrong_idiom_fails_on_posix_with_its_cause() {
     for row in effort::sample_size(causes, WRONG_ON_BOTH.to_vec()) {
         idioms.assert_fails(row, "--file-system posix", &["ext4", "posix"]);
     }
+
     for row in WRONG_ON_POSIX {
         idioms.assert_fails(row, "--file-system posix", &["posix"]);
     }
@@ -133,22 +151,24 @@ fn a_repeated_sync_is_wrong_only_after_an_error_and_an_exit_is_right() {
 }
 
 #[test]
-fn each_right_idiom_passes_on_both_file_systems() {
+fn each_correct_idiom_passes_on_both_file_systems() {
     let idioms = Idioms::build();
-    let right = idioms.names("r_");
-    assert_eq!(right.len(), 27);
-    for idiom in &right {
+    let correct = idioms.names("r_");
+    assert_eq!(correct.len(), 27);
+
+    for idiom in &correct {
         idioms.assert_passes(idiom, "--file-system posix");
     }
+
     // POSIX allows each state that ext4 can leave.
-    for idiom in right.iter().step_by(effort::sample_size(5, 1)) {
+    for idiom in correct.iter().step_by(effort::sample_size(5, 1)) {
         idioms.assert_passes(idiom, "");
     }
 }
 
 /// It takes ten times as long, so one idiom stands for each family.
 #[test]
-fn right_idioms_pass_when_power_fails_in_their_recovery_too() {
+fn correct_idioms_pass_when_power_fails_in_their_recovery_too() {
     let idioms = Idioms::build();
     for idiom in ["r_append", "r_rename", "r_unlink", "r_mmap"] {
         idioms.assert_passes(idiom, "--crash-recovery --file-system posix");

@@ -64,6 +64,7 @@ fn runnable(command: &str) -> String {
             Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
         String::from_utf8(output.expect("python3 is installed").stdout).expect("it is a path")
     });
+
     needs::ptrace();
     let (language, arguments) = command.split_once(' ').expect("a command has arguments");
     if language != "sh" {
@@ -85,6 +86,7 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
         latency: Duration::from_millis(5),
         ..Test::new(&runnable(command), workload)
     };
+
     let text =
         test.scenario(&elara_workloads::known(&[])).expect("the workload exists").to_string();
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();

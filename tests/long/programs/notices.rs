@@ -19,6 +19,7 @@ pub fn folder(keys: &Value) -> CrashFolder {
         "clients": { "run": "true" }, "workload": "commands",
     });
     scenario.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+
     let folder = CrashFolder::new();
     folder.write("s.json", &scenario.to_string());
     folder
@@ -40,10 +41,11 @@ pub fn explanation(folder: &CrashFolder, set: &[String]) -> String {
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_with(&scenario, &options);
     let explanation = Explanation::of_first(&scenario, &run).unwrap_or_else(|| panic!("{run}"));
-    // The judge follows an answer back to the message of a node, which these clients lack.
+
+    // `judge` traces an answer back to the message of a node, which these clients lack.
     let is_answer = |number: &u64| {
         let event = run.recording.event(*number).unwrap();
-        matches!(&event.fact, Fact::History(it) if it.phase == Phase::Ok)
+        matches!(&event.fact, Fact::History(line) if line.phase == Phase::Ok)
     };
     for step in explanation.steps.iter().filter(|step| !step.events.iter().any(is_answer)) {
         assert_eq!(judge::check_step(step, &step.sentence(), &run), Ok(()), "{}", step.sentence());
@@ -77,25 +79,28 @@ const UNKNOWN: &str = "echo '{\"unknown\": \"no route\"}'; continue";
 
 #[test]
 fn each_notice_is_in_an_ok_report_and_is_a_violation_only_if_it_is_forbidden() {
-    let mut deaf = server("trap '' TERM; sleep 99");
-    deaf["faults"] = json!([{ "at": "1s", "stop": "app", "grace": "500ms", "restart": "1ms" }]);
+    let mut ignores_sigterm = server("trap '' TERM; sleep 99");
+    ignores_sigterm["faults"] =
+        json!([{ "at": "1s", "stop": "app", "grace": "500ms", "restart": "1ms" }]);
     let thread = "python3 -c 'import threading as t, time; t.Timer(1, lambda: {}[7]).start(); \
         time.sleep(99)'";
-    let ends = server("mkdir once || sleep 99; sleep 1; echo no broker; exit 3");
+    let exits = server("mkdir once || sleep 99; sleep 1; echo no broker; exit 3");
     let all = ["uncaught-exception", "exit", "killed-client", "ignored-signal", "unknown-result"];
     let [exception, exit, killed, signal, unknown] = all;
+
     for (keys, kinds, machine, reason, headline) in [
         (server(&runnable(thread)), &[exception][..], "app1", "KeyError: 7", "has an uncaught"),
-        (ends, &[exit], "app1", "code 3 (no broker)", "ends by itself: it exited"),
+        (exits, &[exit], "app1", "code 3 (no broker)", "ends by itself: it exited"),
         (client("exit 4"), &[exit, unknown], "c0", "code 4", "has a program that ends"),
         (client("sleep 99"), &[killed, unknown], "c0", "no result in time", "hangs: its read"),
-        (deaf, &[signal], "app1", "the end of its grace", "has not shut down in time"),
+        (ignores_sigterm, &[signal], "app1", "the end of its grace", "has not shut down in time"),
         (client(UNKNOWN), &[unknown], "c0", "no route", "gives its read"),
     ] {
         let folder = folder(&keys);
-        let others: Vec<&str> = all.into_iter().filter(|it| !kinds.contains(it)).collect();
+        let others: Vec<&str> = all.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         let line = format!("Noticed {} ({machine}, at ", kinds[0]);
         expect(&folder, 0, &forbidding(&others), &[&line, reason]);
+
         let explanation = explanation(&folder, &[format!("forbid={}", json!([kinds[0]]))]);
         assert!(
             explanation.starts_with(&format!("Violation: {machine} {headline}")),
@@ -109,9 +114,12 @@ fn each_notice_is_in_an_ok_report_and_is_a_violation_only_if_it_is_forbidden() {
 fn documents_and_sweeps_count_the_notices() {
     let results = format!("echo '{{\"unknown\": \"busy\"}}'; read -r op; {UNKNOWN}");
     let folder = folder(&client(&results.replace("continue", &format!("read -r op; {UNKNOWN}"))));
+
     let notices = &folder.document(0, RUN)["notices"];
-    let counts = notices.as_array().unwrap().iter().map(|it| json!([it["reason"], it["count"]]));
+    let counts =
+        notices.as_array().unwrap().iter().map(|notice| json!([notice["reason"], notice["count"]]));
     assert_eq!(counts.collect::<Value>(), json!([["no route", 2], ["busy", 1]]));
+
     let shards = "for i in 1 2; do ELARA_TRUST=1 elara sweep s.json --seeds 2 --shard $i/2 \
                   --format json > $i.json; done; elara merge 1.json 2.json";
     expect(&folder, 0, shards, &["Noticed unknown-result (2 runs)"]);
@@ -136,19 +144,22 @@ fn a_client_that_hangs_in_a_read_which_is_repeated_is_found() {
 #[test]
 fn a_command_that_outlasts_its_timeout_is_unknown_unless_that_is_forbidden() {
     let folder = folder(&json!({ "clients": { "run": "sleep 600" }, "workload": "commands" }));
-    let (forbidden, limit) = (forbidding(&["killed-client"]), "--set workload.timeout=30s");
+    let forbidden = forbidding(&["killed-client"]);
+    let limit = "--set workload.timeout=30s";
     folder.expect(0, &forbidden);
+
     expect(&folder, 3, &format!("{RUN} {limit}"), &["`workload.timeout`", "killed-client"]);
     let headline = "c0 hangs: its command has no result after 30 s";
     expect(&folder, 1, &format!("{forbidden} {limit}"), &[headline]);
 }
 
 #[test]
-fn a_server_is_not_accused_if_its_grace_is_cut_short_or_if_it_is_paused() {
+fn a_server_is_not_blamed_if_its_grace_is_cut_short_or_if_it_is_paused() {
     let line = forbidding(&["ignored-signal"]);
-    let mut deaf = server("trap '' TERM; sleep 99");
-    deaf["faults"] = json!([{ "at": "1s", "stop": "app", "grace": "30s" }]);
-    expect(&folder(&deaf), 3, &line, &["app1 was killed before its grace was over"]);
+    let mut ignores_sigterm = server("trap '' TERM; sleep 99");
+    ignores_sigterm["faults"] = json!([{ "at": "1s", "stop": "app", "grace": "30s" }]);
+    expect(&folder(&ignores_sigterm), 3, &line, &["app1 was killed before its grace was over"]);
+
     let faults = json!([
         { "at": "0.5s", "pause": "app", "for": "1.4s" },
         { "at": "1s", "stop": "app", "grace": "500ms" },
@@ -164,6 +175,7 @@ fn the_set_up_and_a_wiped_disk_excuse_a_notice() {
     let early = json!({ "servers": { "app": { "run": early, "ready": { "log": "^up" } } } });
     let mut wiped = server(&format!("if mkdir once; then sleep 1; {dies}; fi; sleep 99"));
     wiped["faults"] = json!([{ "at": "0.5s", "wipe": "app", "restart": "1ms" }]);
+
     // To lose the only disk makes a run unknown.
     for (keys, code) in [(early, 0), (wiped, 3)] {
         expect(&folder(&keys), code, &line, &["uncaught-exception (app1", "exit (app1"]);
@@ -176,10 +188,11 @@ fn exceptions(interpreter: &str, program: &str) -> Vec<String> {
     let app = json!({ "run": run, "restart": "1h", "logs": { "ignore": "harmless" } });
     let folder = folder(&json!({ "servers": { "app": app }, "duration": "100ms" }));
     folder.write("app", program);
+
     let report = folder.document(0, RUN);
     let notices = report["notices"].as_array().expect("the program has ended").iter();
-    let exceptions = notices.filter(|it| it["kind"] == "uncaught-exception");
-    exceptions.map(|it| it["reason"].as_str().unwrap().to_owned()).collect()
+    let exceptions = notices.filter(|notice| notice["kind"] == "uncaught-exception");
+    exceptions.map(|notice| notice["reason"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]
@@ -204,6 +217,7 @@ asyncio.run(main())
 try: fail('printed')
 except KeyError: traceback.print_exc()
 ";
+
     let all =
         ["KeyError: 'thread'", "KeyError('task')", "KeyError: 'callback'", "KeyError: 'main'"];
     assert_eq!(exceptions("python3", &format!("{start}fail('main')")), all);

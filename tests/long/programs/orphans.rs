@@ -11,13 +11,13 @@ use crate::programs::{parse, run_with, runnable};
 const PROGRAM: &str = "tests/programs/killed_writer.py";
 
 #[test]
-fn linux_delivers_all_that_a_killed_process_has_written_and_then_the_end() {
+fn linux_delivers_the_data_and_the_fin_of_a_killed_process() {
     let output = Command::new("python3").args([PROGRAM, "linux"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
-fn so_does_elara_whether_the_server_is_back_or_not_but_not_after_a_power_failure() {
+fn elara_delivers_the_data_and_the_fin_after_a_crash_but_not_after_a_power_failure() {
     for (kind, restart, verdict) in [
         ("crash", "10ms", RunVerdict::Ok),
         ("crash", "30s", RunVerdict::Ok),
@@ -36,6 +36,7 @@ fn so_does_elara_whether_the_server_is_back_or_not_but_not_after_a_power_failure
                 { "at": "2s", kind: "app1", "restart": restart },
             ],
         });
+
         let run = run_with(&parse(&scenario.to_string(), &[]), &RunOptions::default());
         assert_eq!(run.verdict, verdict, "{kind} for {restart}: {run}");
     }

@@ -16,10 +16,10 @@ fn violated(report: &RunReport) -> Vec<&str> {
 
 const POWER_FAILS: &str =
     r#"nemesis=[{ "power-failure": "any", "every": "1s", "restart": "0.2s" }]"#;
-const ALWAYS_CUT: &str = r#"nemesis=[{ "partition": "random-sides", "every": "2s", "for": "1s" }]"#;
+const PARTITIONS: &str = r#"nemesis=[{ "partition": "random-sides", "every": "2s", "for": "1s" }]"#;
 
 #[test]
-fn an_id_is_given_out_twice_only_if_the_sync_is_forgotten() {
+fn an_id_is_issued_twice_only_if_the_sync_is_missing() {
     let command = "python3 src/cli/node/ids.py";
     let report = run(command, "unique-ids", &[POWER_FAILS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
@@ -31,22 +31,24 @@ fn an_id_is_given_out_twice_only_if_the_sync_is_forgotten() {
 }
 
 #[test]
-fn messages_that_are_sent_once_are_lost_in_a_cut() {
+fn messages_that_are_sent_once_are_lost_in_a_partition() {
     let command = "python3 docs/examples/programs/broadcast.py";
-    let report = run(command, "broadcast", &[ALWAYS_CUT]);
+    let report = run(command, "broadcast", &[PARTITIONS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
-    let report = run(&format!("{command} once"), "broadcast", &[ALWAYS_CUT]);
+
+    let report = run(&format!("{command} once"), "broadcast", &[PARTITIONS]);
     assert_eq!(violated(&report), ["all-messages-arrive"]);
 }
 
 #[test]
 fn a_program_with_many_threads_is_repeatable_too() {
     let command = "node src/cli/node/store.js";
-    let report = run(command, "lin-kv", &[ALWAYS_CUT]);
+    let report = run(command, "lin-kv", &[PARTITIONS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
-    let again = run(command, "lin-kv", &[ALWAYS_CUT]);
+    let again = run(command, "lin-kv", &[PARTITIONS]);
     assert_eq!(report.digest, again.digest, "the same seed gives the same run");
-    let report = run(&format!("{command} everywhere"), "lin-kv", &[ALWAYS_CUT]);
+
+    let report = run(&format!("{command} everywhere"), "lin-kv", &[PARTITIONS]);
     assert_eq!(violated(&report), ["linearizability"]);
 }
 
@@ -101,6 +103,7 @@ fn after_a_failed_sync_a_program_may_exit_or_write_again_but_not_only_sync_again
         let report = run_storage(method, &[faults]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
     }
+
     let report = run_storage("sync_again", &[faults]);
     assert_eq!(violated(&report), ["unique-ids"]);
 }
@@ -109,6 +112,7 @@ fn after_a_failed_sync_a_program_may_exit_or_write_again_but_not_only_sync_again
 fn a_program_recovers_from_a_full_disk_and_a_later_exit_is_not_excused() {
     let report = run_storage("overflow", &["disk.capacity=20KiB"]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+
     let full =
         r#"faults=[{ "at": "0.1s", "disk": { "nodes": "all", "full": true }, "for": "0.1s" }]"#;
     let report = run_storage("exit_later", &[full, "workload.think=50ms"]);
@@ -152,17 +156,20 @@ fn programs_connect_to_each_other() {
 #[test]
 fn a_run_that_cannot_be_repeated_is_explained() {
     let folder = TempDir::new().expect("a folder for the test");
-    let (file, next) = (folder.child("number"), folder.child("next"));
+    let file = folder.child("number");
+    let next = folder.child("next");
     let change = |number: u64| {
         fs::write(&next, number.to_string())
             .and_then(|()| fs::rename(&next, &file))
             .expect("there is room");
     };
     change(0);
+
     let program = runnable(&format!("python3 tests/programs/real_file.py {}", file.display()));
     let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
     elara.args(["run", "--node", &program, "--workload", "unique-ids", "--nodes", "1"]);
     elara.args(["--set", "duration=1s"]);
+
     let output = thread::scope(|scope| {
         let run = scope.spawn(|| elara.output().expect("elara starts"));
         for number in (1..u64::MAX).take_while(|_| !run.is_finished()) {
@@ -170,6 +177,7 @@ fn a_run_that_cannot_be_repeated_is_explained() {
         }
         run.join().expect("it does not panic")
     });
+
     let printed = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{printed}");
     assert!(printed.contains("because of these system calls:"), "{printed}");
@@ -213,22 +221,22 @@ fn a_step_of_the_wall_clock_moves_only_the_deadlines_on_that_clock() {
 
 #[test]
 fn datagrams_reach_a_node_by_its_name() {
-    let report = run("python3 tests/programs/names.py", "echo", &[ALWAYS_CUT]);
+    let report = run("python3 tests/programs/names.py", "echo", &[PARTITIONS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }
 
 /// One thread of it waits for room in a pipe, until another one has read.
 #[test]
-fn a_thread_that_sleeps_holds_nobody_up() {
+fn a_blocked_thread_does_not_block_the_others() {
     let few = ["workload.think=2s", "workload.clients=[{ \"count\": 2 }]"];
     let report = run("python3 tests/programs/full_pipe.py", "echo", &few);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }
 
-/// A program syncs while one of its connections has no room. elara looked for ever for something to
-/// send before the sync.
+/// A program syncs while one of its connections has no room. elara once waited forever to send
+/// something before the sync.
 #[test]
-fn a_peer_that_does_not_read_holds_no_sync_up() {
+fn a_peer_that_does_not_read_does_not_block_a_sync() {
     let few = ["workload.think=1s", "nemesis=[]"];
     let report = run("python3 tests/programs/deaf_peer.py", "echo", &few);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
@@ -239,6 +247,7 @@ fn requests_wait_until_all_programs_have_answered_init() {
     let set = ["nemesis=[]"];
     let report = run("python3 tests/programs/slow_init.py", "g-counter", &set);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+
     let report = run("sh -c 'cat > /dev/null'", "echo", &set);
     assert!(report.violations[0].message.contains("n0 did not answer `init`"), "{report}");
 }
@@ -273,9 +282,10 @@ fn every_workload_finds_a_mistake() {
     ];
     for (program, mistake, workload, checker) in cases {
         let command = format!("python3 tests/programs/{program}");
-        let report = run(&command, workload, &[ALWAYS_CUT]);
+        let report = run(&command, workload, &[PARTITIONS]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
-        let report = run(&format!("{command} {mistake}"), workload, &[ALWAYS_CUT]);
+
+        let report = run(&format!("{command} {mistake}"), workload, &[PARTITIONS]);
         assert_eq!(violated(&report), [checker], "{program}");
     }
 }
@@ -283,7 +293,7 @@ fn every_workload_finds_a_mistake() {
 /// `elara new --language` writes a node and prints commands. The first run is ok, and the one with
 /// the mistake is not.
 #[test]
-fn first_nodes_do_what_is_printed() {
+fn the_commands_that_new_prints_for_a_first_node_work() {
     needs::ptrace();
     for (language, tool) in [("python", "python3"), ("javascript", "node"), ("go", "go")] {
         needs::tool(tool);
@@ -294,8 +304,9 @@ fn first_nodes_do_what_is_printed() {
             .current_dir(folder.path())
             .output();
         let printed = String::from_utf8(new.expect("elara starts").stdout).expect("it is text");
+
         let runs = printed.lines().filter(|line| line.starts_with("  "));
-        let ends = runs.map(|line| {
+        let exit_codes = runs.map(|line| {
             let mut line = line.trim().replacen("elara ", &format!("{elara} "), 1);
             if line.starts_with(elara) {
                 // One run is enough here.
@@ -306,13 +317,14 @@ fn first_nodes_do_what_is_printed() {
             let ran = Command::new("sh").arg("-c").arg(line).current_dir(folder.path()).output();
             ran.expect("a shell starts").status.code()
         });
-        let ends: Vec<_> = ends.collect();
-        assert!(ends.ends_with(&[Some(0), Some(1)]), "{language}: {ends:?}\n{printed}");
+
+        let exit_codes: Vec<_> = exit_codes.collect();
+        assert!(exit_codes.ends_with(&[Some(0), Some(1)]), "{language}: {exit_codes:?}\n{printed}");
     }
 }
 
 #[test]
-fn a_program_that_ends_is_reported_with_its_last_words() {
+fn a_program_that_ends_is_reported_with_its_last_output() {
     let report = run("sh -c 'echo no disk here >&2; exit 3'", "echo", &[]);
     let found = &report.violations[0];
     assert_eq!(found.checker, "exit");

@@ -20,6 +20,7 @@ fn report_with<const N: usize>(
     for (operation, at) in script.iter_mut().zip(["0.5s", "2s", "2.5s"]) {
         operation["at"] = at.into();
     }
+
     let folder = CrashFolder::new();
     let programs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
     let command = runnable(&format!("python3 {programs}/unsynced_server.py"));
@@ -38,6 +39,7 @@ fn report_with<const N: usize>(
         "duration": "3s",
     });
     folder.write("s.json", &scenario.to_string());
+
     folder
         .expect(1, &format!("ELARA_TRUST=1 elara run s.json {options}"))
         .split_whitespace()
@@ -63,6 +65,7 @@ fn an_explanation_about_transactions_names_the_lost_append() {
     let transaction = |step: Value| json!({ "client": 0, "do": "txn", "value": [step] });
     let steps = [json!(["append", 1, 7]), json!(["append", 1, 8]), json!(["r", 1, null])];
     let headline = "a committed append is lost (G-single-process): c0 reads key 1 without 7, ";
+
     for level in ["strict-serializable", "strong-snapshot-isolation", "strong-session-serializable"]
     {
         let options = format!(r#"--set 'checks={{"only":["{level}"]}}'"#);

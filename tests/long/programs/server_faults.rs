@@ -7,7 +7,7 @@ use crate::common::crash_test::CrashFolder;
 use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 
-fn with(key: &str, value: &Value) -> String {
+fn run_setting(key: &str, value: &Value) -> String {
     format!("{RUN} --logs logs --set '{key}={value}'")
 }
 
@@ -39,13 +39,16 @@ fn the_kill_of_a_process_is_reported_shrunk_and_replayed() {
         { "at": "1s", "kill-process": "any", "matching": "sleep 77" },
     ]);
     let folder = app("sleep 88 & sleep 77; kill -0 $! && kill -SEGV $$", &faults);
+
     let explanation = explanation(&folder, &[]);
     assert!(
         explanation.contains("`sleep 77` killed") && explanation.contains("app1 is frozen"),
         "{explanation}"
     );
+
     let parts = ["the command on app1 succeeds", "`sleep 88` paused", "is frozen"];
     expect(&folder, 0, "ELARA_TRUST=1 elara run s.json --logs logs; cat logs/merged.txt", &parts);
+
     folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --out small.json; test -f small.json");
     let small: Value = serde_json::from_str(&folder.read("small.json")).unwrap();
     assert_eq!(small["faults"].as_array().unwrap().len(), 1, "{small}");
@@ -59,15 +62,16 @@ fn a_server_that_a_fault_kills_is_not_blamed() {
             json!({ "at": "1s", "kill-process": "app", "matching": "sleep" }),
             json!({ "at": "1s", "execute": "kill $(cat pid)", "on": "app" }),
         ] {
-            let line = with("forbid", &json!(["exit"])) + " && cat logs/app1*";
+            let line = run_setting("forbid", &json!(["exit"])) + " && cat logs/app1*";
             expect(&app(run, &json!([fault])), 0, &line, &["app1 crashes", "app1 restarts"]);
         }
     }
+
     let faults = json!([
         { "at": "100ms", "pause-process": "app", "matching": "sleep" },
         { "at": "200ms", "stop": "app", "grace": "1s" },
     ]);
-    app("exec sleep 77", &faults).expect(0, &with("forbid", &json!(["ignored-signal"])));
+    app("exec sleep 77", &faults).expect(0, &run_setting("forbid", &json!(["ignored-signal"])));
 }
 
 #[test]
@@ -82,7 +86,7 @@ fn a_process_continues_when_its_last_pause_ends() {
 }
 
 #[test]
-fn a_paused_thread_stands_still_while_the_others_go_on() {
+fn other_threads_run_while_one_is_paused() {
     let program = runnable(
         r#"python3 -Sc 'import os, threading, time
 file, ticks = os.open("file", os.O_CREAT | os.O_WRONLY), [0, 0]
@@ -94,6 +98,7 @@ for index in 0, 1:
 time.sleep(2)
 print("behind by", round((ticks[1] - ticks[0]) / 100), "s", flush=True)'"#,
     );
+
     let faults =
         json!([{ "at": "500ms", "pause-thread": "app", "matching": "python", "for": "1200ms" }]);
     let line = format!("{RUN} --logs logs && cat logs/app1*");
@@ -121,15 +126,23 @@ fn a_fault_that_hits_nothing_says_so() {
         (json!({ "execute": "no-such-program", "on": "app" }), "its command failed"),
         (json!({ "crash": "there", "upon": { "log": "never" } }), "its trigger never"),
     ] {
-        let (folder, mut generator) = (folder(&json!({})), fault.clone());
-        (fault["at"], generator["every"]) = (json!("1s"), json!("500ms"));
-        expect(&folder, 3, &with("faults", &json!([fault])), &["never took effect", reason]);
-        expect(&folder, 3, &with("nemesis", &json!([generator])), &["injected no fault", reason]);
+        let folder = folder(&json!({}));
+        let mut generator = fault.clone();
+        fault["at"] = json!("1s");
+        generator["every"] = json!("500ms");
+
+        expect(&folder, 3, &run_setting("faults", &json!([fault])), &["never took effect", reason]);
+        expect(
+            &folder,
+            3,
+            &run_setting("nemesis", &json!([generator])),
+            &["injected no fault", reason],
+        );
     }
 }
 
 #[test]
-fn a_sweep_is_unknown_only_if_its_nemesis_never_strikes() {
+fn a_sweep_is_unknown_only_if_its_nemesis_never_injects_a_fault() {
     for (least, code) in [("0s", 0), ("3s", 3)] {
         let nemesis = json!([{ "pause": "app", "every": { "uniform": [least, "4s"] } }]);
         let folder = folder(&json!({ "nemesis": nemesis, "calm": "0s" }));
@@ -148,7 +161,7 @@ fn a_fault_that_cannot_apply_is_an_error() {
         json!({ "message": "append" }),
     ] {
         let faults = json!([{ "at": "1s", "crash": "app", "upon": trigger }]);
-        expect(&folder, 2, &(with("faults", &faults) + " 2>&1"), &["can never fire"]);
+        expect(&folder, 2, &(run_setting("faults", &faults) + " 2>&1"), &["can never fire"]);
     }
     for fault in [
         json!({ "at": "1s", "kill-process": "any", "matching": "x" }),
@@ -164,11 +177,12 @@ fn a_fault_that_cannot_apply_is_an_error() {
 #[test]
 fn a_reset_reaches_both_ends_and_an_answer_is_a_reply() {
     let folder = conversation(r#"time.sleep(1); c.send(b"x")"#, "assert c.recv(1); time.sleep(1)");
-    let reset = with("faults", &json!([{ "at": "500ms", "reset-connections": "app" }]));
+    let reset = run_setting("faults", &json!([{ "at": "500ms", "reset-connections": "app" }]));
     expect(&folder, 1, &reset, &["loses 1 connection", "ConnectionResetError"]);
     folder.expect(0, "grep '| ConnectionResetError' logs/app1*");
+
     let crash = json!([{ "at": "0s", "crash": "there", "upon": { "message": "reply" } }]);
-    expect(&folder, 0, &(with("faults", &crash) + " && cat logs/app1*"), &["app1 crashes"]);
+    expect(&folder, 0, &(run_setting("faults", &crash) + " && cat logs/app1*"), &["app1 crashes"]);
 }
 
 #[test]
@@ -181,9 +195,11 @@ fn a_crash_within_a_step_sends_nothing_that_was_written_after_it() {
         ),
         "time.sleep(1.5); print(c.makefile().read()[400000:])",
     );
+
     let within = json!({ "at": "0s", "crash": "app", "upon": { "file": "log" } });
     for (fault, code) in [(json!({ "at": "1s", "crash": "app" }), 0), (within, 1)] {
-        folder.expect(code, &(with("faults", &json!([fault])) + "; grep '| saved' logs/c0*"));
+        folder
+            .expect(code, &(run_setting("faults", &json!([fault])) + "; grep '| saved' logs/c0*"));
     }
 }
 
@@ -211,12 +227,13 @@ fn random_damage_spares_the_files_of_the_scenario() {
         "run": "grep -qxE 'x+' etc/settings || echo broken; exec sleep 77",
     });
     let folder = folder(&json!({ "servers": { "app": server } }));
+
     let damage =
         |file| json!({ "at": "1s", "damage": { "nodes": "app1", "file": file, "how": "flip" } });
     let rot = json!({ "at": "1s", "disk": { "nodes": "app1", "bit-rot": 9 } });
     for (fault, code) in [(damage("*"), 1), (rot, 1), (damage("settings"), 0)] {
         let outage = json!({ "at": "1500ms", "power-failure": "app1" });
-        folder.expect(0, &with("faults", &json!([fault, fault, fault, fault, outage])));
+        folder.expect(0, &run_setting("faults", &json!([fault, fault, fault, fault, outage])));
         folder.expect(code, "grep '| broken' logs/app1*");
     }
 }
@@ -236,13 +253,14 @@ fn only_a_server_that_has_given_up_excuses_a_lack_of_service() {
             "app": { "count": 3, "init": "echo 1 > data", "run": "test -f data && exec sleep 99" },
         });
         let folder = folder(&keys);
+
         expect(&folder, 3, RUN, &["app1 has given up after the fault `damage`"]);
-        folder.expect(1, &with("servers.app.run", &json!("exec sleep 99")));
+        folder.expect(1, &run_setting("servers.app.run", &json!("exec sleep 99")));
     }
 }
 
 #[test]
-fn the_end_of_the_faults_sets_clocks_right() {
+fn the_recovery_phase_corrects_the_clocks() {
     let run = "a=$(date +%s); sleep 2.5; echo late $((($(date +%s) - a) / 5)); exec sleep 77";
     // A lease from the time in which the clock was ahead may outlast the recovery.
     for (step, code) in [("-1h", 1), ("1h", 3)] {
@@ -253,7 +271,7 @@ fn the_end_of_the_faults_sets_clocks_right() {
             &format!("{RUN} --logs logs && cat logs/app1*"),
             &["clock set right", "| late 0"],
         );
-        folder.expect(code, &with("check", &json!("false")));
+        folder.expect(code, &run_setting("check", &json!("false")));
     }
 }
 
@@ -262,7 +280,7 @@ fn an_unrelated_fault_excuses_no_exit() {
     let step = json!({ "at": "500ms", "clock": { "nodes": "app", "step": "1h" } });
     for fault in [json!({ "at": "500ms", "execute": "true", "on": "app" }), step] {
         let folder = app("sleep 2.5; exit 137", &json!([fault]));
-        expect(&folder, 1, &with("forbid", &json!(["exit"])), &["(forbid)"]);
+        expect(&folder, 1, &run_setting("forbid", &json!(["exit"])), &["(forbid)"]);
     }
 }
 

@@ -32,11 +32,13 @@ fn a_longer_run_has_more_faults_and_some_seeds_kill_all_or_slow_a_link() {
     let [short, long] = ["10s", "30s"].map(|duration| {
         let scenario = swarm(json!({ "servers": { "db": db }, "duration": duration }));
         let runs = (1..=30).map(|seed| run(&scenario, seed));
-        let runs = runs.inspect(|it| assert_eq!(it.verdict, RunVerdict::Ok, "{it}"));
-        runs.flat_map(|it| it.overview.faults).map(|it| it.fault).collect::<Vec<_>>()
+        let runs = runs.inspect(|report| assert_eq!(report.verdict, RunVerdict::Ok, "{report}"));
+        runs.flat_map(|report| report.overview.faults).map(|span| span.fault).collect::<Vec<_>>()
     });
+
     assert!(long.len() > 2 * short.len(), "{} and {}", short.len(), long.len());
-    assert!(long.iter().any(|it| matches!(it, Fault::Crash { target: Target::All, .. })));
+    assert!(long.iter().any(|fault| matches!(fault, Fault::Crash { target: Target::All, .. })));
+
     let kinds: BTreeSet<_> =
         long.iter().filter(|fault| !fault.is_repair()).map(|fault| fault.kind().name()).collect();
     let usual = "clock crash disk freeze link partition pause power-failure reset-connections";
@@ -54,54 +56,64 @@ fn with_ids(servers: &Value) -> Value {
 #[test]
 fn a_server_outlives_long_outages_of_its_dependency_and_each_run_replays() {
     let scenario = swarm(with_ids(&json!({ "db": { "run": IDLE }, "app": { "run": IDLE } })));
-    let (mut outlived, mut early_ends) = (0, 0);
+    let mut outlived = 0;
+    let mut early_ends = 0;
     for seed in 1..=24 {
         let is_replayed = seed <= effort::sample_size(4, 24);
-        let played = if is_replayed { replayed(&scenario, seed) } else { run(&scenario, seed) };
-        assert_eq!(played.verdict, RunVerdict::Ok, "{played}");
-        let downtimes = played.overview.health.downtimes();
-        let is_long = downtimes.iter().any(|it| it.to.since(it.from) > Duration::from_secs(25));
-        outlived += u32::from(is_long && downtimes.iter().all(|it| it.node == downtimes[0].node));
-        let recovery = played.overview.phases.last().unwrap();
+        let report =
+            if is_replayed { run_and_replay(&scenario, seed) } else { run(&scenario, seed) };
+        assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+
+        let downtimes = report.overview.health.downtimes();
+        let is_long =
+            downtimes.iter().any(|down| down.to.since(down.from) > Duration::from_secs(25));
+        outlived +=
+            u32::from(is_long && downtimes.iter().all(|down| down.node == downtimes[0].node));
+
+        let recovery = report.overview.phases.last().unwrap();
         early_ends += u32::from(recovery.to.since(recovery.from) < Duration::from_secs(5));
     }
+
     assert!(outlived > 0 && (16..24).contains(&early_ends), "{outlived} {early_ends}");
 }
 
 #[test]
 fn a_seed_draws_only_the_settings_that_are_not_stated() {
-    let open = json!({
+    let unstated = json!({
         "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": "cat" },
         "workload": "lin-kv",
     });
-    let varying = |keys: Value| {
+
+    let count_varying_keys = |keys: Value| {
         let scenario = swarm(keys);
         let drawn =
             (1..=40).map(|seed| expand(&scenario, &RunReport { seed, ..RunReport::default() }));
         let files: Vec<Value> =
-            drawn.map(|it| serde_json::from_str(&it.to_json()).unwrap()).collect();
+            drawn.map(|expanded| serde_json::from_str(&expanded.to_json()).unwrap()).collect();
         let keys = "/setup-synced /network/delay /network/client-delay /disk/sync /duration \
             /workload/clients /workload/think /workload/eager /workload/keys /workload/operations \
             /workload/timeout";
         keys.split(' ')
-            .filter(|key| files.iter().any(|it| it.pointer(key) != files[0].pointer(key)))
+            .filter(|key| files.iter().any(|file| file.pointer(key) != files[0].pointer(key)))
             .count()
     };
+
     let stated = json!({
-        "servers": open["servers"], "clients": { "run": "cat", "count": 3 }, "duration": "10s",
+        "servers": unstated["servers"], "clients": { "run": "cat", "count": 3 }, "duration": "10s",
         "setup-synced": false, "network": { "delay": "1ms" }, "disk": { "sync": "1ms" },
         "workload": {
             "kind": "lin-kv", "think": "1s", "keys": 3, "operations": { "read": 1, "write": 1 },
             "timeout": "3s"
         },
     });
-    let mut with_rows = open.clone();
+
+    let mut with_rows = unstated.clone();
     with_rows["setup"] = "true".into();
     let keys = |seed| {
         expand(&swarm(with_rows.clone()), &RunReport { seed, ..RunReport::default() }).workload.keys
     };
     assert_eq!((1..=40).map(keys).max(), Some(3), "a set-up may make only the default keys");
-    assert_eq!((varying(open), varying(stated)), (11, 0));
+    assert_eq!((count_varying_keys(unstated), count_varying_keys(stated)), (11, 0));
 }
 
 #[test]
@@ -122,7 +134,7 @@ fn a_job_whose_lease_elara_may_have_prolonged_is_not_called_lost() {
 }
 
 /// A server that writes its identity at its first start, and never syncs it.
-fn young(file_system: &str) -> Value {
+fn server_with_unsynced_identity(file_system: &str) -> Value {
     let run = format!(
         "[ -e d ] || {{ mkdir d; echo one > d/id; sync .; }}; grep -q one d/id && {IDLE}; echo bad \
          identity; exit 1"
@@ -137,7 +149,7 @@ fn young(file_system: &str) -> Value {
 #[test]
 fn the_files_of_the_set_up_are_durable_in_most_seeds_but_not_in_all() {
     for file_system in ["ext4", "posix"] {
-        let scenario = swarm(young(file_system));
+        let scenario = swarm(server_with_unsynced_identity(file_system));
         let failures =
             (1..=24).filter(|seed| run(&scenario, *seed).verdict == RunVerdict::Violation);
         assert!((1..=6).contains(&failures.count()), "{file_system}");
@@ -149,7 +161,7 @@ fn only_the_failure_that_is_listed_is_known() {
     for (checker, matching, is_known) in
         [("exit", "bad ident", true), ("exit", "corrupt", false), ("logs", "", false)]
     {
-        let mut keys = young("ext4");
+        let mut keys = server_with_unsynced_identity("ext4");
         keys["setup-synced"] = false.into();
         keys["known"] = json!([{ "name": "issue 7", "checker": checker, "matching": matching }]);
         let run = run(&swarm(keys), 1);
@@ -158,13 +170,14 @@ fn only_the_failure_that_is_listed_is_known() {
 }
 
 #[test]
-fn a_sweep_counts_known_failures_goes_on_and_says_what_it_has_been_through() {
+fn a_sweep_counts_known_failures_continues_and_lists_its_faults() {
     let place = folder(&json!({
         "duration": "2s", "disk": { "survival": 0 }, "workload": { "keys": 8 },
         "faults": [{ "at": "1.9s", "power-failure": "all", "restart": "50ms" }],
         "known": [{ "name": "issue 7", "checker": "linearizability" }],
     }));
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
+
     let output = place.command("sweep s.json --seeds 2 --max-failures 1 --trust").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(3), "no run was fully checked: {text}");
@@ -184,12 +197,12 @@ fn a_sync_of_the_whole_disk_takes_no_time_for_clean_files() {
     assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
 }
 
-/// A run, after the check that its written schedule is the same run.
-fn replayed(scenario: &Scenario, seed: u64) -> RunReport {
-    let played = run(scenario, seed);
-    let again = run(&expand(scenario, &played), seed);
-    assert_eq!((&again.digest, again.events), (&played.digest, played.events), "seed {seed}");
-    played
+/// Makes a run, and checks that its expanded scenario gives the same run.
+fn run_and_replay(scenario: &Scenario, seed: u64) -> RunReport {
+    let first = run(scenario, seed);
+    let again = run(&expand(scenario, &first), seed);
+    assert_eq!((&again.digest, again.events), (&first.digest, first.events), "seed {seed}");
+    first
 }
 
 fn with_standby(timeout: u32) -> Value {
@@ -204,7 +217,7 @@ fn with_standby(timeout: u32) -> Value {
 fn a_run_goes_on_until_a_slow_cluster_has_failed_over_and_it_replays() {
     let scenario = swarm(with_standby(30));
     for seed in 1..=effort::sample_size(2, 12) {
-        let run = replayed(&scenario, seed);
+        let run = run_and_replay(&scenario, seed);
         assert!(
             run.verdict == RunVerdict::Ok && !run.exposure.lacks_failover(),
             "seed {seed}: {run}"
@@ -215,13 +228,13 @@ fn a_run_goes_on_until_a_slow_cluster_has_failed_over_and_it_replays() {
 #[test]
 fn the_wait_for_a_failover_has_an_end_and_respects_a_stated_duration() {
     let mut keys = with_standby(9_999);
-    assert!(replayed(&swarm(keys.clone()), 1).exposure.lacks_failover());
+    assert!(run_and_replay(&swarm(keys.clone()), 1).exposure.lacks_failover());
     keys["duration"] = "10s".into();
     assert_eq!(run(&swarm(keys), 1).overview.played.duration, None);
 }
 
 #[test]
-fn a_swarm_strikes_while_its_commands_run() {
+fn a_swarm_injects_faults_while_its_commands_run() {
     for command in
         [json!({ "administer": "sleep 5" }), json!({ "execute": "sleep 5", "on": "any" })]
     {
@@ -233,15 +246,17 @@ fn a_swarm_strikes_while_its_commands_run() {
             scenario.commands().iter().any(|command| command.text == "sleep 5"),
             "it needs trust"
         );
+
         let is_interrupted = |seed: &u64| {
-            let run = if *seed <= effort::sample_size(2, 16) { replayed } else { run };
+            let run = if *seed <= effort::sample_size(2, 16) { run_and_replay } else { run };
             let faults = run(&scenario, *seed).overview.faults;
-            let (commands, strikes): (Vec<_>, Vec<_>) =
+            let (commands, others): (Vec<_>, Vec<_>) =
                 faults.iter().partition(|span| command.get(span.fault.kind().name()).is_some());
             commands
                 .iter()
-                .any(|run| strikes.iter().any(|strike| (run.from..=run.to).contains(&strike.from)))
+                .any(|run| others.iter().any(|other| (run.from..=run.to).contains(&other.from)))
         };
+
         let interrupted = (1..=16).filter(is_interrupted).take(effort::sample_size(6, 16));
         assert!(interrupted.count() >= 6, "{command}");
     }
@@ -254,6 +269,7 @@ fn each_named_kind_gets_a_fair_share_of_the_runs() {
     let scenario =
         swarm(json!({ "servers": { "db": db }, "duration": "20s", "nemesis": { "swarm": kinds } }));
     let runs: Vec<_> = (1..=30).map(|seed| run(&scenario, seed)).collect();
+
     assert!(runs.iter().all(|run| run.verdict == RunVerdict::Ok));
     for kind in kinds {
         let count = runs.iter().filter(|run| run.exposure.faults[kind] > 0).count();
@@ -273,6 +289,7 @@ fn an_upgrade_to_a_stated_version_never_goes_back() {
         }));
         (1..=5).all(|seed| run(&scenario, seed).verdict == RunVerdict::Ok)
     };
+
     assert!(are_all_ok(json!({ "upgrade": "any", "version": "new" })));
     assert!(!are_all_ok("upgrade".into()));
 }
@@ -297,13 +314,16 @@ fn only_a_stalled_thread_lets_a_kill_lose_what_is_written_behind() {
             "duration": "10s", "nemesis": { "swarm": kinds },
         }))
     };
-    let (kills, stalls) = (with(&["crash"]), with(&["crash", "pause-thread"]));
+    let kills = with(&["crash"]);
+    let stalls = with(&["crash", "pause-thread"]);
+
     assert!(
         (1..=effort::sample_size(1, 5)).all(|seed| run(&kills, seed).verdict == RunVerdict::Ok)
     );
+
     let repeats_an_id =
         |run: RunReport| run.violations.iter().any(|found| found.checker == "unique-ids");
-    assert!((1..=20).any(|seed| repeats_an_id(replayed(&stalls, seed))));
+    assert!((1..=20).any(|seed| repeats_an_id(run_and_replay(&stalls, seed))));
 }
 
 #[test]
@@ -322,6 +342,7 @@ for line in open(0):
         "workload": { "kind": "lin-kv", "operations": { "read": 1 }, "keys": 2 },
         "duration": "1s", "nemesis": [],
     }));
+
     let run = run(&scenario, 1);
     assert!(run.violations.iter().any(|found| found.checker == "linearizability"), "{run}");
 }

@@ -17,6 +17,7 @@ pub fn folder(keys: &Value) -> Place {
     for name in ["server.py", "client.py"] {
         place.write(name, &fs::read_to_string(format!("{BLANK}/{name}")).unwrap());
     }
+
     let mut scenario = json!({
         "elara": 1, "name": "db", "duration": "2s", "recovery": "2s", "faults": [],
         "servers": { "db": { "run": runnable("python3 server.py"), "ready": { "port": 7000 } } },
@@ -31,7 +32,7 @@ pub fn folder(keys: &Value) -> Place {
 fn merge(into: &mut Value, other: &Value) {
     match (into.is_object(), other) {
         (true, Value::Object(entries)) => {
-            entries.iter().for_each(|(key, it)| merge(&mut into[key], it));
+            entries.iter().for_each(|(key, value)| merge(&mut into[key], value));
         }
         _ => *into = other.clone(),
     }
@@ -71,6 +72,7 @@ fn a_server_that_syncs_is_ok_and_one_that_does_not_loses_a_write() {
         folder(&json!({ "faults": faults, "disk": { "survival": 0 }, "workload": { "keys": 8 } }));
     expect(&place, 0, &["1 server", "the set-up is over"]);
     assert_is_linearizable(&place);
+
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
     expect(&place, 1, &["(linearizability)"]);
 }
@@ -85,6 +87,7 @@ fn a_run_repeats_from_another_directory_and_changes_no_real_file() {
             command.current_dir(place.path(directory)).env("ELARA_TRUST", "1").output().unwrap();
         serde_json::from_slice::<Value>(&output.stdout).unwrap()["digest"].clone()
     };
+
     let name = place.path("s.json");
     assert_eq!(digest(".", "s.json"), digest("..", name.to_str().unwrap()));
     assert_eq!(place.files("."), files);
@@ -151,10 +154,11 @@ fn faults_and_clients_wait_for_the_set_up() {
         let faults = json!([{ "at": "0s", "crash": "db", "restart": "10ms" }]);
         json!({ "setup": setup, "faults": faults })
     };
+
     // The first attempt fails.
     let text = run(&folder(&keys("test -e tried || { touch tried; false; }")), 0);
-    let (over, crash) =
-        (text.find("the set-up is over").unwrap(), text.find("db1 crashes").unwrap());
+    let over = text.find("the set-up is over").unwrap();
+    let crash = text.find("db1 crashes").unwrap();
     assert!(over < crash && text[..over].contains(" 0.5"), "{text}");
 }
 
@@ -176,6 +180,7 @@ fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
         0,
     );
     assert!(!text.contains("clients wait") && !text.contains("××"), "{text}");
+
     let failing = json!({
         "workload": "commands", "clients": slow("false"), "expect": { "violation": "commands" },
     });
@@ -183,7 +188,7 @@ fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
 }
 
 #[test]
-fn a_script_cannot_smuggle_a_command_in() {
+fn a_workload_script_cannot_replace_the_command() {
     let script = json!([{ "client": 0, "at": "0s", "do": "run", "value": "false" }]);
     let place = folder(&json!({
         "clients": commands("true"), "workload": { "kind": "commands", "script": script },
@@ -200,6 +205,7 @@ fn a_killed_server_refuses_connections_and_one_without_power_is_silent() {
         7000), timeout=0.2)):\n    try: attempt()\n    except OSError as error: \
         print(type(error).__name__, end=' ', file=sys.stderr)\n\
         sys.exit(1)\n";
+
     for (fault, errors) in
         [("crash", "(ConnectionRefusedError)"), ("power-failure", "TimeoutError TimeoutError")]
     {
@@ -229,7 +235,7 @@ fn each_kind_has_its_own_command_files_and_names() {
 }
 
 #[test]
-fn mistakes_in_the_file_are_refused_with_their_place() {
+fn mistakes_in_the_file_are_refused_with_an_explanation() {
     for (keys, problem) in [
         (json!({ "servers": { "db": { "run": "db --id {nmae}" } } }), "did you mean `name`"),
         (

@@ -6,11 +6,12 @@ use super::runnable;
 use crate::common::place::Place;
 
 /// Only the aimed power failure matters, and one write before it.
-fn place() -> Place {
+fn folder() -> Place {
     let place = Place::new();
     let programs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
     let program = runnable(&format!("python3 {programs}/forgetful.py"));
     let client = runnable(&format!("python3 {programs}/workloads_client.py {{server}}"));
+
     let scenario = json!({
         "elara": 1, "name": "forgetful", "duration": "6s", "recovery": "2s",
         "servers": {
@@ -26,18 +27,22 @@ fn place() -> Place {
             { "at": "5s", "pause": "db1", "for": "200ms" },
         ],
     });
+
     place.write("lost.json", &scenario.to_string());
     place
 }
 
 #[test]
 fn a_lost_write_shrinks_to_one_fault_and_one_write_in_a_few_runs_with_any_number_of_threads() {
-    let place = place();
+    let place = folder();
     let (shrunk, _) = place.document("shrink lost.json -o two.json --jobs 2 --trust --format json");
-    let (before, after) = (&shrunk["before"], &shrunk["after"]);
+
+    let before = &shrunk["before"];
+    let after = &shrunk["after"];
     assert!(before["operations"].as_u64() > Some(50), "{shrunk:#}");
     assert_eq!([&after["faults"], &after["operations"]], [1, 1], "{shrunk:#}");
     assert!(shrunk["complete"] == true && shrunk["runs"].as_u64() < Some(20), "{shrunk:#}");
+
     let record: Value = serde_json::from_str(&place.read("two.json")).expect("it is JSON");
     assert_eq!(record["faults"][0]["loses"], json!({ "db1": ["writes journal"] }));
     assert_eq!(place.elara("replay two.json --trust").status.code(), Some(1));

@@ -15,9 +15,10 @@ const OPTIONS: &str = "-w echo --node-count 1 --time-limit 1 --rate 20";
 fn seeds_give_fine_and_coarse_interleavings() {
     let switches = |seed| {
         let (_, report) = run("threads.py race", &format!("{OPTIONS} --seed {seed} --log-stderr"));
-        let order = report.split_once("writes: order ").expect("the program prints it").1;
+        let (_, order) = report.split_once("writes: order ").expect("the program prints it");
         order.as_bytes()[..40].windows(2).filter(|pair| pair[0] != pair[1]).count()
     };
+
     let counts: BTreeSet<usize> = (1..=16).map(switches).collect();
     assert!(counts.contains(&1), "one thread runs to its end: {counts:?}");
     assert!(counts.last() >= Some(&5), "the threads take turns: {counts:?}");
@@ -25,10 +26,10 @@ fn seeds_give_fine_and_coarse_interleavings() {
 
 #[test]
 fn a_thread_that_never_blocks_leaves_the_run_ok_and_repeatable() {
-    for habit in ["spin", "stay_busy"] {
+    for behavior in ["spin", "stay_busy"] {
         // Without a seed, elara makes two runs and compares them.
-        let (code, report) = run(&format!("threads.py {habit}"), OPTIONS);
-        assert!(code == 0 && report.contains("2 runs, identical"), "{habit}: {report}");
+        let (code, report) = run(&format!("threads.py {behavior}"), OPTIONS);
+        assert!(code == 0 && report.contains("2 runs, identical"), "{behavior}: {report}");
     }
 }
 

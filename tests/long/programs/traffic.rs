@@ -1,4 +1,4 @@
-//! Captures and `--strace`. Their judges are `tshark` and the real `strace`.
+//! Packet captures and `--strace`, checked with `tshark` and the real `strace`.
 
 use std::fmt::Write;
 
@@ -14,18 +14,22 @@ use crate::programs::runnable;
 fn capture(folder: &CrashFolder, fields: &[&str]) -> String {
     needs::tool("tshark");
     folder.expect(0, &format!("{RUN} --trace run.pcap"));
+
     let mut line = "tshark -n -r run.pcap -T fields".to_owned();
     for protocol in ["ip", "tcp", "udp"] {
         _ = write!(line, " -o {protocol}.check_checksum:true");
     }
-    let (first, last) =
-        (["frame.time_epoch", "eth.src", "_ws.col.Info"], ["tcp.analysis.flags", "_ws.expert"]);
+    let first = ["frame.time_epoch", "eth.src", "_ws.col.Info"];
+    let last = ["tcp.analysis.flags", "_ws.expert"];
     for field in [&first, fields, &last].concat() {
         _ = write!(line, " -e {field}");
     }
+
     let packets = folder.expect(0, &line);
-    for sign in ["Malformed", "(Error/", "Checksum", "Warning/Protocol", "not captured", "unseen"] {
-        assert!(!packets.contains(sign), "`{sign}` in {packets}");
+    for problem in
+        ["Malformed", "(Error/", "Checksum", "Warning/Protocol", "not captured", "unseen"]
+    {
+        assert!(!packets.contains(problem), "`{problem}` in {packets}");
     }
     packets
 }
@@ -35,7 +39,10 @@ fn capture(folder: &CrashFolder, fields: &[&str]) -> String {
 fn assert_lines(text: &str, expected: &[&[&str]]) {
     let mut lines = text.lines();
     for parts in expected {
-        assert!(lines.any(|line| parts.iter().all(|it| line.contains(it))), "no {parts:?}: {text}");
+        assert!(
+            lines.any(|line| parts.iter().all(|part| line.contains(part))),
+            "no {parts:?}: {text}"
+        );
     }
 }
 
@@ -72,6 +79,7 @@ fn tshark_decodes_the_commands_of_redis_and_postgresql() {
         "servers": servers, "clients": { "run": run }, "workload": "commands",
         "network": { "delay": "1ms" },
     }));
+
     let packets = capture(&folder, &["resp.integer", "pgsql.query", "pgsql.tag"]);
     assert_lines(
         &packets,
@@ -83,7 +91,8 @@ fn tshark_decodes_the_commands_of_redis_and_postgresql() {
 #[test]
 fn a_capture_has_big_segments_loopback_datagrams_and_name_lookups() {
     let packets = capture(&web("calm", &json!([])), &["data.len", "ip.src", "ipv6.src"]);
-    let (server, client) = ("02:00:0a:00:00:01", "02:00:0a:00:00:02");
+    let server = "02:00:0a:00:00:01";
+    let client = "02:00:0a:00:00:02";
     assert_lines(
         &packets,
         &[
@@ -95,6 +104,7 @@ fn a_capture_has_big_segments_loopback_datagrams_and_name_lookups() {
             &[server, "[FIN, ACK]"],
         ],
     );
+
     for host in ["127.0.0.1", "::1"] {
         assert_lines(
             &packets,
@@ -130,6 +140,7 @@ fn a_capture_shows_the_effects_of_faults_and_changes_no_run() {
             &["200 OK"],
         ],
     );
+
     let digest = |options| folder.document(0, &format!("{RUN} {options}"))["digest"].take();
     assert_eq!(digest("--trace again.pcap --strace --check-determinism"), digest(""));
     folder.expect(0, "cmp run.pcap again.pcap");
@@ -142,6 +153,7 @@ fn a_capture_says_why_it_has_no_packets() {
         let line = format!("elara run west-coast-partition {option} 2>&1");
         expect(&folder, 2, &line, &["runs no real programs"]);
     }
+
     assert!(!folder.path("run.pcap").exists());
     expect(&folder, 0, &format!("{RUN} --trace run.pcap 2>&1"), &["run.pcap has no packets"]);
 }
@@ -152,15 +164,18 @@ fn strace_shows_the_same_data_as_the_real_one() {
     needs::tool("strace");
     let folder = folder(&json!({ "clients": { "run": "./buffers" }, "workload": "commands" }));
     folder.write("buffers.c", include_str!("../../programs/buffers.c"));
+
     let [real, own] =
         ["cc -w buffers.c -o buffers && strace ./buffers 2>&1", &format!("{RUN} --strace=c0 2>&1")]
             .map(|line| {
                 let text = folder.expect(0, line).replace("\\\"", "quote");
-                let calls = text.lines().filter(|it| it.contains("(50, ") || it.contains("(51, "));
+                let calls =
+                    text.lines().filter(|call| call.contains("(50, ") || call.contains("(51, "));
                 let strings =
                     |call: &str| call.split('"').skip(1).step_by(2).map(Into::into).collect();
                 calls.map(strings).collect::<Vec<Vec<String>>>()
             });
+
     assert_eq!(real.len(), 19);
     assert_eq!(own, real);
 }

@@ -42,11 +42,13 @@ enum Bug {
 }
 
 fn servers_with(masks: &[Mask], bug: Option<Bug>) -> CrashFolder {
-    let (mut faults, mut known) = (Vec::new(), Vec::new());
+    let mut faults = Vec::new();
+    let mut known = Vec::new();
     let mut keys = json!({ "duration": "30s" });
     keys["workload"] = json!({ "kind": "commands", "timeout": "60s" });
     let mut script = String::from("test {number} = 3 || exec sleep 999; sleep 1;");
     let mut shortly_before = "";
+
     for mask in masks {
         match mask {
             Mask::KnownLine => {
@@ -74,6 +76,7 @@ fn servers_with(masks: &[Mask], bug: Option<Bug>) -> CrashFolder {
             Mask::EventLimit => keys["limits"] = json!({ "events": 30 }),
         }
     }
+
     script = format!("{script} sleep 18; {shortly_before} sleep 1;");
     match bug {
         Some(Bug::Panic) => script += "echo 'panic: a new bug';",
@@ -86,11 +89,13 @@ fn servers_with(masks: &[Mask], bug: Option<Bug>) -> CrashFolder {
         Some(Bug::FailedCheck) => keys["check"] = json!("false"),
         None => {}
     }
+
     keys["servers"]["app"] = json!({
         "count": 3, "init": "echo 1 > data", "logs": { "ignore": "harmless" },
         "run": script + "exec sleep 999",
     });
-    (keys["faults"], keys["known"]) = (faults.into(), known.into());
+    keys["faults"] = faults.into();
+    keys["known"] = known.into();
     folder(&keys)
 }
 
@@ -154,7 +159,7 @@ fn assert_stale_read_fails(level: &str, settings: &[&str]) {
     stale_reads().expect(1, &line);
 }
 
-/// Each mask meets a bug that it is likely to hide.
+/// Each mask is paired with a bug that it is likely to hide.
 #[test]
 fn no_mask_hides_a_second_bug() {
     let lines = [RUN.to_owned(), format!("{SWEEP} --seeds 1")];
@@ -248,7 +253,7 @@ fn a_known_outage_needs_the_printed_sentence_and_a_line_since_the_last_start() {
 }
 
 #[test]
-fn a_known_crash_explains_an_outage_only_while_the_server_is_away() {
+fn a_known_crash_explains_an_outage_only_while_the_server_is_down() {
     let known = json!({ "name": "it", "checker": "exit", "matching": "SIGABRT" });
     expect(&outage("kill -ABRT $$", &known), 3, RUN, &["app1 is down after the known failure"]);
     outage("mkdir once && kill -ABRT $$", &known).expect(1, RUN);
@@ -278,6 +283,7 @@ fn an_interrupted_shard_and_its_merge_are_unknown_but_a_time_limit_is_not() {
         format!("elara sweep s.json -j1 --seeds 999999 --shard {index}/2 --out {index}.json")
     };
     let signal = "timeout --foreground --preserve-status 2";
+
     folder.expect(0, &format!("ELARA_TRUST=1 {} --for 1s", shard(1)));
     folder.expect(3, &format!("ELARA_TRUST=1 {signal} {}", shard(2)));
     expect(&folder, 3, "elara merge 1.json 2.json", &["Unknown, because it was interrupted"]);
@@ -289,6 +295,7 @@ fn the_results_so_far_are_written_before_an_error() {
     let folder = folder(&json!({ "servers": { "app": { "run": "sleep 1; kill -SEGV $$" } } }));
     folder.expect(2, &format!("{SWEEP} --seeds 1 --no-remember --out full.json > /dev/full"));
     assert!(folder.read("full.json").contains("SIGSEGV"));
+
     // After the first failure, the programs of the sweep are killed from outside.
     let line = format!(
         "{SWEEP} --seeds 9999 --keep kept --out killed.json & \

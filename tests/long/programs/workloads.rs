@@ -36,11 +36,13 @@ fn bug(workload: &str, level: &str) -> &'static str {
 /// A run in which clients call all functions that the level can judge. A correct server also pauses
 /// and crashes, so that some outcomes are unknown. The explanation of a violation must prove it.
 fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
-    let (kind, name) = (workload.name, level.name);
+    let kind = workload.name;
+    let name = level.name;
     let store =
         runnable(&format!("python3 tests/programs/workloads.py {kind} {bug} {host} {name}"));
-    let functions = workload.functions.iter().filter(|(it, _)| level.judges(it.name));
-    let operations: Value = functions.map(|(it, weight)| (it.name, (2 * weight).max(1))).collect();
+    let functions = workload.functions.iter().filter(|(function, _)| level.judges(function.name));
+    let operations: Value =
+        functions.map(|(function, weight)| (function.name, (2 * weight).max(1))).collect();
     let bound = level.bound.map_or("", |_| "=200ms");
     let mut scenario = json!({
         "elara": 1, "name": format!("{host} {kind} {name} {bug}"), "duration": "2s",
@@ -49,6 +51,7 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
             "clients": [{ "count": 2 }], "keys": 2, "think": { "exponential": "50ms" },
         },
     });
+
     if host == "server" {
         scenario["servers"] = json!({ "db": { "run": store, "ready": { "port": 7000 } } });
         scenario["clients"] =
@@ -63,12 +66,15 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
         scenario["system"] = json!({ "kind": host, "options": { "command": store } });
         scenario["cluster"] = json!({ "nodes": 1 });
     }
+
     let scenario = parse(&scenario.to_string(), &[]);
     let options =
         RunOptions { keep_history: true, keep_events: bug != "none", ..RunOptions::default() };
     let run = run_with(&scenario, &options);
-    let explanation = Explanation::of_first(&scenario, &run).filter(|_| options.keep_events);
-    if let Some(problem) = explanation.and_then(|it| proof::problem(&scenario, &run, &it)) {
+    if options.keep_events
+        && let Some(explanation) = Explanation::of_first(&scenario, &run)
+        && let Some(problem) = proof::problem(&scenario, &run, &explanation)
+    {
         panic!("{}: {problem}", run.scenario);
     }
     run
@@ -76,19 +82,20 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
 
 /// Each request has the fields of its example in the documentation.
 fn assert_requests_are_as_documented(run: &RunReport) {
-    let fields = |it: &Value| it.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
+    let fields = |object: &Value| object.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
     for (_, event) in run.invoked() {
         let function = event.operation.function.definition();
-        let [request, result] = function.example.map(|it| it.parse::<Value>().unwrap());
+        let [request, result] = function.example.map(|text| text.parse::<Value>().unwrap());
         let sent = messages::request(&event.operation);
         assert_eq!((&sent["type"], fields(&sent)), (&request["type"], fields(&request)));
         assert_eq!(fields(&result), function.reply.as_slice(), "{}", function.name);
     }
 }
 
-/// A server with its clients costs three times as much as a program. So only the nightly build uses
-/// one for a checker that has already judged a server, unless it is the workload's default.
-fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) {
+/// Checks that each level of each workload has this verdict. A server with its clients costs three
+/// times as much as a program. So if a checker was already tested on a server, only the nightly
+/// build uses one again, unless the level is the workload's default.
+fn assert_matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) {
     let mut wrong = Vec::new();
     let mut checkers = BTreeSet::new();
     for workload in WORKLOADS {
@@ -107,16 +114,17 @@ fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) 
             assert_requests_are_as_documented(&run);
             let check = checked(&run);
             assert!(check.model == workload.name && check.consistency.starts_with(level.name));
-            let violated = run.violations.iter().map(|it| &it.checker);
-            let is_by_level = if is_correct {
-                run.held.iter().any(|it| it == level.property.name)
+
+            let violated = run.violations.iter().map(|violation| &violation.checker);
+            let has_expected_checker = if is_correct {
+                run.held.iter().any(|checker| checker == level.property.name)
             } else if workload.name == "bank" {
                 // Once all money has leaked, no transfer succeeds any more.
-                violated.filter(|it| *it != "progress").eq([level.property.name])
+                violated.filter(|checker| *checker != "progress").eq([level.property.name])
             } else {
                 violated.eq([level.property.name])
             };
-            if (run.verdict, check.verdict, is_by_level) != (verdict, verdict, true) {
+            if (run.verdict, check.verdict, has_expected_checker) != (verdict, verdict, true) {
                 wrong.push(format!("{}: {run}\n  check: {}", run.scenario, check.summary));
             }
         }
@@ -126,18 +134,22 @@ fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) 
 
 #[test]
 fn a_correct_server_passes_each_level() {
-    matrix("server", |workload| (workload.levels)(), RunVerdict::Ok);
+    assert_matrix("server", |workload| (workload.levels)(), RunVerdict::Ok);
 }
 
 #[test]
 fn a_broken_server_fails_each_level() {
-    matrix("server", |workload| (workload.levels)(), RunVerdict::Violation);
+    assert_matrix("server", |workload| (workload.levels)(), RunVerdict::Violation);
 }
 
 #[test]
-fn each_workload_also_judges_a_program_for_maelstrom() {
+fn each_workload_also_checks_a_maelstrom_program() {
     for verdict in [RunVerdict::Ok, RunVerdict::Violation] {
-        matrix("program", |workload| workload.default_level().into_iter().collect(), verdict);
+        assert_matrix(
+            "program",
+            |workload| workload.default_level().into_iter().collect(),
+            verdict,
+        );
     }
 }
 
@@ -154,7 +166,7 @@ fn a_weaker_level_allows_the_bug_of_a_stronger_one() {
         ("bank", "constant-total", "overdraws"),
         ("lock", "exclusive", "counts-down"),
     ] {
-        let workload = WORKLOADS.iter().find(|it| it.name == kind).unwrap();
+        let workload = WORKLOADS.iter().find(|workload| workload.name == kind).unwrap();
         let level = elara_scenario::workload::level_named(workload, level).unwrap();
         let run = run("server", workload, &level, bug);
         assert_eq!(
@@ -178,6 +190,7 @@ fn a_failure_of_watches_shrinks_to_a_script() {
     });
     let place = Place::new();
     place.write("watch.json", &scenario.to_string());
+
     place.elara("shrink watch.json --trust -o small.json");
     let small: Value = place.read("small.json").parse().unwrap();
     let script = small["workload"]["script"].as_array().unwrap_or_else(|| panic!("{small}"));

@@ -1,6 +1,6 @@
 //! Comparisons with Linux that need real files or real tools, which a probe does not have.
 
-use super::Bench;
+use super::Sandbox;
 use crate::common::needs;
 use crate::programs::runnable;
 
@@ -9,9 +9,11 @@ const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
 /// Prepares real files, and runs a command first under elara, which leaves them as they are.
 #[track_caller]
 fn assert_same_output(preparation: &str, command: &str) {
-    let mut bench = Bench::new();
-    bench.natively(preparation);
-    let (simulated, native) = (bench.run(command).output, bench.natively(command));
+    let mut sandbox = Sandbox::new();
+    sandbox.natively(preparation);
+    let simulated = sandbox.run(command).output;
+    let native = sandbox.natively(command);
+
     assert!(!native.is_empty(), "the command prints nothing");
     let differences: Vec<_> =
         simulated.lines().zip(native.lines()).filter(|(one, other)| one != other).collect();
@@ -82,9 +84,10 @@ fn loaders_libraries_and_interpreters_come_from_the_nodes_tree() {
 #[test]
 fn a_write_through_aio_survives_a_power_failure_only_with_a_sync() {
     needs::tool("cc");
-    let mut bench = Bench::new();
-    bench.natively(&format!("cc {PROGRAMS}/aio.c -o aio; printf - | tee a b c d"));
-    assert_eq!(bench.run("./aio && cat a b c d").output, "++++");
-    bench.disk.power_failure(bench.now);
-    assert_eq!(bench.run("cat a b c d").output, "+++-");
+    let mut sandbox = Sandbox::new();
+    sandbox.natively(&format!("cc {PROGRAMS}/aio.c -o aio; printf - | tee a b c d"));
+    assert_eq!(sandbox.run("./aio && cat a b c d").output, "++++");
+
+    sandbox.disk.power_failure(sandbox.now);
+    assert_eq!(sandbox.run("cat a b c d").output, "+++-");
 }

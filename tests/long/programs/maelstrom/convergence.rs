@@ -15,11 +15,9 @@ fn a_node_that_misses_messages_is_found_wherever_the_clients_are() {
 #[test]
 fn the_explanation_shows_the_broadcast_of_the_missing_value() {
     let (_, text) = super::run("flood.py deaf", &format!("{BROADCAST} --seed 3"));
-    let value = text.split_once(" lacks ").and_then(|(_, rest)| rest.split_once(','));
-    assert!(
-        text.contains(&format!(" broadcasts {};", value.expect("a value is missing").0)),
-        "{text}"
-    );
+    let (_, rest) = text.split_once(" lacks ").expect("a value is missing");
+    let (value, _) = rest.split_once(',').expect("a value is missing");
+    assert!(text.contains(&format!(" broadcasts {value};")), "{text}");
 }
 
 /// The file that elara writes runs without a question, and shrinking keeps the names of the nodes
@@ -34,6 +32,7 @@ fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
         elara.args(arguments).env("XDG_STATE_HOME", folder.path()).env_remove("ELARA_TRUST");
         String::from_utf8(elara.output().expect("elara starts").stdout).expect("it is text")
     };
+
     let node = crate::programs::runnable("python3 tests/programs/flood.py deaf");
     elara(&[
         "run",
@@ -48,6 +47,7 @@ fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
         "--drawn",
         &drawn,
     ]);
+
     let text = elara(&["shrink", &drawn, "--out", &small]);
     assert!(
         text.contains("read at n1 lacks") && !text.contains("n2") && !text.contains("other value"),
@@ -89,8 +89,10 @@ fn a_wrong_sum_is_found() {
 fn the_figures_are_those_that_the_topology_implies() {
     let options = "-w broadcast --time-limit 5 --rate 100 --latency 100 --topology line";
     let report = &reports("flood.py", options, 1)[0];
-    let (figures, messages) = (&report["figures"], report["messages-per-operation"].as_f64());
+    let figures = &report["figures"];
+    let messages = report["messages-per-operation"].as_f64();
     let figure = |name: &str| figures[name].as_f64().unwrap_or_else(|| panic!("{figures}"));
+
     assert!(messages.is_some_and(|messages| (1.8..2.2).contains(&messages)), "{messages:?}");
     assert!((200e6..300e6).contains(&figure("median-stable-latency-ns")), "{figures}");
     assert!((380e6..=400e6).contains(&figure("maximum-stable-latency-ns")), "{figures}");

@@ -25,11 +25,13 @@ fn the_first_node_is_n0_and_any_node_may_answer_a_client() {
 fn clients_and_random_faults_wait_for_the_setup() {
     let options = "-w unique-ids --node-count 2 --time-limit 9";
     assert_ok("hub.py slow-start", &format!("{options} --availability total"));
+
     let (_, text) = run(
         "hub.py slow-start",
         &format!("{options} --availability total --nemesis partition --seed 1"),
     );
     assert!(text.contains("1. 7.001 s: the link"), "{text}");
+
     let early = r#"--set faults=[{"at":"100us","power-failure":"n0","restart":"100ms"}]"#;
     assert_ok("storage.py rename_directory", &format!("{options} --set cluster.nodes=1 {early}"));
 }
@@ -39,6 +41,7 @@ fn the_name_of_the_folder_is_never_executed() {
     let folder = temp_dir::TempDir::with_prefix("it's $(exit 1) ").expect("a folder for the test");
     std::fs::copy("tests/programs/echo.py", folder.child("echo.py")).expect("there is room");
     let node = crate::programs::runnable("python3 echo.py x");
+
     for command in [node.clone(), format!("sh -c '{node}'"), format!("sh -c \"{node}\"")] {
         let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
         elara.args(["run", "--node", &command, "-w", "echo", "--nodes", "1", "--time-limit", "2"]);
@@ -69,7 +72,7 @@ fn availability_is_checked_if_it_is_asked_for() {
 }
 
 #[test]
-fn each_breach_of_the_protocol_is_named() {
+fn each_protocol_violation_is_named() {
     let options = "-w pn-counter --node-count 1 --time-limit 8";
     assert_ok("rude.py", options);
     for (bug, checker, text) in [
@@ -115,7 +118,8 @@ fn clients_notice_at_once_that_their_node_is_down() {
     assert!(report["verdict"] == "ok" && count("fail") > 3 && count("ok") > 100, "{report:#}");
 }
 
-/// Its many clock reads were taken for spinning, each for a millisecond.
+/// The program reads the clock very often. elara once took that for spinning, and delayed each read
+/// by a millisecond.
 #[test]
 fn a_long_log_with_times_does_not_delay_the_answer() {
     assert_ok("rude.py logs-much", "-w echo --node-count 1 --time-limit 1");
@@ -153,9 +157,10 @@ fn the_replay_command_repeats_a_run_with_all_options() {
         partition,clock,pause,crash,power-failure --nemesis-interval 1 --availability 0.1";
     let first = &super::reports("flood.py", options, 1)[0];
     assert_eq!(first["faults"].as_object().map(serde_json::Map::len), Some(5), "{first:#}");
+
     let replay = first["replay"].as_str().and_then(|replay| replay.split_once(" -w "));
-    let (_, again) =
-        run("flood.py", &format!("-w {} --format json", replay.expect("it has a workload").1));
+    let (_, arguments) = replay.expect("it has a workload");
+    let (_, again) = run("flood.py", &format!("-w {arguments} --format json"));
     assert!(again.contains(first["digest"].as_str().expect("it is text")), "{again}");
 }
 
@@ -166,6 +171,7 @@ fn the_commands_of_the_challenges_work() {
     let folder = temp_dir::TempDir::new().expect("a folder for the test");
     let node = crate::programs::runnable(concat!("python3 ", env!("CARGO_MANIFEST_DIR")));
     let script = format!("#!/bin/sh\nexec {node}/tests/programs/workloads.py \"$@\"\n");
+
     // Another thread may fork while this one writes, and a file that is open for writing cannot be
     // executed.
     let mut shell = std::process::Command::new("sh");
@@ -173,11 +179,13 @@ fn the_commands_of_the_challenges_work() {
         .args(["-c", r#"printf %s "$0" > node && chmod +x node"#, &script])
         .current_dir(folder.path());
     assert!(shell.status().expect("a shell starts").success());
+
     let page =
         std::fs::read_to_string("docs/guides/maelstrom-programs.md").expect("the page exists");
     let commands: Vec<&str> =
-        page.split('`').filter(|it| it.starts_with("elara run -w ")).collect();
+        page.split('`').filter(|part| part.starts_with("elara run -w ")).collect();
     assert_eq!(commands.len(), 12);
+
     for command in commands {
         let words: Vec<&str> = command.split(' ').skip(1).collect();
         let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
@@ -191,11 +199,12 @@ fn the_commands_of_the_challenges_work() {
             words[2],
         ]);
         let output = elara.current_dir(folder.path()).output().expect("elara starts");
+
         // One node cannot be partitioned, and that must be the only doubt.
         let text = String::from_utf8_lossy(&output.stdout);
-        let is_uncut = text.starts_with("Unknown: the nemesis injected no fault")
+        let only_lacks_partition = text.starts_with("Unknown: the nemesis injected no fault")
             && text.matches("Unknown").count() == 1;
-        assert!(output.status.success() || is_uncut, "{command}: {output:?}");
+        assert!(output.status.success() || only_lacks_partition, "{command}: {output:?}");
     }
 }
 
@@ -221,6 +230,7 @@ fn a_program_that_hangs_after_a_restart_is_not_excused_by_faults_that_are_over()
         format!("-w echo --node-count 2 --time-limit 30 --rate 2 --set faults=[{faults}]")
     };
     let crash = r#"{"at":"1s","crash":"n1","restart":"100ms"}"#;
+
     for later in [
         "",
         r#",{"at":"2s","clock":{"nodes":"n0","step":"1s"}}"#,

@@ -51,6 +51,7 @@ fn read_committed_forbids_dirty_reads() {
     assert_anomaly("no-rollback", &[LISTS, REGISTERS], "(G1a)", levels);
     assert_anomaly("intermediate", &[LISTS, REGISTERS], "(G1b)", levels);
     assert_anomaly("late-reads", &[LISTS, REGISTERS], "(G1c)", levels);
+
     let apart = "-w txn-list-append --consistency-models read-committed --node-count 2 --rate 500 \
         --time-limit 0.1";
     assert_found("transactions.py everywhere", apart, "read-committed", "(incompatible-order)");
@@ -89,10 +90,12 @@ fn totally_available_transactions_are_read_committed_but_not_serializable() {
         "local_transactions.py",
         &format!(r#"{options} --set checks={{"only":["read-uncommitted"]}}"#),
     );
+
     assert_found("local_transactions.py", options, "strict-serializable", "");
     let delay = r#"network.delay={"uniform":["250us","10ms"]}"#;
     let delayed = format!("{} --set {delay}", at("read-committed"));
     assert_found("local_transactions.py each-write", &delayed, "read-committed", "(G1b)");
+
     // A node that forwards to another cannot answer in a partition.
     assert_found("transactions.py", &at("read-committed"), "availability", "all must");
 }
@@ -125,8 +128,9 @@ fn the_options_for_keys_shape_the_requests() {
         --set workload.keys=1 --set workload.transaction-length=1 \
         --set workload.writes-per-key=2 --log-stderr --seed 1";
     let (_, text) = run("transactions.py prints", options);
+
     let writes: Vec<&str> =
-        text.lines().filter_map(|line| line.split_once("[['w', ")).map(|it| it.1).collect();
+        text.lines().filter_map(|line| line.split_once("[['w', ")).map(|(_, rest)| rest).collect();
     for (write, expected) in writes[..4].iter().zip(["0, 1]]", "0, 2]]", "1, 1]]", "1, 2]]"]) {
         assert!(write.starts_with(expected), "{text}");
     }
