@@ -1,4 +1,4 @@
-//! Each shipped scenario ends as it says, and is the run that it always was.
+//! Each shipped scenario has its expected verdict and its pinned digest.
 
 use std::fmt::Write as _;
 
@@ -6,10 +6,9 @@ use expect_test::expect_file;
 
 use crate::common;
 
-/// Each shipped scenario ends as it says, and with its digest of before. The debug build is held to
-/// the same file.
+/// The debug build is checked against the same file.
 #[test]
-fn every_shipped_scenario_runs_as_expected_and_as_ever() {
+fn shipped_scenarios_match_their_pinned_digests() {
     let mut digests = String::new();
     for file in common::shipped() {
         let scenario = common::load(&file);

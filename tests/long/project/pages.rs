@@ -70,7 +70,9 @@ pub fn documentation(scenarios: &[(String, Scenario)]) -> BTreeMap<String, Strin
 
         let (text, picture) = page(pattern, &systems, scenarios);
         files.insert(path, text + &code(pattern) + "\n[All patterns](../patterns.md)\n");
-        files.extend(picture.map(|picture| (format!("pictures/{}.svg", pattern.name), picture)));
+        if let Some(picture) = picture {
+            files.insert(format!("pictures/{}.svg", pattern.name), picture);
+        }
     }
 
     files.insert("patterns.md".to_owned(), book + &others);

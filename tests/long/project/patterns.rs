@@ -1,7 +1,6 @@
-//! `docs/patterns.md`, the pages in `docs/patterns/`, their runs (a small scenario that fails
-//! without each pattern), and the pictures in `docs/pictures/`. All are generated:
-//! `tests/update` writes them. Only a run that does not fail any more is cut down again, so you may
-//! improve a run by hand.
+//! Generates `docs/patterns.md`, the pages in `docs/patterns/`, their records (a small scenario
+//! that fails without each pattern), and the pictures in `docs/pictures/`. `tests/update` writes
+//! them. Only a record that no longer fails is shrunk again, so you may improve one by hand.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,51 +30,62 @@ use expect_test::expect_file;
 use super::pages::documentation;
 use crate::common;
 
-const CURE: &str = "run `tests/update`";
+const REMEDY: &str = "run `tests/update`";
 /// An explanation is for people who have a minute.
 const SENTENCES_MAX: usize = 18;
-/// How many operations a run may have that is written down operation by operation.
+/// The most operations that a record may list in a script.
 const OPERATIONS_MAX: usize = 20;
-/// Among how many seeds a run is looked for in which a client loses something.
+/// The number of seeds in which to look for a failure that harms a client.
 const SEEDS_MAX: u64 = 50;
-/// How many runs it may take to cut one down.
+/// The budget for shrinking one failure.
 const RUNS_MAX: u64 = 10_000;
 
 #[test]
 fn the_text_without_each_pattern_agrees_with_its_run() {
-    let writes = std::env::var_os("UPDATE_EXPECT").is_some();
+    let is_updating = std::env::var_os("UPDATE_EXPECT").is_some();
     let mut problems = Vec::new();
     for pattern in PATTERNS {
         let paired = paired(pattern.name);
         if paired.is_empty() {
             continue;
         }
+
         let path = path(&format!("scenarios/{WITHOUT}/{}.json", pattern.name));
         let recorded = fs::read(&path).ok();
-        let recorded = recorded.and_then(|it| Scenario::parse(pattern.name, &it, &[]).ok());
-        let current = recorded.as_ref().filter(|it| is_of(it, &paired));
+        let recorded = recorded.and_then(|text| Scenario::parse(pattern.name, &text, &[]).ok());
+        let current = recorded.as_ref().filter(|record| is_shrunk_from(record, &paired));
         // The search for a clearer run takes a minute for all patterns.
-        let current = current.filter(|it| !writes || is_clear(it, pattern.name, &paired));
+        let current =
+            current.filter(|record| !is_updating || is_clear(record, pattern.name, &paired));
+
         let mut fresh = current.and_then(explained_again);
-        if writes && fresh.is_none() {
-            fresh = explained_again(&cut_down(pattern.name, &clearest(pattern.name, &paired)));
+        if is_updating && fresh.is_none() {
+            fresh =
+                explained_again(&shrink_to_record(pattern.name, &clearest(pattern.name, &paired)));
         }
+
         if fresh.is_none() || fresh != recorded {
             problems.push(pattern.name);
         }
-        if let Some(fresh) = fresh.filter(|_| writes) {
+        if is_updating && let Some(fresh) = fresh {
             fs::create_dir_all(path.parent().expect("it is in a folder")).expect("there is room");
             fs::write(&path, fresh.to_json()).expect("there is room");
         }
     }
-    assert!(writes || problems.is_empty(), "the runs without {problems:?} are stale: {CURE}");
-    for (file, text) in &documentation(&from_disk()) {
-        keep_fresh(&format!("docs/{file}"), text);
+
+    assert!(
+        is_updating || problems.is_empty(),
+        "the runs without {problems:?} are stale: {REMEDY}"
+    );
+
+    for (file, text) in &documentation(&scenarios_from_disk()) {
+        assert_fresh(&format!("docs/{file}"), text);
     }
+
     for entry in fs::read_dir(path("docs/patterns")).expect("the pages exist") {
         let page = entry.expect("a file").path();
         if !PATTERNS.iter().any(|pattern| page.ends_with(format!("{}.md", pattern.name))) {
-            assert!(writes, "{} belongs to no pattern: {CURE}", page.display());
+            assert!(is_updating, "{} belongs to no pattern: {REMEDY}", page.display());
             fs::remove_file(page).expect("the folder is writable");
         }
     }
@@ -85,7 +95,7 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
 /// pattern helps.
 #[test]
 fn each_small_run_is_ok_with_its_pattern() {
-    for (name, off) in from_disk().iter().filter(|(name, _)| name.starts_with(WITHOUT)) {
+    for (name, off) in scenarios_from_disk().iter().filter(|(name, _)| name.starts_with(WITHOUT)) {
         let on = &Scenario { without: Vec::new(), expect: Expectation::Ok, ..off.clone() };
         let report = run(on, &RunOptions::default()).expect("it runs");
         assert_eq!(report.verdict, RunVerdict::Ok, "{name}: {report}");
@@ -108,36 +118,39 @@ fn the_readme_shows_runs_as_they_are() {
         let file = [&[(*name).to_owned()], &without[..]].concat().join("-without-");
         let options = RunOptions { keep_trace: true, without, ..RunOptions::default() };
         let report = run(&scenario, &options).expect("it runs");
+
         let found = report.violations.iter().find(|found| !found.is_excused());
         let explanation = found.map(|found| Explanation::of(&scenario, &report, found));
         // The README tells the steps in its own words.
         let scene = Scene { explanation: Vec::new(), ..Scene::of(&report, explanation.as_ref()) };
-        keep_fresh(&format!("docs/pictures/{file}.svg"), &render(&report, &scene));
+        assert_fresh(&format!("docs/pictures/{file}.svg"), &render(&report, &scene));
     }
 }
 
 #[test]
 fn the_first_guide_has_the_timeline_of_the_first_run() {
     const GUIDE: &str = "docs/tutorials/getting-started.md";
-    let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(["run", SHOWN[0].0]).output();
+    let (first_run, _) = SHOWN[0];
+    let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(["run", first_run]).output();
     let explanation =
         String::from_utf8(run.expect("the program starts").stdout).expect("it is text");
+
     let timeline = |text: &str| {
-        let from = text.split_once("\nTimeline\n").expect("it has a timeline").1;
+        let (_, from) = text.split_once("\nTimeline\n").expect("it has a timeline");
         let lines = from.lines().take_while(|line| !line.is_empty() && *line != "```");
         lines.flat_map(|line| [line, "\n"]).collect::<String>()
     };
     let guide = fs::read_to_string(path(GUIDE)).expect("it is there");
-    keep_fresh(GUIDE, &guide.replace(&timeline(&guide), &timeline(&explanation)));
+    assert_fresh(GUIDE, &guide.replace(&timeline(&guide), &timeline(&explanation)));
 }
 
-/// Sees that a generated file is as it would be written now, or writes it.
-fn keep_fresh(file: &str, text: &str) {
+/// Checks that a generated file is up to date, or writes it if `UPDATE_EXPECT` is set.
+fn assert_fresh(file: &str, text: &str) {
     expect_file![path(file)].assert_eq(text);
 }
 
-/// The scenarios as they are now: the program has those of its last build.
-fn from_disk() -> Vec<(String, Scenario)> {
+/// The shipped scenarios, read from their files. The binary has those of its last build.
+fn scenarios_from_disk() -> Vec<(String, Scenario)> {
     let named =
         |(name, _): &(&str, _)| (name.to_string(), common::load(&format!("scenarios/{name}.json")));
     SCENARIOS.iter().map(named).collect()
@@ -147,9 +160,9 @@ fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
 }
 
-/// The shipped scenarios that switch this pattern off and nothing else, with that paired run only.
-/// Incidents are left out: they show one product's way to miss a pattern, and its lesson tells
-/// another explanation.
+/// The shipped scenarios that switch off only this pattern, each with only that paired run.
+/// Incidents are left out: they show how one product missed a pattern, and the lesson explains a
+/// different failure.
 fn paired(pattern: &str) -> Vec<(String, Scenario)> {
     let named = |file: String| {
         let mut scenario = common::load(&file);
@@ -161,17 +174,22 @@ fn paired(pattern: &str) -> Vec<(String, Scenario)> {
     common::shipped().into_iter().filter_map(named).collect()
 }
 
-/// Whether the run was cut down from one of these scenarios: they may have got other names since.
-fn is_of(record: &Scenario, paired: &[(String, Scenario)]) -> bool {
+/// Whether the record was shrunk from one of these scenarios. They may have been renamed since.
+fn is_shrunk_from(record: &Scenario, paired: &[(String, Scenario)]) -> bool {
     let command = record.failure.as_ref().map_or("", |failure| &failure.command);
     paired.iter().any(|(name, _)| command.starts_with(&format!("elara run {name} ")))
 }
 
-/// Whether a client loses something in this run, or else in none without the pattern.
+/// Whether the record's failure harms a client, or no failure without the pattern does.
 fn is_clear(record: &Scenario, pattern: &str, paired: &[(String, Scenario)]) -> bool {
     let failure = record.failure.as_ref().expect("it records a failure");
-    let is_noticed = |checker: &str| severity(checker) < Severity::NoAnswer;
-    is_noticed(&failure.id.checker) || !is_noticed(&clearest(pattern, paired).1.checker)
+    let harms_client = |checker: &str| severity(checker) < Severity::NoAnswer;
+    if harms_client(&failure.id.checker) {
+        return true;
+    }
+
+    let (_, clearest) = clearest(pattern, paired);
+    !harms_client(&clearest.checker)
 }
 
 /// The record as it would be written now; `None` if its run does not fail any more.
@@ -179,10 +197,16 @@ fn explained_again(record: &Scenario) -> Option<Scenario> {
     let failure = record.failure.as_ref().expect("it records a failure");
     let system = shipped(&record.system).expect("it comes with elara");
     let explained = explain(system, record, &failure.id.checker).ok()?;
-    let found = explained.report.violations.iter().find(|it| it.checker == failure.id.checker);
+
+    let found = explained
+        .report
+        .violations
+        .iter()
+        .find(|violation| violation.checker == failure.id.checker);
     let id = found.expect("it was explained").failure_id();
     let explanation = explained.explanation;
     assert!(explanation.lines().len() <= SENTENCES_MAX, "too long: {explanation:#?}");
+
     let settings = Some(record.settings_digest());
     let failure =
         RecordedFailure { id, digest: explained.report.digest, settings, ..failure.clone() };
@@ -211,40 +235,46 @@ fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenari
     clearest.unwrap_or_else(|| panic!("nothing breaks without {pattern}"))
 }
 
-/// Cuts a failing run down, for each checker that objects because of a client or that the scenario
-/// names. The shortest explanation is kept, if possible one in which a client loses something.
-fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario {
+/// Shrinks a failing run once for each checker that reports harm to a client or that the scenario
+/// names. Keeps a short result, if possible one that harms a client.
+fn shrink_to_record(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario {
     let system = shipped(&scenario.system).expect("it comes with elara");
     let failing = Scenario {
         seed: found.seed,
         without: scenario.patterns_off_with(&[pattern.to_owned()]),
         ..(*scenario).clone()
     };
+
     let violates = scenario.ablations.iter().flat_map(|pair| &pair.violates);
     let found_by = [&found.checker].into_iter().chain(&found.also);
     let noticed = found_by.filter(|checker| severity(checker) < Severity::NoAnswer);
     let checkers: BTreeSet<&String> = noticed.chain(violates).collect();
     let shrunk = checkers.into_iter().filter_map(|checker| {
-        let (checker, command) = (Some(checker.clone()), found.replay.clone());
+        let checker = Some(checker.clone());
+        let command = found.replay.clone();
         let options =
             ShrinkOptions { checker, command, runs_max: RUNS_MAX, ..ShrinkOptions::default() };
         shrink(system, &failing, &options).ok()
     });
-    // Rules that are broken inside hurt nobody, and a cluster of one node teaches little about
+
+    // A broken internal rule harms no client, and a cluster of one node teaches little about
     // agreement.
-    let shortest =
-        shrunk.filter(|it| it.explanation.lines().len() <= SENTENCES_MAX).min_by_key(|it| {
-            let severity = severity(&it.checker);
+    let shortest = shrunk
+        .filter(|result| result.explanation.lines().len() <= SENTENCES_MAX)
+        .min_by_key(|result| {
+            let severity = severity(&result.checker);
             (
                 severity == Severity::NoAnswer,
-                it.after.nodes == 1,
+                result.after.nodes == 1,
                 severity,
-                it.explanation.lines().len(),
+                result.explanation.lines().len(),
             )
         });
     let shortest =
         shortest.unwrap_or_else(|| panic!("every explanation without {pattern} is too long"));
-    // If it takes a load, the scenario that makes it says more than a list of operations.
+
+    // If the failure needs load, the scenario that generates it says more than a list of
+    // operations.
     let script = shortest.scenario.workload.script.as_ref();
     let is_short = script.is_none_or(|script| script.len() <= OPERATIONS_MAX);
     let is_short = is_short && shortest.checker != "service-level";
