@@ -43,12 +43,13 @@ use serde_json::{Value, json};
 
 use crate::common::schema::{complaint, objects, parse, schema};
 
-fn span() -> impl Strategy<Value = Duration> {
+fn duration() -> impl Strategy<Value = Duration> {
     (1_u64..10_000_000_000, 0_u32..4)
-        .prop_map(|(n, scale)| {
-            Duration::from_nanos(n / 1_000_u64.pow(scale) * 1_000_u64.pow(scale))
+        .prop_map(|(nanos, scale)| {
+            let unit = 1_000_u64.pow(scale);
+            Duration::from_nanos(nanos / unit * unit)
         })
-        .prop_map(|span| span.max(Duration::from_nanos(1)))
+        .prop_map(|duration| duration.max(Duration::from_nanos(1)))
 }
 
 fn probability() -> impl Strategy<Value = Probability> {
@@ -60,12 +61,12 @@ fn probability() -> impl Strategy<Value = Probability> {
 
 fn distribution() -> impl Strategy<Value = Distribution> {
     prop_oneof![
-        span().prop_map(Distribution::Constant),
-        (span(), span()).prop_map(|(a, b)| Distribution::Uniform(a.min(b), a.max(b))),
-        span().prop_map(Distribution::Exponential),
-        (span(), 0_u32..3_000)
+        duration().prop_map(Distribution::Constant),
+        (duration(), duration()).prop_map(|(a, b)| Distribution::Uniform(a.min(b), a.max(b))),
+        duration().prop_map(Distribution::Exponential),
+        (duration(), 0_u32..3_000)
             .prop_map(|(median, sigma)| Distribution::LogNormal { median, sigma }),
-        span().prop_map(Distribution::Pareto),
+        duration().prop_map(Distribution::Pareto),
     ]
 }
 
@@ -123,7 +124,8 @@ fn partition() -> BoxedStrategy<Fault> {
         Just(PartitionMode::Stalled),
         distribution().prop_map(PartitionMode::Slowed),
     ];
-    (shape, mode, of(span()), any::<bool>())
+
+    (shape, mode, of(duration()), any::<bool>())
         .prop_map(|(shape, mode, flapping, keeps_in_flight)| {
             Fault::Partition(Partition { shape, mode, flapping, keeps_in_flight })
         })
@@ -166,12 +168,12 @@ fn disk_fault() -> BoxedStrategy<DiskFault> {
 }
 
 fn power_failure() -> BoxedStrategy<Fault> {
-    let again = (probability(), span(), of(1_u64..1_000));
+    let again = (probability(), duration(), of(1_u64..1_000));
     let losses =
         prop::sample::subsequence(vec!["rename~1 a b", "writes a/b", "bytes:1..2 c"], 0..=3);
     let losses =
         losses.prop_map(|losses| losses.iter().map(|loss| loss.parse().unwrap()).collect());
-    (target(), span(), of(distribution()), again, of(losses), span())
+    (target(), duration(), of(distribution()), again, of(losses), duration())
         .prop_map(|(target, within, restart, again, losses, aim)| {
             let (again, again_within, again_after_operations) = again;
             Fault::PowerFailure(PowerFailure {
@@ -190,24 +192,28 @@ fn power_failure() -> BoxedStrategy<Fault> {
 
 /// A fault, and whether it can last for a stated time.
 fn fault() -> BoxedStrategy<(Fault, bool)> {
-    let clock = (of(any::<i32>()), of(-500_000_i64..500_000), span());
-    let spanning = prop_oneof![
+    let clock = (of(any::<i32>()), of(-500_000_i64..500_000), duration());
+    let lasting = prop_oneof![
         partition(),
         (change(), any::<bool>()).prop_map(|(change, both_ways)| {
-            let (from, to) = (Target::Region(0), Target::Leader);
+            let from = Target::Region(0);
+            let to = Target::Leader;
             Fault::Link(LinkFault { from, to, both_ways, change })
         }),
         target().prop_map(|target| MachineFault::Pause.on(target)),
-        (target(), span()).prop_map(|(target, handler)| MachineFault::SlowCpu(handler).on(target)),
+        (target(), duration())
+            .prop_map(|(target, handler)| MachineFault::SlowCpu(handler).on(target)),
         (target(), disk_fault()).prop_map(|(target, effect)| MachineFault::Disk(effect).on(target)),
         (target(), clock).prop_map(|(target, (step, drift_ppm, bound))| {
             let effect = ClockFault { step: step.map(i64::from), drift_ppm, bound: Some(bound) };
             MachineFault::Clock(effect).on(target)
         }),
     ];
+
     let momentary = prop_oneof![
         (of(select(vec!["append", "vote"])), 1_u64..99).prop_map(|(kind, nth)| {
-            let (from, to) = (Target::Any, Target::Node(NodeId(0)));
+            let from = Target::Any;
+            let to = Target::Node(NodeId(0));
             Fault::DropMessage(DropMessage { from, to, kind: kind.map(str::to_owned), nth })
         }),
         (target(), of(distribution()))
@@ -220,29 +226,21 @@ fn fault() -> BoxedStrategy<(Fault, bool)> {
         Just(Fault::Reconfigure { members: Target::List(vec![Target::Node(NodeId(2))]) }),
         target().prop_map(|target| Fault::Heal { target }),
     ];
-    prop_oneof![
-        spanning.prop_map(|fault| (fault, true)),
-        momentary.prop_map(|fault| (fault, false))
-    ]
-    .boxed()
+
+    prop_oneof![lasting.prop_map(|fault| (fault, true)), momentary.prop_map(|fault| (fault, false))]
+        .boxed()
 }
 
 fn maintenance() -> BoxedStrategy<Fault> {
     let kinds = select(vec![DamageKind::Flip, DamageKind::Zero, DamageKind::Truncate]);
     prop_oneof![
-        (target(), of(distribution()), span()).prop_map(|(target, restart, grace)| Fault::Stop {
-            target,
-            restart,
-            grace
-        }),
-        (target(), of(Just("v2")), span()).prop_map(|(target, version, gap)| Fault::Upgrade(
+        (target(), of(distribution()), duration())
+            .prop_map(|(target, restart, grace)| Fault::Stop { target, restart, grace }),
+        (target(), of(Just("v2")), duration()).prop_map(|(target, version, gap)| Fault::Upgrade(
             Upgrade { version, gap, ..Upgrade::of(target) }
         )),
-        (target(), span(), of(distribution())).prop_map(|(target, age, restart)| Fault::Restore {
-            target,
-            age,
-            restart
-        }),
+        (target(), duration(), of(distribution()))
+            .prop_map(|(target, age, restart)| Fault::Restore { target, age, restart }),
         (target(), kinds, of(0_u64..9_999)).prop_map(|(target, kind, offset)| {
             Fault::Damage(FileDamage { offset, ..FileDamage::of(target, "*.wal", kind) })
         }),
@@ -252,13 +250,14 @@ fn maintenance() -> BoxedStrategy<Fault> {
 
 fn scheduled() -> BoxedStrategy<ScheduledFault> {
     let waits = (of(trigger()), of(any::<u64>()), any::<bool>());
-    (fault(), span(), of(span()), waits)
-        .prop_map(|((fault, spanning), at, lasts, waits)| {
+    (fault(), duration(), of(duration()), waits)
+        .prop_map(|((fault, can_last), at, lasts, waits)| {
             let (trigger, stream_id, can_be_held_back) = waits;
-            let trigger = trigger.or_else(|| means_there(&fault).then_some(Trigger::Commit));
+            let trigger =
+                trigger.or_else(|| targets_trigger_node(&fault).then_some(Trigger::Commit));
             ScheduledFault {
                 at: Instant::ZERO + at,
-                lasts: lasts.filter(|_| spanning),
+                lasts: if can_last { lasts } else { None },
                 fault,
                 trigger,
                 stream_id,
@@ -268,7 +267,7 @@ fn scheduled() -> BoxedStrategy<ScheduledFault> {
         .boxed()
 }
 
-fn means_there(fault: &Fault) -> bool {
+fn targets_trigger_node(fault: &Fault) -> bool {
     fault.targets().iter().any(|target| target.contains_trigger_node())
 }
 
@@ -290,16 +289,17 @@ fn trigger() -> BoxedStrategy<Trigger> {
 
 fn nemesis() -> BoxedStrategy<Nemesis> {
     let times = (distribution(), of(distribution()), of(trigger()));
-    let generator = (fault(), times).prop_map(|((fault, spanning), (every, lasts, trigger))| {
-        let trigger = trigger.or_else(|| means_there(&fault).then_some(Trigger::Election));
+    let generator = (fault(), times).prop_map(|((fault, can_last), (every, lasts, trigger))| {
+        let trigger = trigger.or_else(|| targets_trigger_node(&fault).then_some(Trigger::Election));
         Generator {
             every,
             in_turn: trigger.is_some(),
-            lasts: lasts.filter(|_| spanning),
+            lasts: if can_last { lasts } else { None },
             fault,
             trigger,
         }
     });
+
     prop_oneof![
         Just(Nemesis::Swarm(Vec::new())),
         Just(Nemesis::Swarm(vec!["disk".into(), "one-way".into()])),
@@ -314,10 +314,11 @@ fn nemesis() -> BoxedStrategy<Nemesis> {
 
 /// The fate of a message between two nodes, or to the administrator of no clients.
 fn message_fate() -> impl Strategy<Value = MessageFate> {
-    let passage = (span(), of(span()), any::<bool>()).prop_map(|(delay, duplicate, damaged)| {
-        ExplicitFate::Delivered(DeliveryPlan { delay: Some(delay), duplicate, damaged })
-    });
-    let between = (any::<u64>(), prop_oneof![Just(ExplicitFate::Lost), passage]).prop_map(
+    let delivered =
+        (duration(), of(duration()), any::<bool>()).prop_map(|(delay, duplicate, damaged)| {
+            ExplicitFate::Delivered(DeliveryPlan { delay: Some(delay), duplicate, damaged })
+        });
+    let between = (any::<u64>(), prop_oneof![Just(ExplicitFate::Lost), delivered]).prop_map(
         |(number, fate)| MessageFate {
             from: LinkEnd::Node(NodeId(0)),
             to: LinkEnd::Node(NodeId(3)),
@@ -325,6 +326,7 @@ fn message_fate() -> impl Strategy<Value = MessageFate> {
             fate,
         },
     );
+
     let administrator = LinkEnd::Client(ClientId(0));
     let fate = ExplicitFate::Delivered(DeliveryPlan { damaged: true, ..DeliveryPlan::default() });
     let number = 0;
@@ -340,6 +342,7 @@ fn network() -> BoxedStrategy<NetworkOptions> {
         fates.dedup_by_key(|message| message.number);
         fates
     });
+
     let options = (change(), of(0_u64..1 << 40), any::<bool>(), regions, fates);
     options
         .prop_map(|(change, queue_bytes, ordered, regions, fates)| NetworkOptions {
@@ -351,7 +354,7 @@ fn network() -> BoxedStrategy<NetworkOptions> {
                 bandwidth: change.bandwidth,
                 queue_bytes,
             },
-            client_delay: change.delay.filter(|_| ordered),
+            client_delay: if ordered { change.delay } else { None },
             ordered,
             regions,
             fates,
@@ -372,15 +375,23 @@ fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
             .prop_map(|(access, sync, capacity, survival, tearing, file_system)| {
                 DiskOptions { access, sync, capacity, survival, tearing, file_system }
             });
-    let clock =
-        (any::<i32>(), any::<i32>(), -500_000_i64..=0, 0_i64..=500_000, of(span()), any::<bool>())
-            .prop_map(|(a, b, slow, fast, bound, reset_on_boot)| ClockOptions {
-                offset: (i64::from(a.min(b)), i64::from(a.max(b))),
-                drift_ppm: (slow, fast),
-                bound,
-                reset_on_boot,
-            });
-    let cpu = (span(), any::<bool>())
+
+    let clock = (
+        any::<i32>(),
+        any::<i32>(),
+        -500_000_i64..=0,
+        0_i64..=500_000,
+        of(duration()),
+        any::<bool>(),
+    )
+        .prop_map(|(a, b, slow, fast, bound, reset_on_boot)| ClockOptions {
+            offset: (i64::from(a.min(b)), i64::from(a.max(b))),
+            drift_ppm: (slow, fast),
+            bound,
+            reset_on_boot,
+        });
+
+    let cpu = (duration(), any::<bool>())
         .prop_map(|(handler, fifo_tasks)| CpuOptions { handler, fifo_tasks });
     (disk, clock, cpu).boxed()
 }
@@ -414,11 +425,13 @@ fn scripted() -> impl Strategy<Value = ScriptedOperation> {
     ];
     let key = prop_oneof![any::<i64>().prop_map(history::Value::Int), Just("x".into())];
     let to = of((0_u32..2).prop_map(NodeId).prop_map(NodeName::Fixed));
-    (span(), to, key, operation).prop_map(|(at, to, key, (function, value))| ScriptedOperation {
-        client: 0,
-        at: Instant::ZERO + at,
-        to,
-        operation: Operation::new(function, key, value),
+    (duration(), to, key, operation).prop_map(|(at, to, key, (function, value))| {
+        ScriptedOperation {
+            client: 0,
+            at: Instant::ZERO + at,
+            to,
+            operation: Operation::new(function, key, value),
+        }
     })
 }
 
@@ -435,10 +448,11 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
     let group = (1_u32..99, of(0_usize..2), own, of(routing())).prop_map(
         |(count, near, operations, routing)| ClientGroup { count, near, operations, routing },
     );
-    let times = (distribution(), of(1_u32..999), span(), span(), span());
-    let asked =
+
+    let times = (distribution(), of(1_u32..999), duration(), duration(), duration());
+    let requests =
         (operations(), (1_u64..1_000, of(1_u64..99), of(1_u64..99)), of(script()), any::<bool>());
-    (vec(group, 0..3), asked, times, of(any::<u64>()), routing())
+    (vec(group, 0..3), requests, times, of(any::<u64>()), routing())
         .prop_map(
             |(
                 clients,
@@ -451,7 +465,7 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
                 rate,
                 kind: None,
                 consistency: None,
-                script: script.filter(|_| !clients.is_empty()),
+                script: if clients.is_empty() { None } else { script },
                 clients,
                 arguments: Vec::new(),
                 operations,
@@ -471,20 +485,22 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
 }
 
 fn system() -> impl Strategy<Value = SystemChoice> {
-    let options = (span(), span(), 1_u64..99, 0_u64..1 << 40).prop_map(|(a, b, count, size)| {
-        vec![
-            ("election-timeout".to_owned(), OptionValue::DurationRange(a.min(b), a.max(b))),
-            ("heartbeat".to_owned(), OptionValue::Duration(a)),
-            ("window".to_owned(), OptionValue::Count(count)),
-            ("segment-bytes".to_owned(), OptionValue::Size(size)),
-            ("members".to_owned(), OptionValue::Nodes(vec![NodeId(2), NodeId(0)])),
-            ("first-leader".to_owned(), OptionValue::Node(NodeId(1))),
-        ]
-    });
+    let options =
+        (duration(), duration(), 1_u64..99, 0_u64..1 << 40).prop_map(|(a, b, count, size)| {
+            vec![
+                ("election-timeout".to_owned(), OptionValue::DurationRange(a.min(b), a.max(b))),
+                ("heartbeat".to_owned(), OptionValue::Duration(a)),
+                ("window".to_owned(), OptionValue::Count(count)),
+                ("segment-bytes".to_owned(), OptionValue::Size(size)),
+                ("members".to_owned(), OptionValue::Nodes(vec![NodeId(2), NodeId(0)])),
+                ("first-leader".to_owned(), OptionValue::Node(NodeId(1))),
+            ]
+        });
     options.prop_map(|options| SystemChoice { options, ..SystemChoice::named("raft-kv") })
 }
 
-fn judged() -> BoxedStrategy<Scenario> {
+/// A scenario with random checks and expectations, and with default devices and workload.
+fn with_expectations() -> BoxedStrategy<Scenario> {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     let without = select(vec![vec![], names(&["pre-vote", "heartbeat"])]);
     let checks = select(vec![
@@ -514,68 +530,81 @@ fn judged() -> BoxedStrategy<Scenario> {
         origin: text.is_ascii().then(|| serde_json::json!({ "network": { "loss": 0.01 } })),
         command: text,
     });
-    let words = ("[a-z \"\\\\é]{0,30}x", any::<u64>(), span());
+
+    let words = ("[a-z \"\\\\é]{0,30}x", any::<u64>(), duration());
     let rest = (without, checks, expect, vec(paired, 0..3), of(watch), of(failure));
     (words, rest)
-        .prop_map(|((text, seed, span), (without, checks, expect, ablations, watch, failure))| {
-            let region = |name: &str, nodes: [u32; 2]| Region {
-                name: name.into(),
-                nodes: nodes.map(NodeId).to_vec(),
-            };
-            Scenario {
-                steps: None,
-                fixed: vec!["cluster.nodes".to_owned(); seed as usize % 2],
-                skips_impossible_steps: seed.is_multiple_of(2),
-                branches: Vec::new(),
-                known: Vec::new(),
-                lesson: None,
-                limits: elara_simulation::world::options::Limits::default(),
-                name: text.clone(),
-                about: text,
-                seed,
-                system: SystemChoice::named("raft-kv"),
-                cluster: Cluster {
-                    kinds: Vec::new(),
-                    regions: vec![region("east", [0, 1]), region("west", [2, 3])],
-                    ..Cluster::of_size(5)
-                },
-                network: NetworkOptions::default(),
-                disk: DiskOptions::default(),
-                clock: ClockOptions::default(),
-                cpu: CpuOptions::default(),
-                workload: WorkloadOptions::default(),
-                faults: Vec::new(),
-                nemesis: Nemesis::default(),
-                calm: span,
-                budget: if seed % 2 == 0 { Budget::Assumptions } else { Budget::Unlimited },
-                repair: [Repair::Background, Repair::OnRead, Repair::OnWrite][seed as usize % 3],
-                heal_scope: [None, Some(HealScope::All), Some(HealScope::Core)][seed as usize % 3],
-                duration: Duration::from_secs(3_600),
-                recovery: span + Duration::from_nanos(1),
-                without,
-                checks,
-                watch,
-                availability: (seed % 7 == 0).then_some(Probability::per_million(900_000)),
-                service_level: (seed % 5 == 0).then_some(ServiceLevel {
-                    within: Duration::from_millis(7),
-                    share: Probability::per_million(500_000),
-                    per_second: seed,
-                    outage: (seed % 2 == 0).then_some(span),
-                }),
-                coverage: vec!["raft.elected".into()],
-                expect,
-                ablations,
-                failure,
-                inputs: None,
-            }
-        })
+        .prop_map(
+            |((text, seed, duration), (without, checks, expect, ablations, watch, failure))| {
+                let region = |name: &str, nodes: [u32; 2]| Region {
+                    name: name.into(),
+                    nodes: nodes.map(NodeId).to_vec(),
+                };
+                Scenario {
+                    steps: None,
+                    fixed: vec!["cluster.nodes".to_owned(); seed as usize % 2],
+                    skips_impossible_steps: seed.is_multiple_of(2),
+                    branches: Vec::new(),
+                    known: Vec::new(),
+                    lesson: None,
+                    limits: elara_simulation::world::options::Limits::default(),
+                    name: text.clone(),
+                    about: text,
+                    seed,
+                    system: SystemChoice::named("raft-kv"),
+                    cluster: Cluster {
+                        kinds: Vec::new(),
+                        regions: vec![region("east", [0, 1]), region("west", [2, 3])],
+                        ..Cluster::of_size(5)
+                    },
+                    network: NetworkOptions::default(),
+                    disk: DiskOptions::default(),
+                    clock: ClockOptions::default(),
+                    cpu: CpuOptions::default(),
+                    workload: WorkloadOptions::default(),
+                    faults: Vec::new(),
+                    nemesis: Nemesis::default(),
+                    calm: duration,
+                    budget: if seed % 2 == 0 { Budget::Assumptions } else { Budget::Unlimited },
+                    repair: [Repair::Background, Repair::OnRead, Repair::OnWrite]
+                        [seed as usize % 3],
+                    heal_scope: [None, Some(HealScope::All), Some(HealScope::Core)]
+                        [seed as usize % 3],
+                    duration: Duration::from_secs(3_600),
+                    recovery: duration + Duration::from_nanos(1),
+                    without,
+                    checks,
+                    watch,
+                    availability: (seed % 7 == 0).then_some(Probability::per_million(900_000)),
+                    service_level: (seed % 5 == 0).then_some(ServiceLevel {
+                        within: Duration::from_millis(7),
+                        share: Probability::per_million(500_000),
+                        per_second: seed,
+                        outage: (seed % 2 == 0).then_some(duration),
+                    }),
+                    coverage: vec!["raft.elected".into()],
+                    expect,
+                    ablations,
+                    failure,
+                    inputs: None,
+                }
+            },
+        )
         .boxed()
 }
 
 fn scenario() -> impl Strategy<Value = Scenario> {
-    (judged(), system(), network(), machine(), workload(), vec(scheduled(), 0..6), nemesis())
-        .prop_map(|(judged, system, network, (disk, clock, cpu), workload, faults, nemesis)| {
-            Scenario { system, network, disk, clock, cpu, workload, faults, nemesis, ..judged }
+    (
+        with_expectations(),
+        system(),
+        network(),
+        machine(),
+        workload(),
+        vec(scheduled(), 0..6),
+        nemesis(),
+    )
+        .prop_map(|(base, system, network, (disk, clock, cpu), workload, faults, nemesis)| {
+            Scenario { system, network, disk, clock, cpu, workload, faults, nemesis, ..base }
         })
 }
 
@@ -599,6 +628,7 @@ fn parser_and_schema_refuse_the_same_unknown_keys() {
     let tries_combinations = effort::sample_size(false, true);
     let mut seen_keys = BTreeSet::new();
     let mut tried = BTreeSet::new();
+
     // The shortest file that has an object is the quickest to parse.
     let mut scenarios = SCENARIOS.to_vec();
     scenarios.sort_by_key(|(_, text)| text.len());
@@ -610,12 +640,13 @@ fn parser_and_schema_refuse_the_same_unknown_keys() {
         for path in paths {
             let object = value.pointer(&path).expect("the path was found in it");
             let keys = object.as_object().expect("it is an object").keys().cloned();
-            let place = path.replace(|c: char| c.is_ascii_digit(), "");
+            let location = path.replace(|c: char| c.is_ascii_digit(), "");
             let keys: Vec<String> = keys.collect();
+
             let seen_before = seen_keys.len();
-            seen_keys.extend(keys.iter().map(|key| format!("{place}/{key}")));
+            seen_keys.extend(keys.iter().map(|key| format!("{location}/{key}")));
             let is_wanted = tries_combinations || keys.is_empty() || seen_keys.len() > seen_before;
-            if !is_wanted || !tried.insert((place, keys)) {
+            if !is_wanted || !tried.insert((location, keys)) {
                 continue;
             }
 
@@ -634,14 +665,14 @@ fn parser_and_schema_require_the_same_keys() {
     for (name, text) in SCENARIOS.iter().filter(|(name, _)| !name.starts_with("without/")) {
         let value: Value = serde_json::from_str(text).expect("it is JSON");
         for key in value.as_object().expect("it is an object").keys() {
-            let mut less = value.clone();
-            less.as_object_mut().expect("it is an object").shift_remove(key);
-            let parsed = parse(&less.to_string());
-            // The West is named by other parts, so leaving the cluster out is refused by both; all
-            // else is one key.
+            let mut without_key = value.clone();
+            without_key.as_object_mut().expect("it is an object").shift_remove(key);
+            let parsed = parse(&without_key.to_string());
+            // Other parts name the regions, so both refuse a file without the cluster. All other
+            // keys are independent.
             assert_eq!(
                 parsed.is_ok(),
-                complaint(schema(), &less).is_none(),
+                complaint(schema(), &without_key).is_none(),
                 "{name} without {key}: {parsed:?}"
             );
         }
