@@ -9,7 +9,7 @@ use crate::common::steps::{Reached, millis};
 use crate::common::storm::{Storm, run};
 
 #[test]
-fn a_storm_of_messages_reaches_the_limit_of_memory() {
+fn a_message_storm_reaches_the_memory_limit() {
     let run = run(Storm::TwoLeaders, &[], false);
     let stop = run.stopped.expect("it never ends");
     assert_eq!((run.verdict, stop.cause), (RunVerdict::Violation, StopCause::Memory));
@@ -17,7 +17,7 @@ fn a_storm_of_messages_reaches_the_limit_of_memory() {
 }
 
 #[test]
-fn a_timer_that_hardly_waits_reaches_the_limit_of_pace() {
+fn a_timer_with_a_tiny_delay_reaches_the_pace_limit() {
     assert!(run(Storm::Timer, &["duration=10h"], false).was_stopped_by(StopCause::Pace));
 }
 

@@ -42,7 +42,12 @@ impl RealDisk {
     }
 
     fn with<T>(&self, file: FileId, act: impl FnOnce(&File) -> io::Result<T>) -> TimedResult<T> {
-        timed(self.open.get(&file).ok_or(DiskError::NotFound).and_then(|file| done(act(file))))
+        timed(
+            self.open
+                .get(&file)
+                .ok_or(DiskError::NotFound)
+                .and_then(|file| to_disk_result(act(file))),
+        )
     }
 }
 
@@ -50,7 +55,7 @@ fn timed<T>(result: Result<T, DiskError>) -> TimedResult<T> {
     TimedResult { result, took: Duration::ZERO }
 }
 
-fn done<T>(result: io::Result<T>) -> Result<T, DiskError> {
+fn to_disk_result<T>(result: io::Result<T>) -> Result<T, DiskError> {
     result.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => DiskError::NotFound,
         io::ErrorKind::AlreadyExists => DiskError::Exists,
@@ -63,18 +68,19 @@ fn done<T>(result: io::Result<T>) -> Result<T, DiskError> {
 }
 
 impl DiskDriver for RealDisk {
-    fn open(&mut self, _now: Instant, path: &str, how: OpenMode) -> TimedResult<FileId> {
+    fn open(&mut self, _now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
         let path = self.path(path);
         // Linux opens a directory for reading; for writing it refuses.
         let mut options = OpenOptions::new();
         options.read(true).write(true);
-        match how {
+        match mode {
             OpenMode::Existing => &mut options,
             OpenMode::New => options.create_new(true),
             OpenMode::Any => options.create(true),
             OpenMode::Unnamed => unreachable!("the test opens files by name"),
         };
-        timed(done(options.open(path)).map(|file| {
+
+        timed(to_disk_result(options.open(path)).map(|file| {
             let id = FileId(self.next_file);
             self.next_file += 1;
             self.open.insert(id, file);
@@ -139,7 +145,7 @@ impl DiskDriver for RealDisk {
     }
 
     fn create_directory(&mut self, _now: Instant, path: &str) -> TimedResult<()> {
-        timed(done(fs::create_dir(self.path(path))))
+        timed(to_disk_result(fs::create_dir(self.path(path))))
     }
 
     fn list(&mut self, _now: Instant, path: &str) -> TimedResult<Vec<String>> {
@@ -149,7 +155,7 @@ impl DiskDriver for RealDisk {
             };
             entries.map(name).collect::<io::Result<Vec<String>>>()
         });
-        timed(done(names).map(|mut names| {
+        timed(to_disk_result(names).map(|mut names| {
             names.sort();
             names
         }))
@@ -160,15 +166,15 @@ impl DiskDriver for RealDisk {
     }
 
     fn rename(&mut self, _now: Instant, from: &str, to: &str) -> TimedResult<()> {
-        timed(done(fs::rename(self.path(from), self.path(to))))
+        timed(to_disk_result(fs::rename(self.path(from), self.path(to))))
     }
 
     fn remove(&mut self, _now: Instant, path: &str) -> TimedResult<()> {
         let path = self.path(path);
         if path.is_dir() {
-            return timed(done(fs::remove_dir(path)));
+            return timed(to_disk_result(fs::remove_dir(path)));
         }
-        timed(done(fs::remove_file(path)))
+        timed(to_disk_result(fs::remove_file(path)))
     }
 }
 
@@ -207,15 +213,15 @@ fn offset() -> impl Strategy<Value = u64> {
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let len = prop_oneof![0..20_usize, 500..530_usize, 1_000..1_600_usize];
     (any::<u8>(), len).prop_map(|(first, len)| {
-        (0..len).map(|place| first.wrapping_add(place as u8).wrapping_mul(31)).collect()
+        (0..len).map(|index| first.wrapping_add(index as u8).wrapping_mul(31)).collect()
     })
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let how = prop::sample::select(&[OpenMode::Existing, OpenMode::New, OpenMode::Any][..]);
+    let mode = prop::sample::select(&[OpenMode::Existing, OpenMode::New, OpenMode::Any][..]);
     let file = || 0..100_usize;
     prop_oneof![
-        4 => (path(), how).prop_map(|(path, how)| Step::Open(path, how)),
+        4 => (path(), mode).prop_map(|(path, mode)| Step::Open(path, mode)),
         1 => file().prop_map(Step::Close),
         1 => file().prop_map(Step::Len),
         3 => (file(), offset(), 0..2_000_usize).prop_map(|(f, at, len)| Step::Read(f, at, len)),
@@ -233,7 +239,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Runs steps on a disk, and writes down what it answers.
+/// Runs steps on a disk, and returns each result as text.
 struct Session<'d> {
     disk: &'d mut dyn DiskDriver,
     now: Instant,
@@ -246,12 +252,12 @@ impl Session<'_> {
     }
 
     fn file(&self, number: usize) -> FileId {
-        // One that was never opened is as good as one that is closed.
+        // If no file was opened yet, use an id that behaves like a closed one.
         let count = self.opened.len().max(1);
         self.opened.get(number % count).copied().unwrap_or(FileId(u32::MAX))
     }
 
-    fn took<T>(&mut self, timed: TimedResult<T>) -> Result<T, DiskError> {
+    fn advance_time<T>(&mut self, timed: TimedResult<T>) -> Result<T, DiskError> {
         self.now = self.now + timed.took;
         timed.result
     }
@@ -259,9 +265,9 @@ impl Session<'_> {
     fn step(&mut self, step: &Step) -> String {
         let now = self.now;
         match *step {
-            Step::Open(path, how) => {
-                let timed = self.disk.open(now, path, how);
-                let result = self.took(timed);
+            Step::Open(path, mode) => {
+                let timed = self.disk.open(now, path, mode);
+                let result = self.advance_time(timed);
                 self.opened.extend(result);
                 format!("{:?}", result.map(|_| ()))
             }
@@ -272,38 +278,44 @@ impl Session<'_> {
             Step::Read(file, offset, len) => {
                 let mut buffer = vec![0; len];
                 let timed = self.disk.read(now, self.file(file), offset, &mut buffer);
-                format!("{:?} {buffer:?}", self.took(timed))
+                format!("{:?} {buffer:?}", self.advance_time(timed))
             }
-            Step::Len(file) => self.say(|disk, file| disk.len(now, file), file),
+            Step::Len(file) => self.call_and_format(|disk, file| disk.len(now, file), file),
             Step::Write(file, offset, ref bytes) => {
-                self.say(|disk, file| disk.write(now, file, offset, bytes), file)
+                self.call_and_format(|disk, file| disk.write(now, file, offset, bytes), file)
             }
             Step::Append(file, ref bytes) => {
-                self.say(|disk, file| disk.append(now, file, bytes), file)
+                self.call_and_format(|disk, file| disk.append(now, file, bytes), file)
             }
-            Step::SetLen(file, len) => self.say(|disk, file| disk.set_len(now, file, len), file),
-            Step::Sync(file) => self.say(|disk, file| disk.sync(now, file), file),
+            Step::SetLen(file, len) => {
+                self.call_and_format(|disk, file| disk.set_len(now, file, len), file)
+            }
+            Step::Sync(file) => self.call_and_format(|disk, file| disk.sync(now, file), file),
             Step::StartSync(file) => {
                 self.disk.start_sync(now, self.file(file));
                 String::new()
             }
-            Step::CreateDirectory(path) => self.say(|disk, _| disk.create_directory(now, path), 0),
-            Step::List(path) => self.say(|disk, _| disk.list(now, path), 0),
-            Step::SyncDirectory(path) => self.say(|disk, _| disk.sync_directory(now, path), 0),
-            Step::Rename(from, to) => self.say(|disk, _| disk.rename(now, from, to), 0),
-            Step::Remove(path) => self.say(|disk, _| disk.remove(now, path), 0),
+            Step::CreateDirectory(path) => {
+                self.call_and_format(|disk, _| disk.create_directory(now, path), 0)
+            }
+            Step::List(path) => self.call_and_format(|disk, _| disk.list(now, path), 0),
+            Step::SyncDirectory(path) => {
+                self.call_and_format(|disk, _| disk.sync_directory(now, path), 0)
+            }
+            Step::Rename(from, to) => self.call_and_format(|disk, _| disk.rename(now, from, to), 0),
+            Step::Remove(path) => self.call_and_format(|disk, _| disk.remove(now, path), 0),
             Step::NextHandler => String::new(),
         }
     }
 
-    fn say<T: std::fmt::Debug>(
+    fn call_and_format<T: std::fmt::Debug>(
         &mut self,
         act: impl FnOnce(&mut dyn DiskDriver, FileId) -> TimedResult<T>,
         file: usize,
     ) -> String {
         let file = self.file(file);
         let timed = act(self.disk, file);
-        format!("{:?}", self.took(timed))
+        format!("{:?}", self.advance_time(timed))
     }
 
     /// All directories and files below a directory, with the files' content.
@@ -348,19 +360,25 @@ proptest! {
     fn without_failures_a_simulated_disk_answers_like_a_real_one(
         steps in prop::collection::vec(step(), 1..60),
     ) {
-        let (mut simulated, mut real) = (simulated(), RealDisk::new());
+        let mut simulated = simulated();
+        let mut real = RealDisk::new();
         let mut real_session = Session::new(&mut real);
-        let (mut now, mut opened) = (Instant::ZERO, Vec::new());
+        let mut now = Instant::ZERO;
+        let mut opened = Vec::new();
+
         for (number, step) in steps.iter().enumerate() {
             if matches!(step, Step::NextHandler) {
                 simulated.begin_handler();
             }
             let mut session = Session { disk: &mut simulated, now, opened };
             let answer = session.step(step);
-            (now, opened) = (session.now, session.opened);
+            now = session.now;
+            opened = session.opened;
             prop_assert_eq!(answer, real_session.step(step), "step {} {:?}", number, step);
         }
-        let (mut found, mut expected) = (Vec::new(), Vec::new());
+
+        let mut found = Vec::new();
+        let mut expected = Vec::new();
         Session::new(&mut simulated).tree("", &mut found);
         real_session.tree("", &mut expected);
         prop_assert_eq!(found, expected);
@@ -370,16 +388,20 @@ proptest! {
     fn a_crash_after_the_last_operation_loses_nothing(
         steps in prop::collection::vec(step(), 1..60),
     ) {
-        let (mut simulated, mut real) = (simulated(), RealDisk::new());
+        let mut simulated = simulated();
+        let mut real = RealDisk::new();
         let mut session = Session::new(&mut simulated);
         let mut real_session = Session::new(&mut real);
+
         for step in &steps {
             session.step(step);
             real_session.step(step);
         }
+
         let end = session.now;
         simulated.crash(end);
-        let (mut found, mut expected) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut expected = Vec::new();
         Session::new(&mut simulated).tree("", &mut found);
         real_session.tree("", &mut expected);
         prop_assert_eq!(found, expected);

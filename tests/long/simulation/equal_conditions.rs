@@ -22,12 +22,12 @@ const TIME_TO_NOTICE: u64 = 2_000;
 
 /// A condition that comes and goes: it holds `count` times for `length`, with equal breaks.
 #[derive(Clone, Copy, Debug)]
-struct Rhythm {
+struct Schedule {
     length: u64,
     count: u64,
 }
 
-impl Rhythm {
+impl Schedule {
     const fn total(self) -> u64 {
         (2 * self.count - 1) * self.length
     }
@@ -49,11 +49,11 @@ fn millis(count: u64) -> Value {
 }
 
 /// Several ways to cut the West off from the East.
-fn cuts(rhythm: Rhythm) -> Vec<Vec<Value>> {
-    let listed = |fault: Value| rhythm.listed(&fault, "for");
+fn cuts(schedule: Schedule) -> Vec<Vec<Value>> {
+    let listed = |fault: Value| schedule.listed(&fault, "for");
     let flapping = json!({
         "at": millis(START), "partition": ["east", "west"],
-        "flapping": millis(rhythm.length), "for": millis(rhythm.total()),
+        "flapping": millis(schedule.length), "for": millis(schedule.total()),
     });
     let one_way = |from, to| listed(json!({ "link": { "from": from, "to": to, "loss": 1 } }));
 
@@ -68,20 +68,20 @@ fn cuts(rhythm: Rhythm) -> Vec<Vec<Value>> {
 }
 
 /// Several ways to keep a node down.
-fn outages(rhythm: Rhythm, kind: &str) -> Vec<Vec<Value>> {
+fn outages(schedule: Schedule, kind: &str) -> Vec<Vec<Value>> {
     let fault = json!({ kind: "e1" });
     let undone_by = |repair: &str| {
         let period = |number| {
-            let from = START + 2 * number * rhythm.length;
+            let from = START + 2 * number * schedule.length;
             [
                 json!({ "at": millis(from), kind: "e1" }),
-                json!({ "at": millis(from + rhythm.length), repair: "e1" }),
+                json!({ "at": millis(from + schedule.length), repair: "e1" }),
             ]
         };
-        (0..rhythm.count).flat_map(period).collect()
+        (0..schedule.count).flat_map(period).collect()
     };
 
-    vec![rhythm.listed(&fault, "restart"), undone_by("restart"), undone_by("heal")]
+    vec![schedule.listed(&fault, "restart"), undone_by("restart"), undone_by("heal")]
 }
 
 fn run(setting: &Value, faults: &[Value], seed: u64) -> RunReport {
@@ -91,7 +91,7 @@ fn run(setting: &Value, faults: &[Value], seed: u64) -> RunReport {
     common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), seed, &[])
 }
 
-/// The course of the cluster's condition, without the faults that caused it.
+/// The cluster's condition over time, without the faults that caused it.
 fn condition(run: &RunReport) -> impl PartialEq + std::fmt::Debug + use<> {
     let health = &run.overview.health;
     let cuts: Vec<(Range<Instant>, LinkSet)> =
@@ -106,17 +106,18 @@ fn condition(run: &RunReport) -> impl PartialEq + std::fmt::Debug + use<> {
 
 #[test]
 fn equal_conditions_give_the_same_health_and_the_same_verdict() {
-    let rhythms = (500..6_000_u64, 1..4_u64).prop_map(|(length, count)| Rhythm { length, count });
+    let schedules =
+        (500..6_000_u64, 1..4_u64).prop_map(|(length, count)| Schedule { length, count });
     let systems = select(vec!["raft-kv", "paxos-kv"]);
     let kinds = ["partition", "crash", "partition", "power-failure"].into_iter().cycle();
-    let drawn = kinds.zip(sample((systems, rhythms, any::<bool>(), 1..1_000_000_u64)));
+    let drawn = kinds.zip(sample((systems, schedules, any::<bool>(), 1..1_000_000_u64)));
     // A small sample may have no cut that is long enough to check the minority.
-    let long_cut = ("partition", ("raft-kv", Rhythm { length: 5_000, count: 1 }, false, 1));
+    let long_cut = ("partition", ("raft-kv", Schedule { length: 5_000, count: 1 }, false, 1));
 
     let mut watched = 0;
     for case in drawn.take(effort::sample_size(20, 500)).chain([long_cut]) {
-        let (kind, (system, rhythm, ordered, seed)) = case;
-        let end = START + rhythm.total() + TIME_TO_NOTICE + 1_000;
+        let (kind, (system, schedule, ordered, seed)) = case;
+        let end = START + schedule.total() + TIME_TO_NOTICE + 1_000;
         let mut setting = json!({
             "elara": 1, "name": "coasts", "system": { "kind": system }, "duration": millis(end),
             "cluster": {
@@ -131,22 +132,23 @@ fn equal_conditions_give_the_same_health_and_the_same_verdict() {
         });
         let is_cut = kind == "partition";
         if is_cut {
-            let (from, to) = (millis(START + TIME_TO_NOTICE), millis(end));
+            let from = millis(START + TIME_TO_NOTICE);
+            let to = millis(end);
             setting["watch"] =
                 json!({ "minority": "west", "from": from, "to": to, "messages-max": 30 });
         }
 
-        let ways = if is_cut { cuts(rhythm) } else { outages(rhythm, kind) };
+        let ways = if is_cut { cuts(schedule) } else { outages(schedule, kind) };
         let runs: Vec<RunReport> = ways.iter().map(|faults| run(&setting, faults, seed)).collect();
         for (run, faults) in runs.iter().zip(&ways) {
             let shown = format!("{case:?} with {}\n{run}", Value::from(faults.clone()));
             assert_eq!(condition(run), condition(&runs[0]), "{shown}");
             assert_ne!(run.verdict, RunVerdict::Violation, "{shown}");
 
-            // If a cut is watched only for a moment, it is luck whether a write falls into it.
-            let is_luck =
-                is_cut && (TIME_TO_NOTICE..TIME_TO_NOTICE + 2_000).contains(&rhythm.length);
-            assert!(is_luck || run.verdict == runs[0].verdict, "{shown}");
+            // If a cut is watched only for a moment, a write may or may not fall into it.
+            let is_borderline =
+                is_cut && (TIME_TO_NOTICE..TIME_TO_NOTICE + 2_000).contains(&schedule.length);
+            assert!(is_borderline || run.verdict == runs[0].verdict, "{shown}");
         }
 
         let all: Vec<NodeId> = runs[0].overview.cluster.nodes().collect();

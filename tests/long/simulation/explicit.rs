@@ -1,5 +1,5 @@
-//! A run can be written down with nothing random left that matters: what was drawn, given as data,
-//! is the same run.
+//! A run can be written down so that nothing random matters: a scenario that lists all that the
+//! seed drew gives the same run.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, fates_
 
 use crate::common;
 
-/// Short scenarios that lose messages, stop nodes and ask everything that clients can ask.
+/// Short scenarios that lose messages and stop nodes.
 const FILES: [&str; 3] = [
     "scenarios/patterns/33-raft-durable-vote.json",
     "scenarios/raft-kv/wiped-disks.json",
@@ -28,9 +28,9 @@ fn traced(scenario: &Scenario, seed: u64) -> RunReport {
     elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A shipped scenario whose clients ask everything there is, a while. Judges do not change a run,
-/// and one is enough.
-fn busy(file: &str) -> Scenario {
+/// A shipped scenario whose clients make a limited number of calls of every function. Checkers do
+/// not change a run, so one is enough.
+fn with_all_functions(file: &str) -> Scenario {
     let mut scenario = common::load(file);
     let all = ["write", "read", "cas", "delete", "increment", "append", "read-session"];
     scenario.workload.operations = all.map(|name| (name.to_owned(), 1)).to_vec();
@@ -56,9 +56,9 @@ fn before_the_recovery(run: &RunReport) -> &[Event] {
 }
 
 #[test]
-fn the_run_of_a_script_is_the_run_that_drew_it() {
+fn a_script_of_the_drawn_operations_gives_the_same_run() {
     for file in FILES {
-        let scenario = busy(file);
+        let scenario = with_all_functions(file);
         for seed in effort::seeds(1, 4) {
             let drawn = traced(&scenario, seed);
             let scripted = scripted(&scenario, &drawn);
@@ -66,12 +66,15 @@ fn the_run_of_a_script_is_the_run_that_drew_it() {
             let read = Scenario::parse("script.json", text.as_bytes(), &[]);
             let mut read = read.unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(read, scripted, "{file} seed {seed}: the script is written as it is");
-            // With a script these say nothing.
+
+            // A script overrides these settings.
             read.workload.operations = vec![("read".into(), 1)];
             read.workload.keys = 1;
             read.workload.limit = Some(0);
             let again = traced(&read, seed);
-            let (drawn, again) = (before_the_recovery(&drawn), before_the_recovery(&again));
+
+            let drawn = before_the_recovery(&drawn);
+            let again = before_the_recovery(&again);
             assert!(drawn.len() > 1_000, "{file} seed {seed}: much happens before the recovery");
             let difference = elara_base::trace::first_difference(drawn, again);
             assert_eq!(difference, None, "{file} seed {seed}");
@@ -81,15 +84,17 @@ fn the_run_of_a_script_is_the_run_that_drew_it() {
 
 #[test]
 fn the_recovery_phase_reads_the_keys_of_the_script_and_no_others() {
-    let scenario = busy(FILES[0]);
+    let scenario = with_all_functions(FILES[0]);
     let drawn = traced(&scenario, 1);
     let mut scripted = scripted(&scenario, &drawn);
     let script = scripted.workload.script.as_mut().expect("it has a script");
     script.retain(|entry| entry.operation.function == "write");
     script.drain(..script.len() - 3);
+
     let mut keys: Vec<_> = script.iter().map(|entry| entry.operation.key.clone()).collect();
     keys.sort_unstable();
     keys.dedup();
+
     let run = traced(&scripted, 1);
     let recovery = Instant::ZERO + scenario.duration;
     let read = run
@@ -103,9 +108,9 @@ fn the_recovery_phase_reads_the_keys_of_the_script_and_no_others() {
     assert_eq!(read, keys);
 }
 
-/// A scenario whose network leaves everything to chance.
-fn chancy(file: &str) -> Scenario {
-    let mut scenario = busy(file);
+/// A scenario whose network loses, duplicates and corrupts messages at random.
+fn with_unreliable_network(file: &str) -> Scenario {
+    let mut scenario = with_all_functions(file);
     let link = &mut scenario.network.link;
     link.loss = Probability::per_million(20_000);
     link.duplication = Probability::per_million(20_000);
@@ -114,9 +119,9 @@ fn chancy(file: &str) -> Scenario {
 }
 
 #[test]
-fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
+fn a_list_of_the_drawn_message_fates_gives_the_same_run() {
     for file in FILES.into_iter().chain(["scenarios/patterns/09-generation-clock.json"]) {
-        let scenario = chancy(file);
+        let scenario = with_unreliable_network(file);
         for seed in effort::seeds(1, 4) {
             let drawn = traced(&scenario, seed);
             let mut explicit = scenario.clone();
@@ -126,6 +131,7 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
                 scenario.cluster.size(),
                 Instant::from_nanos(drawn.virtual_ns),
             );
+
             let again = traced(&explicit, seed);
             let difference =
                 elara_base::trace::first_difference(&drawn.recording.trace, &again.recording.trace);
@@ -135,44 +141,49 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
     }
 }
 
-/// A file shows what a person wants to see: the few messages that chance lost, damaged or repeated.
-/// How long all others take may stay with the seed.
+/// A file need only list the few messages that were lost, damaged or duplicated. The seed still
+/// decides the delays of all others.
 #[test]
 fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
-    let scenario = chancy(FILES[1]);
+    let scenario = with_unreliable_network(FILES[1]);
     let drawn = traced(&scenario, 5);
     let mut fates = fates_from_trace(
         &drawn.recording.trace,
         scenario.cluster.size(),
         Instant::from_nanos(drawn.virtual_ns),
     );
+
     let all = fates.len();
     fates.retain_mut(|message| match &mut message.fate {
         ExplicitFate::Lost | ExplicitFate::LostAfter(_) => true,
-        ExplicitFate::Delivered(passage) => {
-            if passage.duplicate.is_none() {
-                passage.delay = None;
+        ExplicitFate::Delivered(plan) => {
+            if plan.duplicate.is_none() {
+                plan.delay = None;
             }
-            *passage != DeliveryPlan::default()
+            *plan != DeliveryPlan::default()
         }
     });
     assert!(10 < fates.len() && fates.len() < all / 10, "{} of {all}", fates.len());
+
     let mut explicit = scenario.clone();
     let link = &mut explicit.network.link;
-    (link.loss, link.duplication) = (Probability::NEVER, Probability::NEVER);
+    link.loss = Probability::NEVER;
+    link.duplication = Probability::NEVER;
     link.corruption = Probability::NEVER;
     explicit.network.fates = fates;
+
     let text = explicit.to_json();
     let read = Scenario::parse("explicit.json", text.as_bytes(), &[]);
     let read = read.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(read, explicit);
+
     let again = traced(&read, 5);
     assert_eq!(drawn.digest, again.digest);
     assert_ne!(traced(&scenario, 6).digest, drawn.digest);
 }
 
 #[test]
-fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
+fn a_run_ends_at_the_first_violation_of_its_stop_at_checker() {
     let scenario = common::load(FILES[0]);
     let without = vec!["durable-vote".to_owned()];
     let whole = common::run(&scenario, 1, &without);
@@ -180,6 +191,7 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
         let found = run.violations.iter().find(|found| found.checker == "election-safety");
         found.expect("the explanation of the lost vote").clone()
     };
+
     let options = RunOptions {
         seed: Some(1),
         without,
@@ -187,6 +199,7 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
         ..RunOptions::default()
     };
     let stopped = elara_run::run(&scenario, &options).expect("it can be run");
+
     assert_eq!(found(&stopped), found(&whole));
     assert_eq!(stopped.verdict, RunVerdict::Violation);
     assert_eq!(stopped.virtual_ns, found(&whole).at_ns);
@@ -194,21 +207,21 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
     let why = "the run ended at a violation of election-safety; others have no verdict";
     assert_eq!(stopped.unknown_because.last().map(String::as_str), Some(why));
 
-    let sound = RunOptions { without: Vec::new(), ..options.clone() };
-    let sound = elara_run::run(&scenario, &sound).expect("it can be run");
+    let correct = RunOptions { without: Vec::new(), ..options.clone() };
+    let correct = elara_run::run(&scenario, &correct).expect("it can be run");
     let plain = common::run(&scenario, 1, &[]);
-    assert_eq!((sound.verdict, sound.digest), (RunVerdict::Ok, plain.digest));
+    assert_eq!((correct.verdict, correct.digest), (RunVerdict::Ok, plain.digest));
 
-    let nobody = RunOptions { stop_at: Some("stability".into()), ..options };
-    let error = elara_run::run(&scenario, &nobody).expect_err("it does not watch");
+    let inactive = RunOptions { stop_at: Some("stability".into()), ..options };
+    let error = elara_run::run(&scenario, &inactive).expect_err("it does not watch");
     let expected = "the run cannot stop at a violation of stability: this checker does not run";
     assert_eq!(error.message, expected);
 }
 
-/// The report says whom each fault met and what it drew: a schedule of these is the same run.
+/// The report has the nodes that each fault hit and the values that it drew.
 #[test]
-fn the_faults_of_a_report_are_those_of_the_schedule_with_nothing_left_to_find_out() {
-    let mut scenario = busy(FILES[0]);
+fn a_schedule_of_the_resolved_faults_of_a_report_gives_the_same_run() {
+    let mut scenario = with_all_functions(FILES[0]);
     let faults = r#"faults=[
         { "at": "2s", "partition": "random-sides", "for": "300ms" },
         { "at": "2.5s", "partition": { "bridge": "any" }, "for": "300ms" },
@@ -222,18 +235,22 @@ fn the_faults_of_a_report_are_those_of_the_schedule_with_nothing_left_to_find_ou
     let text = scenario.to_json();
     scenario = Scenario::parse("roles", text.as_bytes(), &["duration=6s".into(), faults.into()])
         .unwrap_or_else(|error| panic!("{error}"));
+
     let run = |scenario: &Scenario, seed| common::run(scenario, seed, &[]);
     for seed in 1..6 {
         let drawn = run(&scenario, seed);
         assert_eq!(drawn.overview.faults.len(), 7, "seed {seed}");
+
         let mut explicit = scenario.clone();
         for span in &drawn.overview.faults {
             let scheduled = &mut explicit.faults[span.index as usize];
             assert_ne!(scheduled.fault, span.fault, "seed {seed}: something was found out");
             let is_named = |target: &Target| target.nodes(&scenario.cluster).is_some();
             assert!(span.fault.targets().into_iter().all(is_named), "{:?}", span.fault);
-            (scheduled.fault, scheduled.at) = (span.fault.clone(), span.from);
+            scheduled.fault = span.fault.clone();
+            scheduled.at = span.from;
         }
+
         let text = explicit.to_json();
         let read = Scenario::parse("explicit.json", text.as_bytes(), &[]);
         let read = read.unwrap_or_else(|error| panic!("{error}"));

@@ -1,5 +1,5 @@
-//! Random faults: drawn into a schedule before the run, and the run of the schedule is the same
-//! run; what is held back; and the recovery phase that heals a core only.
+//! Random faults: the schedule that a seed draws gives the same run, faults beyond the budget are
+//! held back, and the recovery phase may heal only some nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,8 +27,8 @@ fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
     Generator { every: mean(seconds), in_turn: false, lasts: lasts.map(mean), fault, trigger: None }
 }
 
-/// Pauses, and crashes of whoever commits.
-fn troubled() -> Scenario {
+/// Random pauses, and crashes of a node that commits.
+fn with_pauses_and_crashes() -> Scenario {
     let mut scenario = common::paused_leader();
     let restart = Some(Distribution::Constant(Duration::from_millis(300)));
     let crashes = every(3, None, Fault::Crash { target: Target::TriggerNode, restart });
@@ -40,7 +40,7 @@ fn troubled() -> Scenario {
     scenario
 }
 
-/// Read back from its own text: a written-down run is a file.
+/// Writes a scenario as JSON, and parses it again.
 pub fn reread(scenario: &Scenario) -> Scenario {
     let text = scenario.to_json();
     Scenario::parse("written", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
@@ -48,12 +48,13 @@ pub fn reread(scenario: &Scenario) -> Scenario {
 
 #[test]
 fn the_run_of_the_drawn_schedule_is_the_same_run() {
-    let scenario = troubled();
+    let scenario = with_pauses_and_crashes();
     for seed in 1..=effort::sample_size(2, 6) {
         let drawn = common::run(&scenario, seed, &[]);
         let expanded = expand(&scenario, &drawn);
         assert!(expanded.nemesis.is_none());
         assert!(expanded.faults.len() > scenario.faults.len(), "seed {seed} draws faults");
+
         let listed = common::run(&reread(&expanded), seed, &[]);
         assert_eq!(drawn.digest, listed.digest, "seed {seed}");
         assert_eq!(drawn.faults, listed.faults);
@@ -63,32 +64,37 @@ fn the_run_of_the_drawn_schedule_is_the_same_run() {
 
 #[test]
 fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
-    let mut expanded = expand(&troubled(), &common::run(&troubled(), 3, &[]));
+    let mut expanded =
+        expand(&with_pauses_and_crashes(), &common::run(&with_pauses_and_crashes(), 3, &[]));
     // The others are aimed at the leader, whoever that is.
     expanded.faults.retain(|fault| fault.can_be_held_back);
-    let met = |scenario: &Scenario| {
+
+    let run_faults = |scenario: &Scenario| {
         let report = common::run(scenario, 3, &[]);
         let listed = scenario.faults.iter().map(|fault| (fault.at, fault.stream_id));
         (listed.collect::<Vec<_>>(), report.overview.faults)
     };
-    let (all, before) = met(&expanded);
+    let (all, before) = run_faults(&expanded);
     let pauses = |spans: &[elara_run::report::FaultSpan]| -> Vec<_> {
         let pauses = spans.iter().filter(|span| span.fault.kind() == FaultKind::Pause);
         pauses.map(|span| (span.from, span.nodes.clone())).collect()
     };
+
     expanded.faults.retain(|fault| fault.fault.kind() != FaultKind::Crash);
-    let (some, after) = met(&expanded);
+    let (some, after) = run_faults(&expanded);
     assert!(some.len() < all.len() && some.iter().all(|one| all.contains(one)));
-    // Whom a pause meets is drawn by its own number. It draws again if that node is down or paused.
-    let mut alone = pauses(&before);
-    alone.retain(|(at, _)| !before.iter().any(|span| span.from < *at && *at <= span.to));
-    assert!(alone.len() > 2, "{alone:?}");
-    for pause in alone {
+
+    // A pause draws its target from its own stream. It draws again if that node is down or paused,
+    // so compare only pauses that begin during no other fault.
+    let mut isolated = pauses(&before);
+    isolated.retain(|(at, _)| !before.iter().any(|span| span.from < *at && *at <= span.to));
+    assert!(isolated.len() > 2, "{isolated:?}");
+    for pause in isolated {
         assert!(pauses(&after).contains(&pause), "{pause:?}");
     }
 }
 
-fn swarming() -> Scenario {
+fn short_swarm() -> Scenario {
     let mut scenario = common::load("scenarios/raft-kv/swarm.json");
     scenario.duration = Duration::from_secs(8);
     scenario
@@ -107,9 +113,17 @@ fn a_swarm_that_cannot_draw_its_kinds_is_refused() {
     }
 }
 
-/// The disks of the first, the second and the third node of five rot, one a second.
-fn rotting(can_be_held_back: bool) -> Scenario {
-    let mut scenario = swarming();
+/// Who has chosen a fault. Only a drawn fault can be held back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Drawn,
+    Listed,
+}
+
+/// The disks of the first three nodes of five get bit rot, one each second.
+fn with_bit_rot(origin: Origin) -> Scenario {
+    let can_be_held_back = origin == Origin::Drawn;
+    let mut scenario = short_swarm();
     scenario.nemesis = Nemesis::default();
     for node in 0..3 {
         let at = Instant::ZERO + Duration::from_secs(3 + u64::from(node));
@@ -122,7 +136,7 @@ fn rotting(can_be_held_back: bool) -> Scenario {
 
 #[test]
 fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
-    let drawn = common::run(&rotting(true), 1, &[]);
+    let drawn = common::run(&with_bit_rot(Origin::Drawn), 1, &[]);
     assert_eq!(drawn.held_back["disk"], 1);
     assert_eq!(drawn.faults["disk"], 2);
     assert!(
@@ -132,7 +146,7 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
     );
     assert_eq!(drawn.verdict, RunVerdict::Ok, "{}", common::shown("rotting", &drawn));
 
-    let listed = common::run(&rotting(false), 1, &[]);
+    let listed = common::run(&with_bit_rot(Origin::Listed), 1, &[]);
     assert!(listed.held_back.is_empty());
     assert_eq!(listed.faults["disk"], 3);
     assert!(
@@ -142,52 +156,58 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
 }
 
 #[test]
-fn without_a_budget_nothing_is_held_back_and_nobody_asks_for_progress() {
-    let scenario = Scenario { budget: Budget::Unlimited, ..rotting(true) };
+fn without_a_budget_nothing_is_held_back_and_progress_is_not_required() {
+    let scenario = Scenario { budget: Budget::Unlimited, ..with_bit_rot(Origin::Drawn) };
     let report = common::run(&scenario, 1, &[]);
     assert!(report.held_back.is_empty());
     assert_eq!(report.verdict, RunVerdict::Unknown);
     assert!(report.overview.has_broken_assumption);
-    // Nothing ever arrives, so nothing is ever done; and no checker of liveness says so.
-    let mut deaf = Scenario { budget: Budget::Unlimited, ..swarming() };
-    deaf.nemesis = Nemesis::default();
-    deaf.network.link.loss = Probability::ALWAYS;
-    assert!(common::run(&deaf, 1, &[]).violations.is_empty());
+
+    // All messages are lost, so no operation succeeds, but no liveness checker reports that.
+    let mut disconnected = Scenario { budget: Budget::Unlimited, ..short_swarm() };
+    disconnected.nemesis = Nemesis::default();
+    disconnected.network.link.loss = Probability::ALWAYS;
+    assert!(common::run(&disconnected, 1, &[]).violations.is_empty());
 }
 
 #[test]
-fn when_progress_does_not_come_the_report_says_what_each_node_waits_for() {
+fn a_progress_violation_says_what_each_node_waits_for() {
     let scenario = common::load("scenarios/without/heartbeat.json");
     let report = common::run(&scenario, scenario.seed, &[]);
+
     let progress = report.violations.iter().find(|found| found.checker == "progress");
     let evidence = &progress.expect("nobody is elected after the crash").evidence;
     for node in 1..=3 {
-        let said = evidence.iter().any(|fact| fact.starts_with(&format!("n{node} waits for ")));
-        assert!(said, "n{node}: {evidence:?}");
+        let is_described =
+            evidence.iter().any(|fact| fact.starts_with(&format!("n{node} waits for ")));
+        assert!(is_described, "n{node}: {evidence:?}");
     }
 }
 
 #[test]
-fn a_drawn_fault_that_met_nobody_is_no_doubt_and_a_listed_one_is() {
+fn a_fault_without_effect_makes_a_run_unknown_only_if_it_is_listed() {
     let restart = None;
     let never = ScheduledFault::new(
         Instant::ZERO + Duration::from_secs(3),
         Fault::Crash { target: Target::TriggerNode, restart },
     )
     .trigger(Some(Trigger::DiskOperation(1 << 40)));
-    let run = |can_be_held_back| {
-        let mut scenario = rotting(true);
+
+    let run = |origin| {
+        let mut scenario = with_bit_rot(Origin::Drawn);
+        let can_be_held_back = origin == Origin::Drawn;
         scenario.faults = vec![ScheduledFault { can_be_held_back, ..never.clone() }];
         common::run(&scenario, 1, &[])
     };
-    assert_eq!(run(true).verdict, RunVerdict::Ok);
-    let reasons = run(false).unknown_because;
+
+    assert_eq!(run(Origin::Drawn).verdict, RunVerdict::Ok);
+    let reasons = run(Origin::Listed).unknown_because;
     assert!(reasons[0].contains("faults[0] never took effect"), "{reasons:?}");
 }
 
 #[test]
-fn a_node_that_is_cut_from_itself_leaves_a_doubt() {
-    let mut scenario = rotting(true);
+fn a_partition_of_a_node_from_itself_makes_the_run_unknown() {
+    let mut scenario = with_bit_rot(Origin::Drawn);
     let partition = Partition {
         shape: PartitionShape::Sides(vec![Target::Leader, Target::Leader]),
         mode: PartitionMode::Cut,
@@ -196,13 +216,14 @@ fn a_node_that_is_cut_from_itself_leaves_a_doubt() {
     };
     let at = Instant::ZERO + Duration::from_secs(3);
     scenario.faults = vec![ScheduledFault::new(at, Fault::Partition(partition))];
+
     let reasons = common::run(&scenario, 1, &[]).unknown_because;
     assert!(reasons[0].contains("there is no link between the nodes that it named"), "{reasons:?}");
 }
 
-/// All nodes but the first lose power and stay down until the recovery phase.
-fn dark(heal_scope: HealScope) -> Scenario {
-    let mut scenario = swarming();
+/// All nodes but the first crash, and stay down until the recovery phase.
+fn with_four_nodes_down(heal_scope: HealScope) -> Scenario {
+    let mut scenario = short_swarm();
     scenario.nemesis = Nemesis::default();
     scenario.heal_scope = Some(heal_scope);
     let target = Target::List((1..5).map(|node| Target::Node(NodeId(node))).collect());
@@ -215,37 +236,48 @@ fn dark(heal_scope: HealScope) -> Scenario {
 fn the_recovery_phase_heals_a_random_majority_and_the_system_goes_on() {
     let mut cores = BTreeSet::new();
     for seed in 1..=12 {
-        let report = common::run(&dark(HealScope::Majority), seed, &[]);
+        let report = common::run(&with_four_nodes_down(HealScope::Majority), seed, &[]);
         let shown = common::shown("the dark", &report);
         assert_eq!(report.verdict, RunVerdict::Ok, "{shown}");
+
         let core = report.overview.health.core().expect("a core").to_vec();
         assert_eq!(core.len(), 3);
-        for absence in report.overview.health.downtimes() {
-            let lasts = absence.to == Instant::from_nanos(report.virtual_ns);
-            assert!(!lasts || !core.contains(&absence.node), "{shown}");
+        for downtime in report.overview.health.downtimes() {
+            let lasts = downtime.to == Instant::from_nanos(report.virtual_ns);
+            assert!(!lasts || !core.contains(&downtime.node), "{shown}");
         }
+
         let away = (0..5).map(NodeId).filter(|node| !core.contains(node));
         // A node that was down stays down; only the first node may be up outside the core.
         for node in away.filter(|node| *node != NodeId(0)) {
             let end = Instant::from_nanos(report.virtual_ns);
             assert!(
-                report.overview.health.downtimes().iter().any(|it| it.node == node && it.to == end)
+                report
+                    .overview
+                    .health
+                    .downtimes()
+                    .iter()
+                    .any(|down| down.node == node && down.to == end)
             );
         }
         cores.insert(core);
     }
+
     assert!(cores.len() > 3, "{cores:?}");
-    assert_eq!(common::run(&dark(HealScope::All), 1, &[]).overview.health.core(), None);
+    assert_eq!(
+        common::run(&with_four_nodes_down(HealScope::All), 1, &[]).overview.health.core(),
+        None
+    );
 }
 
 #[test]
-fn the_recovery_phase_heals_everybody_if_a_disk_was_damaged() {
-    let mut scenario = dark(HealScope::Majority);
-    scenario.faults.extend(rotting(true).faults);
+fn the_recovery_phase_heals_all_nodes_if_a_disk_was_damaged() {
+    let mut scenario = with_four_nodes_down(HealScope::Majority);
+    scenario.faults.extend(with_bit_rot(Origin::Drawn).faults);
     assert_eq!(common::run(&scenario, 1, &[]).overview.health.core(), None);
 }
 
-/// The others suspect it for ever, and they are right: nobody can ask more of them.
+/// The other nodes suspect such a node forever, and they are right.
 #[test]
 fn nodes_that_stay_cut_off_in_the_recovery_phase_need_not_be_trusted() {
     let text = br#"{
@@ -255,13 +287,14 @@ fn nodes_that_stay_cut_off_in_the_recovery_phase_need_not_be_trusted() {
       "duration": "10s", "recovery-heals": "majority"
     }"#;
     let scenario = Scenario::parse("alone", text, &[]).expect("it is valid");
-    let mut left = 0;
+
+    let mut left_out = 0;
     for seed in 1..=16 {
         let report = common::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("alone", &report));
         let health = &report.overview.health;
         let is_core = health.core().is_none_or(|core| core.contains(&NodeId(1)));
-        left += u32::from(!is_core && health.downtimes().is_empty());
+        left_out += u32::from(!is_core && health.downtimes().is_empty());
     }
-    assert!(left > 0, "no seed leaves it cut off and running");
+    assert!(left_out > 0, "no seed leaves it cut off and running");
 }

@@ -84,7 +84,8 @@ impl Node for Streamer {
     }
 }
 
-/// Sees that there is something to judge: nodes panic if a message is out of order.
+/// Counts arrivals, so that a run with too few is vacuous. The nodes themselves panic if a message
+/// is out of order.
 #[derive(Default)]
 struct Arrivals(u64);
 
@@ -107,12 +108,21 @@ impl Checker for Arrivals {
     }
 }
 
-fn run(seed: u64, ordered: bool) -> RunReport {
+/// Whether the links of a run behave as connections.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Links {
+    Ordered,
+    Unordered,
+}
+
+fn run(seed: u64, links: Links) -> RunReport {
+    let ordered = links == Links::Ordered;
     let system = Described::new(&STREAMS, move |_, _| Streamer {
         is_strict: ordered,
         ..Streamer::default()
     })
     .checker(|| Box::<Arrivals>::default());
+
     let rare = Probability::per_million(10_000);
     let link = LinkOptions {
         delay: Distribution::Uniform(Duration::from_micros(500), Duration::from_millis(20)),
@@ -127,6 +137,7 @@ fn run(seed: u64, ordered: bool) -> RunReport {
         duration: Duration::from_secs(20),
         ..Scenario::new("streams", SystemChoice::of(&STREAMS), Cluster::of_size(4))
     };
+
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, &scenario, &options).expect("the scenario can be run")
 }
@@ -137,7 +148,7 @@ fn nothing_is_out_of_order_within_a_connection() {
     let runs = effort::sample_size(8, 25);
     let mut timed_runs = 0;
     for seed in 1.. {
-        let report = run(seed, true);
+        let report = run(seed, Links::Ordered);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
         for (point, count) in report.coverage {
             *coverage_points.entry(point).or_insert(0) += count;
@@ -157,13 +168,13 @@ fn nothing_is_out_of_order_within_a_connection() {
 
 #[test]
 fn without_connections_messages_overtake_one_another() {
-    let found = run(1, false).violations.pop().expect("the node panics");
+    let found = run(1, Links::Unordered).violations.pop().expect("the node panics");
     assert!(found.message.contains("came after"), "{}", found.message);
 }
 
 /// A connection needs both directions.
 #[test]
-fn a_cut_in_one_direction_is_one_in_both() {
+fn a_one_way_cut_stops_both_directions() {
     let one_way = Partition {
         shape: PartitionShape::OneWay(Target::Node(NodeId(0)), Target::Node(NodeId(1))),
         mode: PartitionMode::Cut,
@@ -178,12 +189,14 @@ fn a_cut_in_one_direction_is_one_in_both() {
         .duration(3 * second)
         .recording(RecordingLevel::Trace)
         .simulate();
+
     let arrivals = |from: u64, to: u64, node: u32| {
         let within = |event: &&Event| (from..to).contains(&(event.at.as_nanos() / 1_000_000));
         let events = outcome.trace.iter().filter(within);
         let is_arrival = |event: &&Event| matches!(event.fact, Fact::Delivered { .. });
         events.filter(is_arrival).filter(|event| event.node == Some(NodeId(node))).count()
     };
+
     for node in 0..2 {
         assert!(arrivals(0, 1_000, node) > 100 && arrivals(2_000, 3_000, node) > 100);
         assert_eq!(arrivals(1_001, 2_000, node), 0, "at {node}");
@@ -211,6 +224,7 @@ fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
             .simulate();
         outcome.trace.iter().filter(|event| matches!(event.fact, Fact::LinkDown { .. })).count()
     };
+
     assert_eq!(downs(200), 0);
     assert!(downs(600) > 2, "longer cuts are noticed");
 }

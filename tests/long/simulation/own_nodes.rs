@@ -42,6 +42,7 @@ fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
     let place = Place::new();
     let path = place.path("split.json");
     let file = path.to_str().expect("it is text");
+
     let message = failure_of(|| expect_ok(file, 3..=3));
     assert!(message.starts_with("Violation: "), "{message}");
     assert!(message.contains("\nthe original run: ELARA_SEED=3 cargo test -p elara "), "{message}");
@@ -72,6 +73,7 @@ fn a_test_without_a_seed_fails() {
 #[test]
 fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     expect_ok_on(&counters::counters(), &calm(), 1..=5);
+
     let message = failure_of(|| expect_ok_on(&counters::counters(), &example::scenario(), 1..=30));
     assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
@@ -79,9 +81,11 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
         message.contains(" cargo test -p elara simulation::own_nodes::a_failing_run_of_ones_own"),
         "{message}"
     );
+
     let file = saved_file(&message);
     let run = replay_on(&counters::counters(), file);
     assert_eq!(run.verdict, RunVerdict::Violation);
+
     // Another system makes another run of it.
     let other = opaque("counters", |_| Register::default())
         .promises(&["progress"])
@@ -89,6 +93,7 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     let message = failure_of(|| drop(replay_on(&other, file)));
     let changed = "the run is the same each time, so the code has changed";
     assert!(message.contains(changed), "{message}");
+
     let leaky = opaque("counters", |_| Leaky)
         .promises(&["progress"])
         .checker(counters::NeverTwice::default);
@@ -97,7 +102,7 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     assert!(message.lines().any(|line| line.contains("n1 is life ")), "{message}");
 }
 
-/// Counts its lives over all runs of the process.
+/// Is not deterministic: it counts its starts over all runs of the process.
 struct Leaky;
 
 static LIVES: AtomicU64 = AtomicU64::new(0);
@@ -134,9 +139,9 @@ impl Node for Register {
     }
 }
 
-/// A checker of ours is named, the custom one is there all the same.
+/// The custom checker stays available when a built-in one is named.
 #[test]
-fn our_checkers_judge_ones_own_nodes_too() {
+fn built_in_checkers_also_check_custom_nodes() {
     let system = opaque("own", |_| Register::default()).checker(counters::NeverTwice::default);
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
     let workload = WorkloadOptions {
@@ -153,43 +158,54 @@ fn our_checkers_judge_ones_own_nodes_too() {
     let run = |scenario: &Scenario| {
         run_on(&system, scenario, &RunOptions::default()).expect("it can be run")
     };
-    let judged = run(&named(&["linearizability"]));
-    assert!(judged.violations.iter().any(|found| found.checker == "linearizability"), "{judged}");
-    let apart = run(&named(&["election-safety", "never-twice"]));
-    assert_eq!(apart.verdict, RunVerdict::Unknown, "{apart}");
-    assert!(apart.unknown_because.iter().any(|why| why.contains("never-twice")), "{apart}");
-    assert!(apart.unknown_because.iter().any(|why| why.contains("election-safety")), "{apart}");
+
+    let linearizable = run(&named(&["linearizability"]));
+    assert!(
+        linearizable.violations.iter().any(|found| found.checker == "linearizability"),
+        "{linearizable}"
+    );
+
+    let vacuous = run(&named(&["election-safety", "never-twice"]));
+    assert_eq!(vacuous.verdict, RunVerdict::Unknown, "{vacuous}");
+    assert!(vacuous.unknown_because.iter().any(|why| why.contains("never-twice")), "{vacuous}");
+    assert!(vacuous.unknown_because.iter().any(|why| why.contains("election-safety")), "{vacuous}");
+
     let all_but = |name: &str| Scenario { checks: Checks::AllBut(vec![name.into()]), ..named(&[]) };
     let without = run(&all_but("never-twice"));
     assert!(!without.to_string().contains("never-twice"), "a checker can be left out: {without}");
+
     let unknown = run_on(&system, &all_but("never-twic"), &RunOptions::default());
     let unknown = unknown.expect_err("there is no such checker").to_string();
     assert!(unknown.contains("did you mean `never-twice`"), "{unknown}");
 }
 
 #[test]
-fn ones_own_nodes_may_have_functions_of_their_own() {
+fn custom_nodes_may_have_custom_functions() {
     let system = opaque("own", |_| Register::default()).checker(counters::NeverTwice::default);
     let workload = WorkloadOptions::of(2, &[("increment-twice", 1)]);
     let scenario = Scenario { workload, system: SystemChoice::own(), ..calm() };
+
     let systems = [scenario.system.description];
     let text = scenario.to_json();
     let read = Scenario::parse_with(&systems, "twice.json", text.as_bytes(), &[]);
     assert_eq!(read.as_ref(), Ok(&scenario));
+
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
     let run = run_on(&system, &scenario, &options).expect("it can be run");
     assert_eq!(run.recording.history[0].operation.function, "increment-twice");
 }
 
-/// Nodes need not know the reads by which ours are audited.
+/// Custom nodes need not answer the final reads.
 #[test]
-fn nodes_that_answer_no_read_are_judged_by_their_own_checker() {
-    let deaf = opaque("deaf", |_| Deaf(0)).promises(&[]).checker(counters::NeverTwice::default);
+fn nodes_that_answer_no_read_are_checked_by_their_custom_checker() {
+    let system = opaque("deaf", |_| WriteOnlyCounter(0))
+        .promises(&[])
+        .checker(counters::NeverTwice::default);
     expect_ok_on(
-        &deaf,
+        &system,
         &Scenario {
             name: "deaf-counters".into(),
-            system: SystemChoice::of(deaf.description()),
+            system: SystemChoice::of(system.description()),
             ..calm()
         },
         1..=3,
@@ -197,9 +213,9 @@ fn nodes_that_answer_no_read_are_judged_by_their_own_checker() {
 }
 
 /// A counter that answers no read.
-struct Deaf(u64);
+struct WriteOnlyCounter(u64);
 
-impl Node for Deaf {
+impl Node for WriteOnlyCounter {
     type Message = ();
     type Timer = ();
 
@@ -215,6 +231,6 @@ impl Node for Deaf {
 }
 
 #[test]
-fn the_planted_bug_is_found_by_a_sweep_and_found_again_in_what_was_written_down() {
+fn a_sweep_finds_the_planted_bug_and_its_record_reproduces_it() {
     example::main();
 }

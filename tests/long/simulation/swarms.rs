@@ -20,18 +20,21 @@ use crate::simulation::nemesis::reread;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The swarm of a system, with runs that cost little.
-fn cheap(system: &str, changes: &[&str]) -> Scenario {
+fn cheap_swarm(system: &str, changes: &[&str]) -> Scenario {
     let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
     let all = ["duration=6s", "workload.think=300ms"].iter().chain(changes);
-    all.fold(scenario, |it, change| it.set(change).unwrap_or_else(|error| panic!("{error}")))
+    all.fold(scenario, |scenario, change| {
+        scenario.set(change).unwrap_or_else(|error| panic!("{error}"))
+    })
 }
 
-fn as_run(scenario: &Scenario, seed: u64) -> Scenario {
+/// All that a seed draws, including the faults of its run.
+fn expanded_after_run(scenario: &Scenario, seed: u64) -> Scenario {
     expand(scenario, &common::run(scenario, seed, &[]))
 }
 
 /// All that a seed draws before its run.
-fn before_run(scenario: &Scenario, seed: u64) -> Scenario {
+fn expanded_before_run(scenario: &Scenario, seed: u64) -> Scenario {
     expand(scenario, &RunReport { seed, ..RunReport::default() })
 }
 
@@ -52,14 +55,20 @@ fn size(scenario: &Scenario) -> [u64; 6] {
 #[test]
 fn the_scenario_states_the_greatest_size_and_some_seeds_have_it() {
     let scenario = common::load("scenarios/raft-kv/swarm.json");
-    let drawn: Vec<Scenario> = (1..=200).map(|seed| before_run(&scenario, seed)).collect();
+    let drawn: Vec<Scenario> = (1..=200).map(|seed| expanded_before_run(&scenario, seed)).collect();
+
     for (part, whole) in size(&scenario).into_iter().enumerate() {
-        let sizes: BTreeSet<u64> = drawn.iter().map(|it| size(it)[part]).collect();
+        let sizes: BTreeSet<u64> = drawn.iter().map(|smaller| size(smaller)[part]).collect();
         assert_eq!(sizes.last(), Some(&whole), "part {part}");
         assert!(sizes.len() > 1, "part {part} is never smaller");
     }
-    assert!(drawn.iter().any(|it| size(it) == size(&scenario) && it.workload == scenario.workload));
-    assert_eq!(drawn.iter().find_map(|it| it.validate().err()), None);
+
+    assert!(
+        drawn
+            .iter()
+            .any(|other| size(other) == size(&scenario) && other.workload == scenario.workload)
+    );
+    assert_eq!(drawn.iter().find_map(|other| other.validate().err()), None);
 }
 
 #[test]
@@ -67,7 +76,7 @@ fn a_scenario_with_faults_at_stated_times_keeps_its_size() {
     let mut scenario = common::load("scenarios/raft-kv/swarm.json");
     let pause = MachineFault::Pause.on(Target::Any);
     scenario.faults.push(ScheduledFault::new(Instant::ZERO + 29 * SECOND, pause));
-    assert!((1..=20).all(|seed| size(&before_run(&scenario, seed)) == size(&scenario)));
+    assert!((1..=20).all(|seed| size(&expanded_before_run(&scenario, seed)) == size(&scenario)));
 }
 
 #[test]
@@ -76,11 +85,13 @@ fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
     scenario.duration = 4 * SECOND;
     // The state is in memory, so no run reaches it.
     scenario.coverage = vec!["lsm.merged".to_owned()];
-    let is_whole = |seed| !before_run(&scenario, seed).coverage.is_empty();
+
+    let is_whole = |seed| !expanded_before_run(&scenario, seed).coverage.is_empty();
     let [whole, small] = [true, false].map(|wanted| {
         let seed = (1..200).find(|&seed| is_whole(seed) == wanted).expect("there is such a seed");
         common::run(&scenario, seed, &[])
     });
+
     assert_eq!((whole.verdict, small.verdict), (RunVerdict::Unknown, RunVerdict::Ok));
     let last = small.overview.drawn.last().expect("something was drawn");
     assert!(last.starts_with("the settings: ") && last.contains("no required coverage"), "{last}");
@@ -91,13 +102,14 @@ fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
     let kinds = "partition link drop-message crash power-failure wipe stop upgrade damage pause \
                  freeze slow-cpu disk clock reconfigure";
     for kind in kinds.split(' ') {
-        let scenario = cheap("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
+        let scenario = cheap_swarm("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
         for seed in 1..=effort::sample_size(5, 20) {
-            let drawn = as_run(&scenario, seed);
+            let drawn = expanded_after_run(&scenario, seed);
             let mut kinds: BTreeSet<_> =
-                drawn.faults.iter().map(|it| it.fault.kind().name()).collect();
+                drawn.faults.iter().map(|scheduled| scheduled.fault.kind().name()).collect();
             kinds.retain(|kind| !["restart", "heal"].contains(kind));
             assert_eq!(kinds, [kind].into(), "seed {seed}");
+
             let stops_nodes = ["crash", "power-failure"].contains(&kind);
             assert!(
                 stops_nodes || drawn.heal_scope.unwrap_or_default() == HealScope::All,
@@ -165,20 +177,24 @@ fn many_seeds_draw_every_kind_and_each_timed_run_has_a_fault_that_takes_effect()
 
     let coasts = r#"cluster.regions={"east":["n1","n2","n3"],"west":["n4","n5"]}"#;
     let mut missing: BTreeSet<&str> = KINDS.iter().copied().collect();
-    let systems = ["raft-kv", "gossip-membership"].map(|system| (system, cheap(system, &[coasts])));
+    let systems =
+        ["raft-kv", "gossip-membership"].map(|system| (system, cheap_swarm(system, &[coasts])));
     let seeds_min = effort::sample_size(50, SEEDS_MAX);
+
     for seed in 0..SEEDS_MAX {
         if seed >= seeds_min && missing.is_empty() {
             break;
         }
         for (system, scenario) in &systems {
-            if before_run(scenario, seed).steps.is_some() {
+            if expanded_before_run(scenario, seed).steps.is_some() {
                 continue;
             }
+
             let run = common::run(scenario, seed, &[]);
             assert!(!run.faults.is_empty(), "{system}, seed {seed}: {:?}", run.overview.drawn);
+
             let Scenario { faults, cluster, .. } = expand(scenario, &run);
-            let text: String = faults.iter().map(|it| format_fault(it, &cluster)).collect();
+            let text: String = faults.iter().map(|fault| format_fault(fault, &cluster)).collect();
             let count = KINDS.iter().filter(|kind| text.contains(*kind)).count();
             assert!(count < KINDS.len() / 2, "seed {seed} leaves too little out");
             missing.retain(|kind| !text.contains(kind));
@@ -188,43 +204,49 @@ fn many_seeds_draw_every_kind_and_each_timed_run_has_a_fault_that_takes_effect()
 }
 
 #[test]
-fn a_swarm_leaves_out_what_the_system_cannot_bear() {
-    let scenario = cheap("paxos-kv", &["nemesis=swarm"]);
+fn a_swarm_omits_the_faults_that_the_system_cannot_tolerate() {
+    let scenario = cheap_swarm("paxos-kv", &["nemesis=swarm"]);
     let ruled_out = [FaultKind::Reconfigure, FaultKind::Wipe, FaultKind::Restore];
-    let mut faults = (1..=40).flat_map(|seed| as_run(&scenario, seed).faults);
-    assert!(faults.all(|it| !ruled_out.contains(&it.fault.kind())));
+    let mut faults = (1..=40).flat_map(|seed| expanded_after_run(&scenario, seed).faults);
+    assert!(faults.all(|scheduled| !ruled_out.contains(&scheduled.fault.kind())));
 }
 
 #[test]
-fn a_swarm_can_keep_or_lose_what_is_under_way_when_a_link_is_cut() {
-    let fates = |kinds: &[&str]| -> BTreeSet<bool> {
-        let scenario = cheap("raft-kv", &[&format!(r#"nemesis={{"swarm":{kinds:?}}}"#)]);
-        let faults = (1..=20).flat_map(|seed| as_run(&scenario, seed).faults);
-        let fate = |it: ScheduledFault| match it.fault {
+fn a_swarm_can_keep_or_lose_messages_in_flight_when_a_link_is_cut() {
+    let keeps_in_flight_values = |kinds: &[&str]| -> BTreeSet<bool> {
+        let scenario = cheap_swarm("raft-kv", &[&format!(r#"nemesis={{"swarm":{kinds:?}}}"#)]);
+        let faults = (1..=20).flat_map(|seed| expanded_after_run(&scenario, seed).faults);
+        let keeps_in_flight_of = |scheduled: ScheduledFault| match scheduled.fault {
             Fault::Partition(partition) => Some(partition.keeps_in_flight),
             _ => None,
         };
-        faults.filter_map(fate).collect()
+        faults.filter_map(keeps_in_flight_of).collect()
     };
-    let (keeps, loses) = ("partition-in-flight-kept", "partition-in-flight-lost");
-    assert_eq!(fates(&[keeps]), [true].into());
-    assert_eq!(fates(&[loses, "pause"]), [false].into());
-    assert_eq!(fates(&[keeps, loses]), [false, true].into());
+
+    let keeps = "partition-in-flight-kept";
+    let loses = "partition-in-flight-lost";
+    assert_eq!(keeps_in_flight_values(&[keeps]), [true].into());
+    assert_eq!(keeps_in_flight_values(&[loses, "pause"]), [false].into());
+    assert_eq!(keeps_in_flight_values(&[keeps, loses]), [false, true].into());
 }
 
 #[test]
-fn the_schedule_that_was_played_is_valid_and_is_the_same_run() {
+fn the_expanded_schedule_is_valid_and_gives_the_same_run() {
     for (system, seeds) in [
         ("raft-kv", effort::seeds(30, 150)),
         ("gossip-membership", effort::seeds(20, 150)),
         ("lsm-store", effort::seeds(10, 50)),
     ] {
-        let scenario = cheap(system, &[]);
+        let scenario = cheap_swarm(system, &[]);
         for seed in seeds {
-            let played = common::run(&scenario, seed, &[]);
-            let listed = common::run(&reread(&expand(&scenario, &played)), seed, &[]);
-            let essence = |run: &RunReport| (run.digest.clone(), run.events);
-            assert_eq!(essence(&played), essence(&listed), "{system}, seed {seed}");
+            let first = common::run(&scenario, seed, &[]);
+            let listed = common::run(&reread(&expand(&scenario, &first)), seed, &[]);
+            let digest_and_events = |run: &RunReport| (run.digest.clone(), run.events);
+            assert_eq!(
+                digest_and_events(&first),
+                digest_and_events(&listed),
+                "{system}, seed {seed}"
+            );
         }
     }
 }
@@ -233,16 +255,18 @@ fn the_schedule_that_was_played_is_valid_and_is_the_same_run() {
 fn most_recovery_phases_are_short_and_each_replays() {
     let replays = effort::sample_size(6, 20);
     for system in ["raft-kv", "paxos-kv", "txn-kv", "lsm-store", "quorum-kv"] {
-        let scenario = cheap(system, &[]);
+        let scenario = cheap_swarm(system, &[]);
         let ends_early = |seed: &u64| {
-            let played = common::run(&scenario, *seed, &[]);
-            assert_eq!(played.verdict, RunVerdict::Ok, "{system}, seed {seed}: {played}");
-            let listed = expand(&scenario, &played);
+            let first = common::run(&scenario, *seed, &[]);
+            assert_eq!(first.verdict, RunVerdict::Ok, "{system}, seed {seed}: {first}");
+
+            let listed = expand(&scenario, &first);
             if *seed <= replays {
                 let again = common::run(&reread(&listed), *seed, &[]);
-                assert_eq!((played.digest, played.events), (again.digest, again.events));
+                assert_eq!((first.digest, first.events), (again.digest, again.events));
             }
-            let recovery = played.overview.phases.last().expect("it has phases");
+
+            let recovery = first.overview.phases.last().expect("it has phases");
             recovery.to.since(recovery.from) < 10 * SECOND
         };
         let count = (1..=20).filter(ends_early).count();
@@ -252,11 +276,12 @@ fn most_recovery_phases_are_short_and_each_replays() {
 
 #[test]
 fn some_seeds_begin_a_round_before_the_last_one_has_ended() {
-    let scenario = cheap("raft-kv", &[r#"nemesis={"swarm":["slow-cpu"]}"#]);
+    let scenario = cheap_swarm("raft-kv", &[r#"nemesis={"swarm":["slow-cpu"]}"#]);
     let runs = (1..=40).map(|seed| common::run(&scenario, seed, &[]));
     let independent: Vec<_> = runs
         .filter(|run| run.overview.drawn.iter().any(|line| line.contains("any order")))
         .collect();
+
     assert!((5..=15).contains(&independent.len()), "{}", independent.len());
     for run in independent {
         assert!(run.overview.drawn.iter().all(|line| !line.contains(';')), "a round has one fault");
@@ -267,9 +292,13 @@ fn some_seeds_begin_a_round_before_the_last_one_has_ended() {
 #[test]
 fn even_the_shortest_windows_give_valid_schedules() {
     for duration in ["duration=1ns", "duration=30us", "duration=5ms"] {
-        let scenario = cheap("raft-kv", &["calm=0s", duration]);
+        let scenario = cheap_swarm("raft-kv", &["calm=0s", duration]);
         for seed in 1..=40 {
-            assert_eq!(as_run(&scenario, seed).validate(), Ok(()), "{duration}, seed {seed}");
+            assert_eq!(
+                expanded_after_run(&scenario, seed).validate(),
+                Ok(()),
+                "{duration}, seed {seed}"
+            );
         }
     }
 }
@@ -279,14 +308,16 @@ fn faults_last_longer_if_the_cluster_is_slow_to_react() {
     let median = |timeout: &str| {
         let timeout = format!("system.options.election-timeout={timeout}");
         let scenario =
-            cheap("raft-kv", &[&timeout, "duration=60s", r#"nemesis={"swarm":["pause"]}"#]);
+            cheap_swarm("raft-kv", &[&timeout, "duration=60s", r#"nemesis={"swarm":["pause"]}"#]);
         let seeds = 1..=effort::sample_size(20, 40);
-        let faults = seeds.filter_map(|seed| as_run(&scenario, seed).faults.pop());
-        let mut lengths: Vec<Duration> = faults.filter_map(|it| it.lasts).collect();
+        let faults = seeds.filter_map(|seed| expanded_after_run(&scenario, seed).faults.pop());
+        let mut lengths: Vec<Duration> = faults.filter_map(|fault| fault.lasts).collect();
         lengths.sort_unstable();
         lengths[lengths.len() / 2]
     };
-    let (quick, slow) = (median(r#"["200ms","300ms"]"#), median(r#"["2s","3s"]"#));
+
+    let quick = median(r#"["200ms","300ms"]"#);
+    let slow = median(r#"["2s","3s"]"#);
     assert!(slow > 3 * quick, "{quick:?} and {slow:?}");
 }
 
@@ -295,14 +326,19 @@ fn eager_clients_invoke_at_a_fault_and_at_its_end() {
     let fault = r#"faults=[{"at":"2s","pause":"follower","for":"2s"}]"#;
     let operations = |eager: &str| {
         let run = common::run(
-            &cheap("raft-kv", &["nemesis=[]", "workload.think=9s", fault, eager]),
+            &cheap_swarm("raft-kv", &["nemesis=[]", "workload.think=9s", fault, eager]),
             1,
             &[],
         );
-        let chaos =
-            run.overview.phases.iter().find(|it| it.stage == Stage::Chaos).expect("it has a fault");
+        let chaos = run
+            .overview
+            .phases
+            .iter()
+            .find(|phase| phase.stage == Stage::Chaos)
+            .expect("it has a fault");
         (chaos.operations.total(), run.exposure.operations_in_faults)
     };
+
     assert_eq!(operations("workload.eager=false"), (0, 0));
     assert_eq!(operations("workload.eager=true"), (12, 6));
 }
@@ -311,7 +347,7 @@ fn eager_clients_invoke_at_a_fault_and_at_its_end() {
 fn in_a_few_seeds_eager_clients_send_a_burst_at_a_fault() {
     let fault = r#"faults=[{"at":"2s","pause":"follower","for":"2s"}]"#;
     let scenario =
-        cheap("raft-kv", &["nemesis=[]", "workload.think=9s", "workload.eager=true", fault]);
+        cheap_swarm("raft-kv", &["nemesis=[]", "workload.think=9s", "workload.eager=true", fault]);
     let has_burst =
         |seed: &u64| common::run(&scenario, *seed, &[]).exposure.operations_in_faults > 30;
     let bursts = (1..=100).filter(has_burst).count();
@@ -319,23 +355,24 @@ fn in_a_few_seeds_eager_clients_send_a_burst_at_a_fault() {
 }
 
 #[test]
-fn clients_do_not_think_between_final_reads() {
+fn final_reads_have_no_think_time() {
     let set = ["nemesis=[]", "workload.think=2s", "workload.keys=30"];
-    let run = common::run(&cheap("raft-kv", &set), 1, &[]);
+    let run = common::run(&cheap_swarm("raft-kv", &set), 1, &[]);
     let recovery = run.overview.phases.last().expect("it has phases");
     assert!(recovery.to.since(recovery.from).as_secs() < 5, "{recovery:?}");
 }
 
 /// Each of these needs several faults on the right nodes in the right order.
 #[test]
-fn failovers_find_the_subtle_rules_of_consensus() {
+fn swarms_find_the_subtle_bugs_of_consensus() {
     for (system, kinds, rule, saved_seed) in [
         ("raft-kv", r#"["sides"]"#, "current-term-commit", 148),
         ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus", 1146),
         ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable", 19),
         ("paxos-kv", r#"["bridge","slower","crash"]"#, "singular-update-queue", 243),
     ] {
-        let scenario = cheap(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
+        let scenario =
+            cheap_swarm(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
         let fails = |seed| !common::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();
         let found = saved_seed_first(saved_seed, 400).find(|&seed| fails(seed));
         println!("{rule}: seed {}", found.unwrap_or_else(|| panic!("no run fails without {rule}")));
@@ -350,6 +387,7 @@ fn a_known_violation_does_not_hide_a_new_one_of_the_same_run() {
             .expect("it fails")
             .checker
     };
+
     let listed =
         split.set(r#"known=[{"name":"lost","checker":"durability"}]"#).expect("it is valid");
     assert_eq!(worst(&split), "durability");
