@@ -31,7 +31,10 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         }],
         ..Description::new("placebo")
     };
-    let mute = |is_mute: bool| Described::new(&PLACEBO, move |_, _| Echo { is_mute });
+    let system = |is_mute: bool| Described::new(&PLACEBO, move |_, _| Echo { is_mute });
+    let answering = system(false);
+    let silent = system(true);
+
     let pair = PairedRun {
         off: vec!["pre-vote".into()],
         violates: vec!["progress".into()],
@@ -44,13 +47,13 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         ..Scenario::new("calm", SystemChoice::of(&PLACEBO), Cluster::of_size(1))
     };
     let options = AblateOptions { seeds: 3, ..AblateOptions::default() };
-    let row = |system: &dyn System| ablate(system, &scenario, &options).expect("it runs").remove(0);
+    let row = |tested: &dyn System| ablate(tested, &scenario, &options).expect("it runs").remove(0);
 
-    let placebo = row(&mute(false));
+    let placebo = row(&answering);
     assert_eq!((placebo.on.runs, placebo.on.violations, placebo.off_result), (3, 0, None));
     assert!(!placebo.as_expected);
 
-    let broken = row(&mute(true));
+    let broken = row(&silent);
     assert_eq!(
         broken.off_result.map(|found| (found.seed, found.checker)),
         Some((1, "progress".into()))
@@ -59,7 +62,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
     assert!(!broken.as_expected, "the pattern does not help: {}", broken.on.problem);
 
     let stopped = AblateOptions { stop: &|| true, ..AblateOptions::default() };
-    assert_eq!(ablate(&mute(false), &scenario, &stopped), Ok(Vec::new()));
+    assert_eq!(ablate(&answering, &scenario, &stopped), Ok(Vec::new()));
 }
 
 /// Answers each request, or none.
@@ -80,9 +83,9 @@ impl Node for Echo {
     }
 }
 
-/// Without the first two, messages that overtake each other are enough, and no network promises
-/// that they do not. And a node that asks for a state now and then never learns of all changes;
-/// what a client sees of that takes a fault.
+/// Patterns whose absence shows without a fault. For the first two, reordered messages are enough.
+/// Without the third, a node polls and so misses changes, though a client notices that only after a
+/// fault.
 const NEED_NO_FAULT: [&str; 3] = ["leader-and-followers", "replicated-log", "state-watch"];
 
 /// Learners first switch a pattern off with the scenario's own seed.
@@ -103,7 +106,7 @@ fn the_seed_of_each_pattern_shows_what_it_prevents() {
     assert!(count > 40, "only {count} ablations were tried");
 }
 
-/// Another naive design that fails without any fault would prove nothing about the fault.
+/// A naive design that fails without any fault would prove nothing about the fault.
 #[test]
 fn every_naive_design_passes_a_calm_run() {
     let stories = [
@@ -125,14 +128,14 @@ fn every_naive_design_passes_a_calm_run() {
         ),
     ];
     for (story, ablations) in stories {
-        passes_a_calm_run(common::load(story), ablations);
+        assert_pass_without_faults(common::load(story), ablations);
     }
 }
 
 /// By default a calm run is no longer than this. The slowest clients need it for 100 operations.
 const DURATION_MAX: Duration = Duration::from_secs(32);
 
-fn passes_a_calm_run(mut calm: Scenario, ablations: &[Ablation]) {
+fn assert_pass_without_faults(mut calm: Scenario, ablations: &[Ablation]) {
     calm.faults.clear();
     calm.coverage.clear();
     calm.watch = None;
@@ -142,7 +145,8 @@ fn passes_a_calm_run(mut calm: Scenario, ablations: &[Ablation]) {
         // A follower that lags by the width of a continent answers from the past without any fault.
         group.routing = Some(Routing::Leader);
     }
-    for ablation in ablations.iter().filter(|it| !NEED_NO_FAULT.contains(&it.name)) {
+
+    for ablation in ablations.iter().filter(|ablation| !NEED_NO_FAULT.contains(&ablation.name)) {
         let report = common::run(&calm, 1, &[ablation.name.to_owned()]);
         assert!(report.violations.is_empty(), "{}", common::shown("the calm run", &report));
         assert!(report.operations.ok > 100, "without {} hardly anything works", ablation.name);

@@ -54,10 +54,10 @@ const LYING: &str = r#"{ "elara": 1, "name": "lying", "system": { "kind": "lsm-s
   "faults": [{ "at": "2s", "disk": { "nodes": "all", "lying-sync": 1.0 }, "for": "1s" },
              { "at": "2.5s", "power-failure": "all", "restart": "1s" }] }"#;
 
-/// No promise to clients holds on disks that lie. A weaker promise must not accuse the system where
-/// a stronger one does not.
+/// No promise to clients holds on disks that lie. A weaker level must not report a conclusive
+/// violation where a stronger one does not.
 #[test]
-fn no_promise_to_clients_accuses_a_system_whose_disks_lied() {
+fn no_consistency_level_blames_a_system_whose_disks_lied() {
     let levels =
         ["linearizability", "sequential-consistency", "causal-consistency", "session-guarantees"];
     let mut runs_with_loss = 0;
@@ -72,7 +72,7 @@ fn no_promise_to_clients_accuses_a_system_whose_disks_lied() {
     assert!(runs_with_loss > 1, "the lost writes are reported all the same");
 }
 
-/// The other node that has a write is cut off, so a node that does not know its loss elects a
+/// The other node that has a write is cut off. So a node that is unaware of its loss elects a
 /// leader without the write.
 #[test]
 fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
@@ -117,7 +117,7 @@ fn a_lying_disk_may_be_replaced() {
 
 /// Only a power failure shows what a disk did not write.
 #[test]
-fn disks_that_lie_harm_nobody_while_the_power_is_on() {
+fn lying_disks_are_harmless_while_the_power_is_on() {
     let mut scenario = lying(&[0, 1, 2, 3, 4]);
     scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     for report in runs(&scenario) {
@@ -125,13 +125,14 @@ fn disks_that_lie_harm_nobody_while_the_power_is_on() {
     }
 }
 
-/// Nobody leads after the power failure, so the final reads get no answer: a run in which nobody
-/// could look at what is there is not ok, even if the only judge has nothing against it.
+/// No node leads after the power failure, so the final reads get no answer. Such a run is not ok,
+/// even if its only checker finds nothing.
 #[test]
-fn final_reads_that_fail_leave_a_doubt() {
+fn failed_final_reads_make_the_run_unknown() {
     let mut scenario = common::load(common::POWER_FAILURE);
     scenario.checks = Checks::Only(vec!["linearizability".to_owned()]);
     let report = common::run(&scenario, 1, &["heartbeat".to_owned()]);
+
     let shown = common::shown(common::POWER_FAILURE, &report);
     assert!(report.verdict == RunVerdict::Unknown && report.violations.is_empty(), "{shown}");
     assert!(

@@ -20,7 +20,7 @@ use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
 
 use crate::common::builder::SimulationBuilder;
 
-/// Judges that all others suspect a node soon after it stopped, and nobody else.
+/// Checks that all others suspect a node soon after it stopped, and nobody else.
 struct CrashIsKnown {
     nodes: usize,
     within: Duration,
@@ -56,15 +56,15 @@ impl Checker for CrashIsKnown {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
-        let know = self.known_by.len();
-        if know == self.nodes - 1 {
+        let informed = self.known_by.len();
+        if informed == self.nodes - 1 {
             return Verdict::Ok;
         }
-        Verdict::Violation(Violation::new(end, format!("only {know} nodes know of it")))
+        Verdict::Violation(Violation::new(end, format!("only {informed} nodes know of it")))
     }
 }
 
-/// Judges that a leader has given up before another one leads.
+/// Checks that a leader has stepped down before another one leads.
 #[derive(Default)]
 struct OneLeader {
     leaders: BTreeSet<NodeId>,
@@ -102,9 +102,9 @@ impl Checker for OneLeader {
     }
 }
 
-/// The others miss one node at once, and it misses them one after the other.
+/// The others must detect the loss of one node, but the leader must detect the loss of many.
 #[test]
-fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
+fn an_isolated_leader_steps_down_before_another_one_leads() {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
     let sizes = effort::sample_size([(5, 5), (50, 1), (100, 1)], [(5, 5), (50, 5), (200, 1)]);
     for (nodes, seeds) in sizes {
@@ -122,6 +122,7 @@ fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
                 .duration(Duration::from_secs(25))
                 .checker(OneLeader::default())
                 .simulate();
+
             assert_eq!(outcome.violations, [], "{nodes} nodes, seed {seed}");
             assert!(
                 matches!(outcome.verdicts[..], [(_, Verdict::Ok)]),
@@ -137,8 +138,10 @@ fn crash(nodes: usize, seed: u64) -> Outcome {
     // Somebody pings it within ten rounds, the suspicion spreads, and its time to refute it passes.
     let within =
         10 * settings.period + settings.spreading_time(nodes) + settings.refutation_time(nodes);
-    let (at, node) = (Duration::from_millis(200), Target::Node(NodeId(nodes as u32 / 2)));
+    let at = Duration::from_millis(200);
+    let node = Target::Node(NodeId(nodes as u32 / 2));
     let known_by = BTreeSet::new();
+
     SimulationBuilder::new(move |_| GossipMembership::new(settings))
         .nodes(nodes)
         .seed(seed)

@@ -1,5 +1,5 @@
-//! No system is accused or panics because of its options: without any, or with one at ten times or
-//! a tenth of its default.
+//! No system has a violation or panics because of its options: without any, or with one at ten
+//! times or a tenth of its default.
 
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
@@ -26,13 +26,13 @@ fn scenario(system: &Description, set: &[&str]) -> Scenario {
     Scenario::parse("defaults", text.as_bytes(), &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A value times `factor / 10`; `None` if it is not a number.
-fn scaled(value: &OptionValue, factor: u32) -> Option<OptionValue> {
-    let number = |number: u64| (number * u64::from(factor) / 10).max(1);
+/// A value times `tenths / 10`; `None` if it is not a number.
+fn scaled(value: &OptionValue, tenths: u32) -> Option<OptionValue> {
+    let number = |number: u64| (number * u64::from(tenths) / 10).max(1);
     Some(match *value {
-        OptionValue::Duration(span) => OptionValue::Duration(span * factor / 10),
+        OptionValue::Duration(span) => OptionValue::Duration(span * tenths / 10),
         OptionValue::DurationRange(low, high) => {
-            OptionValue::DurationRange(low * factor / 10, high * factor / 10)
+            OptionValue::DurationRange(low * tenths / 10, high * tenths / 10)
         }
         OptionValue::Count(count) => OptionValue::Count(number(count)),
         OptionValue::Size(size) => OptionValue::Size(number(size)),
@@ -55,7 +55,7 @@ fn every_system_is_ok_without_any_option() {
 }
 
 #[test]
-fn no_option_at_ten_times_or_a_tenth_gets_a_system_accused() {
+fn no_option_at_ten_times_or_a_tenth_causes_a_violation() {
     let mut wrong = Vec::new();
     for system in shipped() {
         let base = scenario(
@@ -64,7 +64,7 @@ fn no_option_at_ten_times_or_a_tenth_gets_a_system_accused() {
         );
         for option in system.options {
             let Some(default) = option.kind.default_value() else { continue };
-            for value in [1, 100].into_iter().filter_map(|factor| scaled(&default, factor)) {
+            for value in [1, 100].into_iter().filter_map(|tenths| scaled(&default, tenths)) {
                 let system = base.system.clone().with(option.name, value);
                 let scenario = Scenario { system, ..base.clone() };
                 let run = common::run(&scenario, 1, &[]);
@@ -74,15 +74,17 @@ fn no_option_at_ten_times_or_a_tenth_gets_a_system_accused() {
             }
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
-fn slow_machines_and_unusual_clients_get_no_system_accused() {
+fn slow_machines_and_unusual_clients_cause_no_violation() {
     let settings = "workload.timeout=100ms workload.timeout=10s workload.timeout=3ms \
         workload.retry=30ms workload.retry=3s workload.backoff=2.5ms workload.backoff=250ms \
         workload.keys=1 workload.keys=80 network.delay=140ms network.delay=400ms disk.sync=70ms \
         disk.sync=300ms disk.sync=1200ms cpu.handler=15ms cpu.handler=100ms clock.bound=2s";
+
     let mut wrong = Vec::new();
     for system in shipped() {
         for setting in settings.split(' ') {
@@ -94,6 +96,7 @@ fn slow_machines_and_unusual_clients_get_no_system_accused() {
             }
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -104,6 +107,7 @@ fn every_system_serves_the_functions_that_it_lists() {
             let operations = format!(r#"workload.operations={{"{function}":1}}"#);
             let set = ["network.delay=1ms", "workload.think=300ms", &operations];
             let run = common::run(&scenario(system, &set), 1, &[]);
+
             // If nothing was sent, the recovery phase has nothing to poll.
             let is_served = if *function == "poll" {
                 run.operations.ok > 0

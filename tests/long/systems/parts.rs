@@ -42,7 +42,7 @@ enum Timer {
 /// One store and its outbox.
 struct Store(RaftKv, Outbox<StoreMessage, StoreTimer>);
 
-/// Tells a random peer every 100 ms whom it knows.
+/// Every 100 ms, sends the set of nodes that it knows to a random peer.
 #[derive(Default)]
 struct Gossip(BTreeSet<NodeId>);
 
@@ -71,10 +71,10 @@ struct Hub {
 
 impl Hub {
     fn new() -> Self {
-        let store = |place: u32| {
+        let store = |index: u32| {
             let mut settings =
                 description::settings(&SystemConfig::default_of(&description::DESCRIPTION));
-            settings.engine.options.directory = format!("store-{place}");
+            settings.engine.options.directory = format!("store-{index}");
             Store(RaftKv::new(settings), Outbox::default())
         };
         Self { stores: [store(0), store(1)], gossip: Gossip::default() }
@@ -83,13 +83,13 @@ impl Hub {
     /// Lets one store handle something.
     fn store(
         &mut self,
-        place: u32,
+        index: u32,
         ctx: &mut Context<'_, Self>,
         handle: impl FnOnce(&mut RaftKv, &mut PartContext<'_, StoreMessage, StoreTimer>),
     ) {
-        let Store(store, outbox) = &mut self.stores[place as usize];
-        let wrap = (|message| Told::Store(place, message), |timer| Timer::Store(place, timer));
-        ctx.part(GroupId(place), outbox, wrap, |ctx| handle(store, ctx));
+        let Store(store, outbox) = &mut self.stores[index as usize];
+        let wrap = (|message| Told::Store(index, message), |timer| Timer::Store(index, timer));
+        ctx.part(GroupId(index), outbox, wrap, |ctx| handle(store, ctx));
     }
 }
 
@@ -106,8 +106,8 @@ impl Node for Hub {
 
     fn on_message(&mut self, from: NodeId, message: Told, ctx: &mut Context<'_, Self>) {
         match message {
-            Told::Store(place, message) => {
-                self.store(place, ctx, |store, ctx| store.on_message(from, message, ctx));
+            Told::Store(index, message) => {
+                self.store(index, ctx, |store, ctx| store.on_message(from, message, ctx));
             }
             Told::Gossip(nodes) => self.gossip.learn(nodes, ctx),
         }
@@ -115,8 +115,8 @@ impl Node for Hub {
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Context<'_, Self>) {
         match timer {
-            Timer::Store(place, timer) => {
-                self.store(place, ctx, |store, ctx| store.on_timer(timer, ctx));
+            Timer::Store(index, timer) => {
+                self.store(index, ctx, |store, ctx| store.on_timer(timer, ctx));
             }
             Timer::Gossip => self.gossip.tick(ctx),
         }
@@ -128,8 +128,9 @@ impl Node for Hub {
             let request = request.clone();
             self.store(1, ctx, |store, ctx| store.on_request(request, ctx));
         }
-        let place = matches!(request.operation.key, Value::Int(key) if key % 2 == 1);
-        self.store(u32::from(place), ctx, |store, ctx| store.on_request(request, ctx));
+
+        let has_odd_key = matches!(request.operation.key, Value::Int(key) if key % 2 == 1);
+        self.store(u32::from(has_odd_key), ctx, |store, ctx| store.on_request(request, ctx));
     }
 
     fn on_disk(
@@ -168,6 +169,7 @@ fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
         "duration": "15s", "checks": "default" }"#;
     let scenario =
         Scenario::parse_with(&[&HUB], "hub.json", file.as_bytes(), &[]).expect("a scenario");
+
     for seed in 1..=effort::sample_size(2, 8) {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
         let report = run_on(&system, &scenario, &options).expect("it can be run");

@@ -36,7 +36,7 @@ struct Situation {
     routing: Routing,
     loss: Probability,
     delay: (Duration, Duration),
-    /// Of an unsynced sector, whole or torn, when power fails.
+    /// The probability that an unsynced sector survives a power failure, and that it is torn.
     survival: Probability,
     faults: Vec<ScheduledFault>,
     seconds: u64,
@@ -64,11 +64,13 @@ impl Default for Situation {
     }
 }
 
-/// They claim what raft-kv does not promise, or judge histories of registers only.
+/// Checkers that run only on request: raft-kv does not promise their properties, or they need
+/// histories of registers.
 const ON_REQUEST: [&str; 3] = ["sequential-consistency", "causal-consistency", "bounded-staleness"];
 
 impl Situation {
-    fn with(mut self, at: u64, lasts: Option<u64>, fault: Fault) -> Self {
+    /// Adds a fault. Its times are in milliseconds.
+    fn with_fault(mut self, at: u64, lasts: Option<u64>, fault: Fault) -> Self {
         let lasts = lasts.map(Duration::from_millis);
         let at = Instant::ZERO + Duration::from_millis(at);
         self.faults.push(ScheduledFault::new(at, fault).lasting(lasts));
@@ -76,10 +78,11 @@ impl Situation {
     }
 
     fn run(self) -> Outcome {
-        let mut judged = CheckerOptions::new(self.nodes);
-        judged.voters = None;
+        let mut checker_options = CheckerOptions::new(self.nodes);
+        checker_options.voters = None;
         let fitting = checkers().filter(|entry| !ON_REQUEST.contains(&entry.property.name));
-        let checkers = fitting.fold(Checkers::new(judged), Checkers::with);
+        let checkers = fitting.fold(Checkers::new(checker_options), Checkers::with);
+
         let named = |&(name, weight): &(&str, u32)| (name.to_owned(), weight);
         let operations: Vec<_> = OPERATIONS.iter().map(named).collect();
         let group = ClientGroup {
@@ -102,12 +105,15 @@ impl Situation {
             recording: RecordingLevel::Trace,
             ..SimulationOptions::default()
         };
-        let (low, high) = (Duration::from_micros(500), Duration::from_millis(3));
+
+        let (delay_min, delay_max) = self.delay;
         options.network.link.loss = self.loss;
-        options.network.link.delay = Distribution::Uniform(self.delay.0, self.delay.1);
+        options.network.link.delay = Distribution::Uniform(delay_min, delay_max);
         options.disk.survival = self.survival;
         options.disk.tearing = self.survival;
-        options.disk.sync = Distribution::Uniform(low, high);
+        options.disk.sync =
+            Distribution::Uniform(Duration::from_micros(500), Duration::from_millis(3));
+
         let off = self.off.iter().map(ToString::to_string).collect();
         let mut settings = settings(&SystemConfig::new(&DESCRIPTION, Vec::new(), off));
         settings.engine.options = self.options;
@@ -152,7 +158,7 @@ fn reached(outcome: &Outcome, point: &str) -> u64 {
     outcome.coverage.get(point).copied().unwrap_or(0)
 }
 
-fn assert_sound(outcome: &Outcome) {
+fn assert_correct_and_serving(outcome: &Outcome) {
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     assert!(outcome.operations.ok > 100, "{:?}", outcome.operations);
 }
@@ -174,27 +180,29 @@ fn claims(outcome: &Outcome, node: u32, from: u64, to: u64) -> Vec<Claim> {
 #[test]
 fn a_calm_cluster_elects_once_and_serves_every_operation_everywhere() {
     let outcome = Situation { routing: Routing::ReadsNear, ..Situation::default() }.run();
-    assert_sound(&outcome);
+    assert_correct_and_serving(&outcome);
     assert_eq!(outcome.leaders.len(), 1);
     assert_eq!(outcome.operations.info, 0);
     assert!(reached(&outcome, "reads.follower-served") > 100);
 }
 
-/// Dissertation §9.6 and §6.2: who is cut off changes nothing, and disturbs nobody when it is back.
+/// Dissertation §9.6 and §6.2: a minority that is cut off changes nothing, and disturbs nobody when
+/// it is back.
 #[test]
 fn a_minority_changes_no_generation_and_writes_nothing() {
-    let outcome = Situation { nodes: 5, options: first(0), ..Situation::default() }
-        .with(3_000, Some(4_000), sides(&[0, 1, 2], &[3, 4]))
+    let outcome = Situation { nodes: 5, options: first_leader(0), ..Situation::default() }
+        .with_fault(3_000, Some(4_000), sides(&[0, 1, 2], &[3, 4]))
         .run();
-    assert_sound(&outcome);
+
+    assert_correct_and_serving(&outcome);
     assert_eq!(outcome.leaders.len(), 1, "the leader is the one of before");
     for node in [3, 4] {
         assert_eq!(claims(&outcome, node, 3_100, 7_000), [], "node {node} is silent");
     }
 }
 
-/// The node that stands first.
-fn first(node: u32) -> EngineOptions {
+/// Options with which this node starts the first election.
+fn first_leader(node: u32) -> EngineOptions {
     EngineOptions { first_leader: Some(NodeId(node)), ..Situation::default().options }
 }
 
@@ -202,10 +210,11 @@ fn first(node: u32) -> EngineOptions {
 /// and a heartbeat.
 #[test]
 fn a_leader_that_is_cut_off_steps_down_and_refuses() {
-    let outcome = Situation { nodes: 5, options: first(0), ..Situation::default() }
-        .with(3_000, Some(3_000), sides(&[0, 1], &[2, 3, 4]))
+    let outcome = Situation { nodes: 5, options: first_leader(0), ..Situation::default() }
+        .with_fault(3_000, Some(3_000), sides(&[0, 1], &[2, 3, 4]))
         .run();
-    assert_sound(&outcome);
+
+    assert_correct_and_serving(&outcome);
     assert!(reached(&outcome, "raft.check-quorum-stepped-down") >= 1);
     let followed = claims(&outcome, 0, 3_000, 3_000 + 600 + 2 * 60 + 10);
     let stepped_down = |claim: &Claim| matches!(claim, Claim::Role { role: Role::Follower, .. });
@@ -213,13 +222,14 @@ fn a_leader_that_is_cut_off_steps_down_and_refuses() {
     assert!(outcome.leaders.len() >= 2, "the majority elects another");
 }
 
-/// §7: what was discarded travels as a snapshot.
+/// §7: entries that the leader has discarded are sent as a snapshot.
 #[test]
 fn a_follower_that_missed_what_was_discarded_gets_a_snapshot() {
-    let outcome = Situation { options: first(0), ..Situation::default() }
-        .with(2_000, Some(5_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
+    let outcome = Situation { options: first_leader(0), ..Situation::default() }
+        .with_fault(2_000, Some(5_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
         .run();
-    assert_sound(&outcome);
+
+    assert_correct_and_serving(&outcome);
     assert!(reached(&outcome, "raft.snapshot-installed") >= 1);
 }
 
@@ -228,11 +238,13 @@ fn a_follower_that_missed_what_was_discarded_gets_a_snapshot() {
 #[test]
 fn a_retry_is_answered_and_not_executed() {
     let lossy = |off| {
-        let (loss, seconds) = (Probability::per_million(50_000), 20);
+        let loss = Probability::per_million(50_000);
+        let seconds = 20;
         Situation { off, loss, seconds, ..Situation::default() }.run()
     };
+
     let outcome = lossy(&[]);
-    assert_sound(&outcome);
+    assert_correct_and_serving(&outcome);
     assert!(reached(&outcome, "client.duplicate-suppressed") > 0);
     let violations = lossy(&["idempotent-receiver"]).violations;
     assert!(
@@ -245,44 +257,47 @@ fn a_retry_is_answered_and_not_executed() {
 #[test]
 fn members_change_one_majority_at_a_time() {
     let members = Some(vec![NodeId(0), NodeId(1), NodeId(2)]);
-    let outcome = Situation { nodes: 5, options: first(0), members, ..Situation::default() }
-        .with(2_000, None, reconfigure(&[0, 1, 2, 3, 4]))
-        .with(4_000, None, reconfigure(&[2, 3, 4]))
+    let outcome = Situation { nodes: 5, options: first_leader(0), members, ..Situation::default() }
+        .with_fault(2_000, None, reconfigure(&[0, 1, 2, 3, 4]))
+        .with_fault(4_000, None, reconfigure(&[2, 3, 4]))
         .run();
-    assert_sound(&outcome);
+
+    assert_correct_and_serving(&outcome);
     assert_eq!(reached(&outcome, "raft.joint-entered"), 2);
     assert_eq!(reached(&outcome, "raft.joint-left"), 2);
     let last = outcome.leaders.last().expect("somebody leads").node;
     assert!(last >= NodeId(2), "a leader that is no member steps down");
 }
 
-/// §6, fig. 10: with a jump from old to new members, two majorities decide that do not meet.
+/// §6, fig. 10: after a jump from old to new members, two disjoint majorities can decide.
 #[test]
 fn a_jump_to_new_members_splits_the_cluster_and_joint_consensus_does_not() {
-    let torn = |off| {
+    let split = |off| {
         let members = Some(vec![NodeId(0), NodeId(1), NodeId(2)]);
-        Situation { nodes: 5, options: first(0), members, off, ..Situation::default() }
-            .with(3_000, Some(3_000), sides(&[0, 3, 4], &[1, 2]))
-            .with(3_020, None, reconfigure(&[0, 1, 2, 3, 4]))
+        Situation { nodes: 5, options: first_leader(0), members, off, ..Situation::default() }
+            .with_fault(3_000, Some(3_000), sides(&[0, 3, 4], &[1, 2]))
+            .with_fault(3_020, None, reconfigure(&[0, 1, 2, 3, 4]))
             .run()
     };
-    assert_sound(&torn(&[]));
-    let violations = torn(&["joint-consensus"]).violations;
+
+    assert_correct_and_serving(&split(&[]));
+    let violations = split(&["joint-consensus"]).violations;
     assert!(
         violations.iter().any(|(property, _)| property.name == "state-machine-safety"),
         "{violations:?}"
     );
 }
 
-/// The essay of `recovery`: a node that lost its disk counts again only when the others have
-/// committed that it may.
+/// See the documentation of `recovery`: a node that lost its disk votes again only after the others
+/// have committed its readmission.
 #[test]
 fn a_node_that_lost_its_disk_is_admitted_again_and_counts_again() {
-    let outcome = Situation { options: first(0), ..Situation::default() }
-        .with(2_000, None, wipe(Target::Node(NodeId(1))))
-        .with(5_000, Some(2_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
+    let outcome = Situation { options: first_leader(0), ..Situation::default() }
+        .with_fault(2_000, None, wipe(Target::Node(NodeId(1))))
+        .with_fault(5_000, Some(2_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
         .run();
-    assert_sound(&outcome);
+
+    assert_correct_and_serving(&outcome);
     assert_eq!(reached(&outcome, "raft.amnesia-rejoined"), 1);
     let commits = claims(&outcome, 0, 6_000, 7_000);
     let commits = commits.iter().filter(|claim| matches!(claim, Claim::Commit { .. })).count();
@@ -291,22 +306,23 @@ fn a_node_that_lost_its_disk_is_admitted_again_and_counts_again() {
 
 #[test]
 fn a_wiped_leader_is_admitted_again_too() {
-    let outcome = Situation::default().with(2_000, None, wipe(Target::Leader)).run();
-    assert_sound(&outcome);
+    let outcome = Situation::default().with_fault(2_000, None, wipe(Target::Leader)).run();
+    assert_correct_and_serving(&outcome);
     assert_eq!(reached(&outcome, "raft.amnesia-rejoined"), 1);
 }
 
-/// The same essay: when more than a minority forgot, nobody is admitted, and nothing is decided any
+/// If more than a minority lose their disks, no node is readmitted, and nothing is decided any
 /// more.
 #[test]
-fn a_majority_that_forgot_decides_nothing() {
-    let outcome = Situation { options: first(0), ..Situation::default() }
-        .with(
+fn a_wiped_majority_decides_nothing() {
+    let outcome = Situation { options: first_leader(0), ..Situation::default() }
+        .with_fault(
             2_000,
             None,
             wipe(Target::List(vec![Target::Node(NodeId(0)), Target::Node(NodeId(1))])),
         )
         .run();
+
     assert_eq!(reached(&outcome, "raft.amnesia-rejoined"), 0);
     assert_eq!(reached(&outcome, "raft.elected"), 1, "nobody is elected afterwards");
 }
@@ -319,27 +335,28 @@ fn a_crash_of_the_leader_in_every_second_leaves_reads_linearizable() {
     for second in 1..8 {
         let restart = Some(Distribution::Constant(Duration::from_millis(300)));
         let crash = Fault::Crash { target: Target::Leader, restart };
-        situation = situation.with(second * 1_000, None, crash);
+        situation = situation.with_fault(second * 1_000, None, crash);
     }
+
     let outcome = situation.run();
-    assert_sound(&outcome);
+    assert_correct_and_serving(&outcome);
     assert!(reached(&outcome, "raft.elected") > 5);
     assert!(reached(&outcome, "raft.leader-recovered-as-follower") > 3);
 }
 
-/// §5.2: a voter that loses power between its vote and everything else must remember it. Node 0
-/// stands first and gets the vote of node 1; node 2, which cannot hear node 0, stands next, in the
-/// same generation.
+/// §5.2: a voter that loses power right after its vote must remember it. Node 0 campaigns first and
+/// gets the vote of node 1. Node 2, which cannot hear node 0, campaigns next, in the same
+/// generation.
 ///
-/// With 35 ms each way and a timeout of 300 ms, node 0 asks whether it may stand at 300 ms, asks
-/// for the vote at 370, and node 1 gives it at 405.
+/// With 35 ms each way and a timeout of 300 ms, node 0 starts its pre-vote at 300 ms, asks for the
+/// vote at 370, and node 1 grants it at 405.
 #[test]
 fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
     let voter = || Target::Node(NodeId(1));
     let election = |off| {
         let slow = Duration::from_millis(35);
         let timeout = Duration::from_millis(300);
-        let options = EngineOptions { election_timeout: (timeout, timeout), ..first(0) };
+        let options = EngineOptions { election_timeout: (timeout, timeout), ..first_leader(0) };
         let restart = Duration::from_millis(5);
         Situation {
             off,
@@ -348,12 +365,13 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
             survival: Probability::NEVER,
             ..Situation::default()
         }
-        .with(0, Some(4_000), cut(PartitionShape::Pairs(vec![(NodeId(0), NodeId(2))])))
-        .with(415, None, Fault::PowerFailure(PowerFailure::of(voter(), restart)))
-        .with(415, Some(3_000), cut(PartitionShape::OneWay(Target::Node(NodeId(0)), voter())))
+        .with_fault(0, Some(4_000), cut(PartitionShape::Pairs(vec![(NodeId(0), NodeId(2))])))
+        .with_fault(415, None, Fault::PowerFailure(PowerFailure::of(voter(), restart)))
+        .with_fault(415, Some(3_000), cut(PartitionShape::OneWay(Target::Node(NodeId(0)), voter())))
         .run()
     };
-    assert_sound(&election(&[]));
+
+    assert_correct_and_serving(&election(&[]));
     let violations = election(&["durable-vote"]).violations;
     assert!(
         violations.iter().any(|(property, _)| property.name == "election-safety"),
@@ -367,11 +385,12 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
 fn a_leader_that_was_paused_is_refused_by_its_generation() {
     let paused = |off| {
         let pause = MachineFault::Pause.on(Target::Node(NodeId(0)));
-        Situation { off, options: first(0), ..Situation::default() }
-            .with(3_000, Some(2_000), pause)
+        Situation { off, options: first_leader(0), ..Situation::default() }
+            .with_fault(3_000, Some(2_000), pause)
             .run()
     };
-    assert_sound(&paused(&[]));
+
+    assert_correct_and_serving(&paused(&[]));
     let violations = paused(&["generation-clock"]).violations;
     assert!(
         violations.iter().any(|(property, _)| property.name == "state-machine-safety"),

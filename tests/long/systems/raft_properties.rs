@@ -36,6 +36,7 @@ fn without_a_majority_quorum_the_property_fails_and_shrinks() {
             case.without("majority-quorum").check(system("raft-kv"))?;
         });
     });
+
     assert!(message.contains("\nWithout majority-quorum: "), "{message}");
     let file = saved_file(&message);
     assert!(load(file).faults.len() <= 3, "{message}");

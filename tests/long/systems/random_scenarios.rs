@@ -1,5 +1,5 @@
-//! No correct system is accused in a random valid scenario, and few such runs are unknown without
-//! a warning.
+//! No correct system has a violation in a random valid scenario, and few such runs are unknown
+//! without a warning.
 
 use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, RunVerdict};
@@ -66,6 +66,7 @@ fn settings() -> impl Strategy<Value = Vec<String>> {
     });
     let faults = LAST_FAULTS.map(|fault| format!(r#"faults=[{{"at":"2s",{fault}}}]"#));
     let choices = choices.chain([faults.to_vec()]).map(|values| weighted(0.25, select(values)));
+
     (3..10, choices.collect::<Vec<_>>()).prop_map(|(seconds, chosen)| {
         let think = r#"workload.think={"exponential":"150ms"}"#.to_owned();
         [think, format!("duration={seconds}s")]
@@ -76,9 +77,13 @@ fn settings() -> impl Strategy<Value = Vec<String>> {
 }
 
 #[test]
-fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
+fn no_correct_system_has_a_violation_and_few_runs_are_unknown_without_a_warning() {
     let size = effort::sample_size(40, 500);
-    let (mut accused, mut unknown, mut idle, mut warned) = (0, 0, 0, 0);
+    let mut accused = 0;
+    let mut unknown = 0;
+    let mut idle = 0;
+    let mut warned = 0;
+
     let valid = sample((select(&SYSTEMS[..]), settings(), 1..1_000_000_u64)).filter_map(
         |(system, set, seed)| Some((swarm(system, &set).ok()?, command(system, &set, seed), seed)),
     );
@@ -110,6 +115,7 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
         }
         println!("elara run {command}\n  {run}");
     }
+
     println!(
         "of {size} runs: {accused} accused, {idle} without an update, {unknown} otherwise unknown, \
          {warned} with a warning or an error"
@@ -122,7 +128,7 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
 }
 
 #[test]
-fn the_retransmissions_of_a_lossy_connection_are_no_violation() {
+fn the_retransmissions_of_a_lossy_connection_are_not_a_violation() {
     let set = ["duration=6s", "cluster.nodes=3", "network.ordered=true", "network.loss=0.05"];
     let scenario = swarm("quorum-kv", &set.map(str::to_owned)).unwrap();
     for seed in 1..=10 {

@@ -10,7 +10,8 @@ use crate::common;
 /// Some coverage points are rare, but each must be reached within this many seeds.
 const SEEDS_MAX: u64 = 50;
 
-fn holds(file: &str, coverage_points: &[&str]) {
+/// Checks that each run of a scenario is ok, and that together they reach these coverage points.
+fn assert_ok_and_covers(file: &str, coverage_points: &[&str]) {
     let scenario = common::load(file);
     let seeds_min = effort::sample_size(4, SEEDS_MAX);
     let mut missing: BTreeSet<&str> = coverage_points.iter().copied().collect();
@@ -31,9 +32,9 @@ fn holds(file: &str, coverage_points: &[&str]) {
 }
 
 #[test]
-fn the_west_waits_and_nothing_is_lost() {
+fn the_west_coast_partition_loses_nothing() {
     let coverage_points = ["raft.elected", "raft.pre-vote-refused", "client.rejected-no-leader"];
-    holds("scenarios/west-coast-partition.json", &coverage_points);
+    assert_ok_and_covers("scenarios/west-coast-partition.json", &coverage_points);
 }
 
 #[test]
@@ -46,5 +47,5 @@ fn after_a_total_power_failure_every_node_replays_its_log() {
         "recovery.interrupted",
         "client.duplicate-suppressed",
     ];
-    holds("scenarios/total-power-failure.json", &coverage_points);
+    assert_ok_and_covers("scenarios/total-power-failure.json", &coverage_points);
 }

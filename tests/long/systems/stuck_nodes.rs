@@ -60,7 +60,7 @@ fn sweep_replicas(repair: Repair, observer: Observer, set: &[String], seeds: See
 }
 
 #[test]
-fn no_diverging_system_passes_a_sweep_and_each_twin_does() {
+fn no_diverging_system_passes_a_sweep_and_its_correct_twin_does() {
     let defects =
         [Repair::Never, Repair::OnRead, Repair::SkipsKey, Repair::SkipsNode, Repair::OnlyNewest];
     let observers = [Observer::Invariant, Observer::Claims];

@@ -24,7 +24,7 @@ const LATE_DEPOSED_LEADER: &[&str] = &[
 
 /// The scenario in which a system misses a pattern, and the changes that make it one for this
 /// system.
-fn trial(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
+fn scenario_for(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
     let lesson = |pattern: &str| {
         let is_lesson = |file: &String| {
             file.starts_with("scenarios/patterns/") && file.ends_with(&format!("-{pattern}.json"))
@@ -32,6 +32,7 @@ fn trial(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
         common::shipped().into_iter().find(is_lesson).expect("the pattern has a lesson")
     };
     let isolated_leader = || "scenarios/partition-log/isolated-leader.json".to_owned();
+
     match (system, pattern) {
         ("partition-log", "generation-clock") => (isolated_leader(), LATE_DEPOSED_LEADER),
         ("partition-log", _) => (isolated_leader(), &[]),
@@ -54,13 +55,14 @@ fn trial(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
 
 /// The problem of a switch, if it has one.
 fn problem(system: &str, ablation: &Ablation) -> Option<String> {
-    let (file, changes) = trial(system, ablation.name);
+    let (file, changes) = scenario_for(system, ablation.name);
     let kind = format!("system.kind={system}");
     let changes = [&kind, "coverage=[]", "ablations=[]"].into_iter().chain(changes.iter().copied());
     let changes: Vec<String> = changes.map(str::to_owned).collect();
     let text = std::fs::read(&file).expect("a shipped scenario");
     let scenario =
         Scenario::parse(&file, &text, &changes).unwrap_or_else(|error| panic!("{error}"));
+
     let mut runs = (1..=SEEDS_MAX).map(|seed| {
         let without = vec![ablation.name.to_owned()];
         let options =
@@ -73,10 +75,12 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
     let Some(off) = failing else {
         return Some(format!("{file} violates none of {:?}", ablation.violates));
     };
+
     let on = common::run(&scenario, off.seed, &[]);
     if !on.violations.is_empty() {
         return Some(format!("it fails with the pattern too: {}", common::shown(&file, &on)));
     }
+
     let explanation = Explanation::of_first(&scenario, &off).expect("it has a violation");
     judge::problems(&explanation, &off).into_iter().next()
 }
@@ -87,12 +91,14 @@ fn each_system_fails_without_each_of_its_patterns() {
     let mut problems = Vec::new();
     for system in descriptions() {
         let own = || shipped.iter().filter(|scenario| scenario.system.description == system);
-        let is_paired = |name| own().flat_map(|it| &it.ablations).any(|pair| pair.off == [name]);
+        let is_paired =
+            |name| own().flat_map(|scenario| &scenario.ablations).any(|pair| pair.off == [name]);
         for ablation in system.ablations.iter().filter(|ablation| !is_paired(ablation.name)) {
-            let found = problem(system.name, ablation);
-            problems
-                .extend(found.map(|it| format!("{} without {}: {it}", system.name, ablation.name)));
+            if let Some(problem) = problem(system.name, ablation) {
+                problems.push(format!("{} without {}: {problem}", system.name, ablation.name));
+            }
         }
     }
+
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }

@@ -22,23 +22,27 @@ fn report(scenario: &Scenario, seed: u64, without: &[&str]) -> RunReport {
 }
 
 #[test]
-fn without_the_wait_transactions_have_an_order_but_not_that_of_real_time() {
+fn without_clock_bound_wait_transactions_are_serializable_but_not_strictly() {
     let at = |level: &str| lists(&[&format!(r#"checks={{"only":["{level}"]}}"#)]);
-    let (serializable, strict) = (at("serializable"), at("strict-serializable"));
+    let serializable = at("serializable");
+    let strict = at("strict-serializable");
     let off = ["clock-bound-wait"];
+
     for seed in 1..=3 {
         let report = report(&serializable, seed, &off);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     }
+
     let broken = (1..=3).map(|seed| report(&strict, seed, &off));
     assert!(broken.into_iter().any(|report| report.verdict == RunVerdict::Violation));
-    let sound = report(&strict, 1, &[]);
-    assert_eq!(sound.verdict, RunVerdict::Ok, "{sound}");
+
+    let correct = report(&strict, 1, &[]);
+    assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
 }
 
-/// Nobody can promise the order of real time with clocks that are further off than they state.
+/// No system can promise real-time order if the error of its clocks exceeds their stated bound.
 #[test]
-fn a_clock_that_breaks_its_bound_makes_the_run_unknown_and_no_violation() {
+fn a_clock_that_breaks_its_bound_makes_the_run_unknown() {
     let step = r#"faults=[{"at":"1s","clock":{"nodes":"n1","step":"-300ms"}}]"#;
     for set in [step, "clock.bound=1ms"] {
         for seed in 1..=3 {
