@@ -27,6 +27,7 @@ impl CrashFolder {
             let example = Path::new("docs/examples/crash-test").join(name);
             fs::copy(example, folder.path(name)).expect("there is room");
         }
+
         let repaired = folder.read("save.sh").replace("    mv ", "    sync count.new\n    mv ");
         folder.write("repaired.sh", &repaired);
         folder
@@ -48,10 +49,11 @@ impl CrashFolder {
         fs::read_dir(self.0.path()).expect("a folder").count()
     }
 
-    /// A line of the shell, in which `elara` is the program under test.
+    /// A shell command line, in which `elara` is the program under test.
     pub fn command(&self, line: &str) -> Command {
-        let own = Path::new(env!("CARGO_BIN_EXE_elara")).parent().expect("it is in a folder");
-        let path = format!("{}:{}", own.display(), env::var("PATH").expect("there is a PATH"));
+        let bin = Path::new(env!("CARGO_BIN_EXE_elara")).parent().expect("it is in a folder");
+        let path = format!("{}:{}", bin.display(), env::var("PATH").expect("there is a PATH"));
+
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).current_dir(self.0.path()).env("PATH", path);
         shell

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use elara_base::claim::agreement::Agreement;
 use elara_base::claim::membership::Membership;
 use elara_base::claim::{Claim, Role};
-use elara_base::history::Phase;
+use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_explanation::{Explanation, ExplanationStep, StepSource};
@@ -22,7 +22,7 @@ fn require(holds: bool, problem: &str) -> Check {
     if holds { Ok(()) } else { Err(problem.to_owned()) }
 }
 
-/// All that is false in an explanation, or has no proof.
+/// Returns each statement of an explanation that is false or has no evidence in the trace.
 pub fn problems(explanation: &Explanation, run: &RunReport) -> Vec<String> {
     let steps = explanation.steps.iter().filter_map(|step| {
         // The tests of the benchmark check the effects of listed inputs.
@@ -33,83 +33,100 @@ pub fn problems(explanation: &Explanation, run: &RunReport) -> Vec<String> {
     check_whole(explanation, run).err().into_iter().chain(steps).collect()
 }
 
+/// Checks the properties that do not belong to a single step.
 fn check_whole(explanation: &Explanation, run: &RunReport) -> Check {
     require(explanation.steps.is_sorted_by_key(|step| step.at), "the steps are not in order")?;
-    let Some(violation) = run.violations.iter().find(|it| it.checker == explanation.checker) else {
+    let violation = run.violations.iter().find(|found| found.checker == explanation.checker);
+    let Some(violation) = violation else {
         return require(explanation.first_mistake().is_none(), "a run that passed has a mistake");
     };
+
     let text = explanation.lines().join("\n");
-    let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
+    let is_raw_id =
+        |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
-        !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
+        !text.split([' ', '(']).any(is_raw_id) && !text.contains("request s"),
         "a reference has no name",
     )?;
-    let is_invocation = |event: &&Event| match &event.fact {
-        Fact::History(it) => violation.found.requests.first() == Some(&it.request),
-        _ => false,
-    };
-    let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
+
+    // The operation that the violation names must be a step.
+    let first_request = violation.found.requests.first();
+    let invocation = run.recording.trace.iter().find_map(|event| match &event.fact {
+        Fact::History(entry) if first_request == Some(&entry.request) => {
+            Some((event.number, entry))
+        }
+        _ => None,
+    });
+    let Some((number, invoked)) = invocation else { return Ok(()) };
+    let has_step = explanation.steps.iter().any(|step| step.events.contains(&number));
     // Of several anomalies among transactions, the explanation has the earliest.
-    let is_transaction = matches!(&named.fact, Fact::History(it) if it.operation.function == "txn");
-    require(
-        is_transaction || explanation.steps.iter().any(|it| it.events.contains(&named.number)),
-        "the named operation is missing",
-    )?;
-    // "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged"
-    let Some((read, write)) =
-        explanation.violation.split_once(" after ").filter(|it| it.1.contains("'s write of "))
-    else {
+    let is_transaction = invoked.operation.function == "txn";
+    require(is_transaction || has_step, "the named operation is missing")?;
+
+    check_stale_read(&explanation.violation, invoked, &run.recording.history)
+}
+
+/// Checks a headline like "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged".
+/// Other headlines pass.
+fn check_stale_read(headline: &str, read: &HistoryEvent, history: &[HistoryEvent]) -> Check {
+    let Some((read_text, write_text)) = headline.split_once(" after ") else { return Ok(()) };
+    if !write_text.contains("'s write of ") {
         return Ok(());
-    };
-    let Fact::History(invoked) = &named.fact else { unreachable!("it is an invocation") };
-    let history = &run.recording.history;
+    }
+
     let answer = history
         .iter()
-        .find(|it| it.request == invoked.request && it.phase == Phase::Ok)
+        .find(|entry| entry.request == read.request && entry.phase == Phase::Ok)
         .ok_or("it has no answer")?;
     let start = format!(
         "{} reads {} from key {}, ",
-        invoked.client, answer.operation.value, invoked.operation.key
+        read.client, answer.operation.value, read.operation.key
     );
-    let (_, gap) = read.split_once(&start).ok_or("the headline has another read")?;
-    let is_write = |it: &&elara_base::history::HistoryEvent| {
-        (it.phase, &it.operation.key) == (Phase::Ok, &invoked.operation.key)
-            && write.starts_with(&format!("{}'s write of {} was", it.client, it.operation.value))
-            && it.operation.function == "write"
-            && it.at <= invoked.at
+    let (_, gap) = read_text.split_once(&start).ok_or("the headline has another read")?;
+
+    let is_named_write = |entry: &&HistoryEvent| {
+        let operation = &entry.operation;
+        entry.phase == Phase::Ok
+            && operation.key == read.operation.key
+            && write_text
+                .starts_with(&format!("{}'s write of {} was", entry.client, operation.value))
+            && operation.function == "write"
+            && entry.at <= read.at
     };
-    let write = history.iter().rfind(is_write).ok_or("the headline has no such write")?;
-    require(
-        is_span(if gap == "right" { "0 s" } else { gap }, write.at, invoked.at),
-        "the headline has a wrong time",
-    )
+    let write = history.iter().rfind(is_named_write).ok_or("the headline has no such write")?;
+
+    let gap = if gap == "right" { "0 s" } else { gap };
+    require(starts_with_duration(gap, write.at, read.at), "the headline has a wrong time")
 }
 
 /// Checks that a sentence is true of the events of a step, which must be one of this run.
 pub fn check_step(step: &ExplanationStep, text: &str, run: &RunReport) -> Check {
-    let events: Option<Vec<_>> = step.events.iter().map(|it| run.recording.event(*it)).collect();
+    let events: Option<Vec<_>> =
+        step.events.iter().map(|number| run.recording.event(*number)).collect();
     let events = events.ok_or("an event does not exist")?;
     require(
-        events.is_empty() || events.iter().any(|it| it.at == step.at),
+        events.is_empty() || events.iter().any(|event| event.at == step.at),
         "no event has its time",
     )?;
+
     match step.source() {
-        // The words of a checker are held by its own tests.
+        // Each checker's own tests cover its wording.
         StepSource::Checker(name) => {
             return require(!run.held.iter().any(|held| held == name), "this rule has held");
         }
         StepSource::Evidence => return Ok(()),
         StepSource::Event | StepSource::Node => {}
     }
+
     let event = *events.first().ok_or("it has no event")?;
     let judge = Judge { run, text, events };
     match &event.fact {
         // The start and the end of a failed command are steps of their own.
-        Fact::History(it) if text.ends_with("starts its command") => {
-            require(it.phase == Phase::Invoke, "it does not start")
+        Fact::History(entry) if text.ends_with("starts its command") => {
+            require(entry.phase == Phase::Invoke, "it does not start")
         }
-        Fact::History(it) if it.phase == Phase::Fail => {
-            require(text.ends_with(it.reason), "another reason")
+        Fact::History(entry) if entry.phase == Phase::Fail => {
+            require(text.ends_with(entry.reason), "another reason")
         }
         Fact::History(_) => judge.operation(event),
         Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => judge.election(event),
@@ -118,6 +135,7 @@ pub fn check_step(step: &ExplanationStep, text: &str, run: &RunReport) -> Check 
     }
 }
 
+/// Checks one sentence against the events that its step refers to.
 struct Judge<'a> {
     run: &'a RunReport,
     text: &'a str,
@@ -140,16 +158,18 @@ fn numbers(text: &str) -> Vec<(String, u64)> {
 }
 
 /// Whether a text begins with the time between two instants, rounded down to its last digit.
-fn is_span(text: &str, from: Instant, to: Instant) -> bool {
-    let (words, nanos) = (words(text), to.since(from).as_nanos() as f64);
-    let (unit, precision) = match words.get(1) {
+fn starts_with_duration(text: &str, from: Instant, to: Instant) -> bool {
+    let words = words(text);
+    let (unit_nanos, precision_nanos) = match words.get(1) {
         Some(&"us") => (1e3, 1e3),
         Some(&"ms") => (1e6, 1e6),
         _ => (1e9, 1e6),
     };
-    words[0]
-        .parse::<f64>()
-        .is_ok_and(|said| (0.0..precision).contains(&(nanos - (said * unit).round())))
+    let Ok(stated) = words[0].parse::<f64>() else { return false };
+
+    let actual_nanos = to.since(from).as_nanos() as f64;
+    let error_nanos = actual_nanos - (stated * unit_nanos).round();
+    (0.0..precision_nanos).contains(&error_nanos)
 }
 
 impl Judge<'_> {
@@ -168,8 +188,11 @@ impl Judge<'_> {
 
     /// Each node, index and generation in the sentence is in an event that the step refers to.
     fn names_and_numbers(&self) -> Check {
-        let (run, mut nodes, mut texts) = (self.run, BTreeSet::new(), Vec::new());
+        let run = self.run;
+        let mut nodes = BTreeSet::new();
+        let mut texts = Vec::new();
         let mut known: BTreeSet<(String, u64)> = BTreeSet::from([("index".into(), 0)]);
+
         let inputs = self.events.iter().filter_map(|event| run.recording.event(event.cause));
         for event in self.events.iter().copied().chain(inputs) {
             nodes.extend(event.node);
@@ -185,24 +208,27 @@ impl Judge<'_> {
                         nodes.insert(source);
                     }
                 }
-
                 Fact::Claimed(claim) => {
                     nodes.extend(named_node(claim));
-                    known.extend(numbers_of(claim).into_iter().map(|(name, it)| (name.into(), it)));
+                    for (name, number) in numbers_of(claim) {
+                        known.insert((name.into(), number));
+                    }
                 }
                 _ => {}
             }
         }
+
         for text in texts {
             known.extend(numbers(&text));
             nodes.extend(self.nodes(&run.with_names(&text)));
         }
+
         require(
             self.nodes(self.text).is_subset(&nodes),
             "it names a node that is in none of its events",
         )?;
         require(
-            numbers(self.text).iter().all(|it| known.contains(it)),
+            numbers(self.text).iter().all(|number| known.contains(number)),
             "it has a number that is in none of its events",
         )
     }

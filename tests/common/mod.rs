@@ -55,17 +55,19 @@ pub fn interrupt(child: &Child) {
     assert!(kill.expect("a shell starts").success());
 }
 
-/// All shipped scenarios but the recorded failures and those of real servers, in order, by their
-/// path in the crate.
+/// The sorted paths of all shipped scenarios, relative to the crate. Leaves out the recorded
+/// failures and the scenarios of real servers.
 pub fn shipped() -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
     collect(&root.join("scenarios"), &mut files);
-    let inside = |path: PathBuf| {
+
+    let relative_name = |path: PathBuf| {
         let relative = path.strip_prefix(root).expect("a path under the root");
         relative.display().to_string().replace(MAIN_SEPARATOR, "/")
     };
-    let files = files.into_iter().map(inside);
+    let files = files.into_iter().map(relative_name);
+
     // The schema for editors is hidden.
     let left_out = ["scenarios/without/", "scenarios/servers/", "/."];
     files.filter(|file| !left_out.iter().any(|part| file.contains(part))).collect()
@@ -75,6 +77,7 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     let entries = fs::read_dir(folder).expect("a folder of scenarios");
     let mut entries: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     entries.sort();
+
     for path in entries {
         if path.is_dir() {
             collect(&path, files);
@@ -84,28 +87,31 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// A shipped scenario. One of a thousand nodes would take as long as all others together; a hundred
-/// of them do the same.
+/// Loads a shipped scenario, with at most 100 nodes. A scenario with 1,000 nodes would take as long
+/// as all others together, and would test no more.
 pub fn load(file: &str) -> Scenario {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let bytes = fs::read(&path).expect("a shipped scenario");
     let mut scenario = Scenario::parse(file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
+
     if scenario.cluster.size() > 100 {
         scenario.cluster = Cluster::of_size(100);
     }
     scenario
 }
 
-/// A run of raft-kv in which the leader stands still four times: long enough for tests of faults
+/// A scenario of raft-kv that pauses the leader four times. It is long enough for tests of faults
 /// and of shrinking.
 pub fn paused_leader() -> Scenario {
     let mut scenario = load("scenarios/patterns/09-generation-clock.json");
     let first = scenario.faults.remove(0);
+
     let later = |seconds| {
         let at = first.at + Duration::from_secs(seconds);
         ScheduledFault { at, ..first.clone() }
     };
     scenario.faults = [0, 4, 8, 12].map(later).to_vec();
+
     scenario.duration = Duration::from_secs(18);
     scenario.calm = Duration::from_secs(1);
     scenario
@@ -130,7 +136,7 @@ pub fn shown(file: &str, report: &RunReport) -> String {
     format!("{file}: {report}\n  replay: cargo run -- run {file} --seed {seed}{off}")
 }
 
-/// Wrong versions of a system, each with the judge that must find it.
+/// Counts how many wrong versions of a system the expected checker finds.
 pub struct Mutants {
     system: &'static str,
     found: Vec<String>,
@@ -142,24 +148,25 @@ impl Mutants {
         Self { system, found: Vec::new(), missed: Vec::new() }
     }
 
-    /// Runs a mutant, seed by seed, until its judge objects.
+    /// Runs a mutant, seed by seed, until `checker` reports a violation.
     pub fn hunt(
         &mut self,
         mutant: &impl Debug,
-        judge: &str,
+        checker: &str,
         mut seeds: impl Iterator<Item = u64>,
         run: impl Fn(u64) -> RunReport,
     ) {
-        let finds = |seed: &u64| run(*seed).violations.iter().any(|found| found.checker == judge);
+        let finds = |seed: &u64| run(*seed).violations.iter().any(|found| found.checker == checker);
         match seeds.find(finds) {
-            Some(seed) => self.found.push(format!("{mutant:?}: {judge}, seed {seed}")),
-            None => self.missed.push(format!("{mutant:?}: not {judge} with any seed")),
+            Some(seed) => self.found.push(format!("{mutant:?}: {checker}, seed {seed}")),
+            None => self.missed.push(format!("{mutant:?}: not {checker} with any seed")),
         }
     }
 
     /// Prints the score, which `cargo test -- --nocapture` shows.
     pub fn assert_all_found(self) {
-        let (found, all) = (self.found.len(), self.found.len() + self.missed.len());
+        let found = self.found.len();
+        let all = found + self.missed.len();
         println!("mutants of {}: {found} of {all} found", self.system);
         println!("  {}", [&self.found[..], &self.missed].concat().join("\n  "));
         assert!(self.missed.is_empty(), "{:#?}", self.missed);

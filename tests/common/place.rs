@@ -21,16 +21,15 @@ pub const SPLIT: &str = r#"{
   "duration": "4s", "without": ["majority-quorum"]
 }"#;
 
-/// A folder of its own for each test, with two scenarios in it: one that fails and one that does
-/// not.
+/// A temporary folder with two scenarios: `split.json` fails, and `calm.json` passes.
 pub struct Place(TempDir);
 
 impl Place {
     pub fn new() -> Self {
-        let place = Self(temp_dir::TempDir::new().expect("there is room"));
+        let place = Self(TempDir::new().expect("there is room"));
+        let calm = SPLIT.replace("\"majority-quorum\"", "").replace("split", "calm");
         place.write("split.json", SPLIT);
-        place
-            .write("calm.json", &SPLIT.replace("\"majority-quorum\"", "").replace("split", "calm"));
+        place.write("calm.json", &calm);
         place
     }
 
@@ -69,16 +68,15 @@ impl Place {
         self.command(arguments).output().expect("the program runs")
     }
 
-    /// The document that a command prints, and how it ends.
+    /// Runs a command, and returns the JSON that it prints and its exit code.
     pub fn document(&self, arguments: &str) -> (Value, Option<i32>) {
         let output = self.elara(arguments);
-        let problem = || format!("{arguments}: {}", stderr(&output));
-        (
-            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", problem())),
-            output.status.code(),
-        )
+        let document = serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|_| panic!("{arguments}: {}", stderr(&output)));
+        (document, output.status.code())
     }
 
+    /// Asserts that a command exits with code 2, and that its error contains `because`.
     pub fn refused(&self, arguments: &str, because: &str) {
         let output = self.elara(arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments}: {}", stderr(&output));

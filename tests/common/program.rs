@@ -15,6 +15,7 @@ pub fn elara(arguments: &[&str]) -> Output {
     elara_reading(arguments, "")
 }
 
+/// Runs the program with this text as its standard input.
 pub fn elara_reading(arguments: &[&str], input: &str) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_elara"))
         .args(arguments)
@@ -23,10 +24,12 @@ pub fn elara_reading(arguments: &[&str], input: &str) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the program starts");
+
     let mut stdin = child.stdin.take().expect("it was piped");
     // A program that does not read its input may close it first.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
+
     child.wait_with_output().expect("the program ends")
 }
 
@@ -34,7 +37,7 @@ pub fn out(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).expect("it is text")
 }
 
-/// Ends with 2, says why on standard error, and nothing on standard output.
+/// Asserts exit code 2, an error that contains `because`, and nothing on standard output.
 pub fn refused(output: &Output, because: &str) {
     assert_eq!(output.status.code(), Some(2), "{}", stderr(output));
     assert_eq!(out(output), "");

@@ -41,22 +41,20 @@ impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Checker for Rule<F> {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        match event.claim() {
-            Some((node, Claim::Custom { name, a, b })) if *name == self.claim => {
-                let previous = self.last_claims.insert((*a, node), event.clone());
-                (self.check)(node, *a, b.unwrap_or(0)).map_err(|message| {
-                    let same_number =
-                        self.last_claims.range((*a, NodeId(0))..=(*a, NodeId(u32::MAX)));
-                    let others =
-                        same_number.map(|(_, claim)| claim).filter(|claim| *claim != event);
-                    let previous =
-                        previous.as_ref().or_else(|| others.max_by_key(|claim| claim.number));
-                    let evidence = previous.into_iter().chain([event]);
-                    evidence.fold(Violation::new(event.at, message), Violation::because)
-                })
-            }
-            _ => Ok(()),
+        let Some((node, &Claim::Custom { name, a, b })) = event.claim() else { return Ok(()) };
+        if name != self.claim {
+            return Ok(());
         }
+
+        let previous_of_node = self.last_claims.insert((a, node), event.clone());
+        let Err(message) = (self.check)(node, a, b.unwrap_or(0)) else { return Ok(()) };
+
+        let same_number = self.last_claims.range((a, NodeId(0))..=(a, NodeId(u32::MAX)));
+        let others = same_number.map(|(_, claim)| claim).filter(|claim| *claim != event);
+        let previous =
+            previous_of_node.as_ref().or_else(|| others.max_by_key(|claim| claim.number));
+        let evidence = previous.into_iter().chain([event]);
+        Err(evidence.fold(Violation::new(event.at, message), Violation::because))
     }
 
     fn can_continue(&self) -> bool {

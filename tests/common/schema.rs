@@ -1,5 +1,5 @@
-//! A validator for as much of JSON Schema (draft 2020-12) as the schema of scenarios uses. A
-//! keyword that it does not know is a panic, so that the schema cannot say what nobody checks.
+//! A validator for the part of JSON Schema (draft 2020-12) that the schema of scenarios uses. It
+//! panics at an unknown keyword, so that no rule of the schema goes unchecked.
 
 use std::sync::LazyLock;
 
@@ -20,7 +20,7 @@ pub fn parse(text: &str) -> Result<Scenario, String> {
     Scenario::parse("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
 }
 
-/// Every object of a value, by the path of keys and places that leads to it.
+/// Collects the JSON pointer of every object in a value.
 pub fn objects(value: &Value, path: &str, found: &mut Vec<String>) {
     match value {
         Value::Object(entries) => {
@@ -30,17 +30,17 @@ pub fn objects(value: &Value, path: &str, found: &mut Vec<String>) {
             }
         }
         Value::Array(items) => {
-            for (place, item) in items.iter().enumerate() {
-                objects(item, &format!("{path}/{place}"), found);
+            for (index, item) in items.iter().enumerate() {
+                objects(item, &format!("{path}/{index}"), found);
             }
         }
         _ => {}
     }
 }
 
-/// The problem of a value, if it has one.
+/// Validates a value against the schema `root`, and returns the first error.
 pub fn complaint(root: &Value, value: &Value) -> Option<String> {
-    Checker { root }.check(root, value, "").err()
+    Validator { root }.check(root, value, "").err()
 }
 
 /// The keys of all objects that the schema describes, each once.
@@ -62,40 +62,40 @@ pub fn keys(schema: &Value, found: &mut Vec<String>) {
     found.dedup();
 }
 
-struct Checker<'a> {
+struct Validator<'a> {
     root: &'a Value,
 }
 
-impl Checker<'_> {
+impl Validator<'_> {
     fn check(&self, schema: &Value, value: &Value, path: &str) -> Result<(), String> {
-        for (keyword, says) in schema.as_object().expect("a schema is an object") {
+        for (keyword, argument) in schema.as_object().expect("a schema is an object") {
             let fits = match keyword.as_str() {
                 "$schema" | "$defs" | "title" | "description" | "examples" | "pattern"
                 | "default" => true,
                 "$ref" => {
-                    let pointer = says.as_str().and_then(|text| text.strip_prefix('#'));
+                    let pointer = argument.as_str().and_then(|text| text.strip_prefix('#'));
                     let schema = self.root.pointer(pointer.expect("references are local"));
                     self.check(schema.expect("the reference leads somewhere"), value, path)?;
                     true
                 }
                 "anyOf" => {
-                    let all = says.as_array().expect("anyOf is a list");
+                    let all = argument.as_array().expect("anyOf is a list");
                     all.iter().any(|schema| self.check(schema, value, path).is_ok())
                 }
-                "type" => has_type(value, says.as_str().expect("types are texts")),
-                "enum" => says.as_array().expect("enum is a list").contains(value),
-                "const" => says == value,
-                "minimum" => number(value).is_none_or(|n| n >= number(says).expect("a number")),
-                "maximum" => number(value).is_none_or(|n| n <= number(says).expect("a number")),
-                "minItems" => length(value).is_none_or(|n| Some(n) >= says.as_u64()),
-                "maxItems" => length(value).is_none_or(|n| Some(n) <= says.as_u64()),
+                "type" => has_type(value, argument.as_str().expect("types are texts")),
+                "enum" => argument.as_array().expect("enum is a list").contains(value),
+                "const" => argument == value,
+                "minimum" => number(value).is_none_or(|n| n >= number(argument).expect("a number")),
+                "maximum" => number(value).is_none_or(|n| n <= number(argument).expect("a number")),
+                "minItems" => length(value).is_none_or(|n| Some(n) >= argument.as_u64()),
+                "maxItems" => length(value).is_none_or(|n| Some(n) <= argument.as_u64()),
                 "items" => {
-                    for (place, item) in value.as_array().into_iter().flatten().enumerate() {
-                        self.check(says, item, &format!("{path}[{place}]"))?;
+                    for (index, item) in value.as_array().into_iter().flatten().enumerate() {
+                        self.check(argument, item, &format!("{path}[{index}]"))?;
                     }
                     true
                 }
-                "required" => says
+                "required" => argument
                     .as_array()
                     .expect("required is a list")
                     .iter()

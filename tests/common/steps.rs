@@ -1,4 +1,4 @@
-//! The node whose handler has crash points at known times, and what another one hears of it.
+//! A node whose handler has crash points at known times, and reports its progress to another node.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ pub fn millis(count: u32) -> Duration {
     MILLI * count
 }
 
-/// Node 0 runs one handler at 10 ms: three times it writes, syncs (2 ms each) and tells node 1 how
-/// far it is. It tells again what it finds on its disk at each start.
+/// Node 0 runs one handler at 10 ms: three times it writes a byte, syncs (2 ms each) and sends the
+/// number of that step to node 1. After a restart, it sends 100 plus the number of bytes it finds.
 pub struct Steps;
 
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -68,28 +68,29 @@ pub fn steps() -> SimulationBuilder {
         .recording(RecordingLevel::Trace)
 }
 
-/// The messages that node 1 received, with their times.
+/// The notes that begin with `heard`, without that word, each with its time in milliseconds.
 pub fn heard(outcome: &Outcome) -> Vec<(u64, String)> {
-    let of = |event: &elara_base::trace::Event| match &event.fact {
+    let as_message = |event: &elara_base::trace::Event| match &event.fact {
         Fact::Note(note) if note.text.starts_with("heard") => {
             Some((event.at.as_nanos() / 1_000_000, note.text["heard ".len()..].to_owned()))
         }
         _ => None,
     };
-    outcome.trace.iter().filter_map(of).collect()
+    outcome.trace.iter().filter_map(as_message).collect()
 }
 
-pub fn list(heard: &[(u64, &str)]) -> Vec<(u64, String)> {
+/// An expected result of [`heard`].
+pub fn timed_notes(heard: &[(u64, &str)]) -> Vec<(u64, String)> {
     heard.iter().map(|&(at, text)| (at, text.to_owned())).collect()
 }
 
-/// A fault is aimed at this node.
-pub fn n(node: u32) -> Target {
+/// This node as the target of a fault.
+pub fn node_target(node: u32) -> Target {
     Target::Node(NodeId(node))
 }
 
 /// A crash of this node, which starts again after this many milliseconds, or not by itself.
 pub fn crash(node: u32, restart: Option<u32>) -> Fault {
     let restart = restart.map(|after| Distribution::Constant(millis(after)));
-    Fault::Crash { target: n(node), restart }
+    Fault::Crash { target: node_target(node), restart }
 }

@@ -159,7 +159,7 @@ fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
         ];
         set.extend(settings);
 
-        let key = key.filter(|_| has_key).map(|key| key.index(keys) as i64);
+        let key = if has_key { key.map(|key| key.index(keys) as i64) } else { None };
         let defect = Defect { function, symptom, key, from: Duration::from_millis(millis) };
         Case { workload, defect: Some(defect), set }
     })
@@ -175,10 +175,12 @@ pub fn assert_none_passes(size: usize, run: impl Fn(&Case) -> RunReport) {
 
     for workload in WORKLOADS.iter().filter(has_updates).cycle().take(size) {
         let case = cases(workload).new_tree(&mut runner).unwrap().current();
-        let sound = run(&Case { defect: None, ..case.clone() });
-        if sound.verdict != RunVerdict::Ok {
-            problems.push(format!("the sound twin does not pass: {case:?}\n  {sound}"));
+
+        let without_defect = run(&Case { defect: None, ..case.clone() });
+        if without_defect.verdict != RunVerdict::Ok {
+            problems.push(format!("the sound twin does not pass: {case:?}\n  {without_defect}"));
         }
+
         match run(&case).verdict {
             RunVerdict::Ok => problems.push(format!("a stuck system passes: {case:?}")),
             RunVerdict::Unknown => unknown += 1,

@@ -47,10 +47,12 @@ impl User {
     pub fn new() -> Self {
         needs::ptrace();
         let user = Self(TempDir::new().expect("there is room"));
+
         fs::create_dir_all(user.path("canary")).expect("there is room");
         user.write("canary/f", &"x");
         fs::set_permissions(user.path("canary/f"), Permissions::from_mode(0o644))
             .expect("it is ours");
+
         user.write("foreign.json", &failure_file(FOREIGN));
         user
     }
@@ -86,6 +88,7 @@ impl User {
             self.command("script", &["--quiet", "--return", "--command", line, "/dev/null"]);
         script.env("SHELL", "/bin/sh").env("E", ELARA).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut script = script.spawn().expect("it starts");
+
         script.stdin.take().expect("it is piped").write_all(answer.as_bytes()).expect("it reads");
         let output = script.wait_with_output().expect("it ends");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
@@ -98,7 +101,7 @@ impl User {
     }
 }
 
-/// Returns the error.
+/// Asserts that elara refuses to run an untrusted command, and returns the error.
 #[track_caller]
 pub fn assert_refused(command: &mut Command) -> String {
     let output = command.output().expect("the program starts");

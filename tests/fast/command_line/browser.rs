@@ -16,9 +16,10 @@ fn elara(folder: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs with a page. `opener` is the program that opens files, or there is none.
+/// Runs a scenario with `--report`. `opener` is the script that stands in for `xdg-open`, if any.
 fn run_with_page(folder: &Path, open: &str, opener: Option<&str>) -> Output {
     fs::write(folder.join("s.json"), SMALL).expect("there is room");
+
     let path = folder.join("bin");
     fs::create_dir_all(&path).expect("there is room");
     if let Some(script) = opener {
@@ -26,18 +27,21 @@ fn run_with_page(folder: &Path, open: &str, opener: Option<&str>) -> Output {
         fs::write(&program, script).expect("there is room");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("it is ours");
     }
+
     let mut command = elara(folder, &["run", "s.json", "-q", "--report", "page.html", open]);
     command.env("PATH", &path).output().expect("the program starts")
 }
 
 #[test]
-fn a_page_is_opened_by_the_browser_or_named() {
+fn open_starts_the_browser_or_prints_the_path_of_the_page() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     let folder = folder.path().canonicalize().expect("it is there");
     let page = folder.join("page.html").display().to_string();
+
     // Not without a terminal, unless the user insists.
     let quiet = run_with_page(&folder, "--open", None);
     assert!(stderr(&quiet).contains("`--open=always`"), "{}", stderr(&quiet));
+
     let missing = run_with_page(&folder, "--open=always", None);
     assert!(
         stderr(&missing).contains(&format!("open this page yourself: {page}")),
@@ -45,6 +49,7 @@ fn a_page_is_opened_by_the_browser_or_named() {
         stderr(&missing)
     );
     assert_eq!(missing.status.code(), quiet.status.code(), "the run counts, not the browser");
+
     let failing = run_with_page(&folder, "--open=always", Some("#!/bin/sh\nexit 3\n"));
     assert!(
         stderr(&failing).contains(&format!("open this page yourself: {page}")),

@@ -1,20 +1,19 @@
-//! The verdicts of `elara check` say what was checked, and no more; and it knows the workloads of
-//! Maelstrom.
+//! The verdicts of `elara check` claim only what was checked. It supports Maelstrom's workloads.
 
 use expect_test::expect;
 use serde_json::{Value, json};
 
-use super::check_cli::{judged, sequential, verdicts};
+use super::check_cli::{json_report, sequential, verdicts};
 use crate::common::program::{elara_reading, out};
 
 pub fn verdict(arguments: &str, history: &str) -> Value {
-    judged(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()
+    json_report(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()
 }
 
 /// The summary of a history that must be a violation.
 #[track_caller]
 pub fn violation(arguments: &str, history: &str) -> String {
-    let report = judged(&arguments.split_whitespace().collect::<Vec<_>>(), history);
+    let report = json_report(&arguments.split_whitespace().collect::<Vec<_>>(), history);
     assert_eq!(report["verdict"], "violation", "{report:#}");
     report["summary"].as_str().expect("a text").to_owned()
 }
@@ -27,7 +26,7 @@ fn text(arguments: &str, history: &str) -> String {
 }
 
 #[track_caller]
-fn assert_says(arguments: &str, history: &str, expected: &str) {
+fn assert_report_contains(arguments: &str, history: &str, expected: &str) {
     let text = text(arguments, history);
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(words.join(" ").contains(expected), "{text}");
@@ -44,24 +43,34 @@ fn bank(outcome: &str, last: &str) -> String {
 
 #[test]
 fn a_bank_must_show_each_transfer() {
-    let (before, after) = ("{0 10, 1 10}", "{0 6, 1 14}");
+    let before = "{0 10, 1 10}";
+    let after = "{0 6, 1 14}";
     for (outcome, of_before, of_after) in
         [(":ok", "violation", "ok"), (":fail", "ok", "violation"), (":info", "ok", "ok")]
     {
         assert_eq!(verdict("--model bank", &bank(outcome, before)), of_before, "{outcome}");
         assert_eq!(verdict("--model bank", &bank(outcome, after)), of_after, "{outcome}");
     }
+
     // As in JSON, where the keys of a map are texts.
     assert_eq!(verdict("", &bank(":ok", r#"{"0" 6, "1" 14}"#)), "ok");
+
     let lost = bank(":ok", before);
-    assert_says("", &lost, "its answer would be 6 for account 0 and 14 for account 1");
-    assert_says("", &lost, "say `--consistency constant-total`");
-    let unknown =
-        (10..21).map(|it| format!("{{:process {it} :type :invoke :f :transfer :value [1 0 1]}}\n"));
-    assert_says("", &(unknown.collect::<String>() + &lost), "bank, constant-total");
+    assert_report_contains("", &lost, "its answer would be 6 for account 0 and 14 for account 1");
+    assert_report_contains("", &lost, "say `--consistency constant-total`");
+
+    let unknown = (10..21).map(|process| {
+        format!("{{:process {process} :type :invoke :f :transfer :value [1 0 1]}}\n")
+    });
+    assert_report_contains("", &(unknown.collect::<String>() + &lost), "bank, constant-total");
+
     let total = "--consistency constant-total";
-    assert_says(total, &lost, "-: ok: The balances in each read add up to the same total.");
-    assert_says(total, &lost, "not checked: whether each transfer took effect");
+    assert_report_contains(
+        total,
+        &lost,
+        "-: ok: The balances in each read add up to the same total.",
+    );
+    assert_report_contains(total, &lost, "not checked: whether each transfer took effect");
     expect!["the balances that p0 reads add up to 16, but to 20 in the first read"]
         .assert_eq(&violation(total, &bank(":ok", "{0 6, 1 10}")));
 }
@@ -90,21 +99,23 @@ fn a_history_in_which_no_answer_could_be_wrong_is_unknown() {
 }
 
 #[test]
-fn an_ok_names_what_it_has_not_checked() {
+fn an_ok_verdict_lists_what_was_not_checked() {
     let right = sequential(&[(0, "write", "1", "1"), (0, "read", "nil", "1")]);
-    assert_eq!(judged(&[], &right)["not-checked"], json!([]));
+    assert_eq!(json_report(&[], &right)["not-checked"], json!([]));
+
     let weak = sequential(&[(1, "read-session", "5", "99"), (1, "reconfigure", "[1]", "nil")]);
     let named =
         "{:process c7 :type :invoke :f :read}\n{:process c7 :type :ok :f :read :value 99}\n";
     assert_eq!(
-        judged(&[], &format!("{right}{weak}{named}"))["not-checked"],
+        json_report(&[], &format!("{right}{weak}{named}"))["not-checked"],
         json!([
             "1 operation of `read-session`",
             "1 operation of `reconfigure`",
             "1 operation whose process is not a number"
         ])
     );
-    assert_says("--consistency session", &right, "not checked: monotonic reads");
+
+    assert_report_contains("--consistency session", &right, "not checked: monotonic reads");
 }
 
 #[test]
@@ -124,19 +135,22 @@ fn bounded_staleness_checks_bounded_reads_and_relaxes_only_them() {
             .replace('}', " :time 0}")
     };
     let level = "--consistency bounded-staleness=1s";
+
     assert_eq!(verdict(level, &history("read", "2")), "ok");
     assert_eq!(verdict(level, &history("read", "1")), "violation");
     assert_eq!(verdict(level, &history("read-bounded", "7")), "violation");
 }
 
 #[test]
-fn the_first_line_counts_the_keys_that_fail_and_tells_the_first() {
+fn the_headline_counts_the_failing_keys_and_describes_the_first() {
     let key = |key: u32, read: u32| {
-        let (written, asked, read) =
-            (format!("[{key} 5]"), format!("[{key} nil]"), format!("[{key} {read}]"));
-        sequential(&[(0, "write", &written, &written), (0, "read", &asked, &read)])
+        let written = format!("[{key} 5]");
+        let requested = format!("[{key} nil]");
+        let read = format!("[{key} {read}]");
+        sequential(&[(0, "write", &written, &written), (0, "read", &requested, &read)])
     };
     let text = text("--model register", &(key(1, 6) + &key(2, 7)));
+
     assert_eq!(
         text.lines().next(),
         Some(
@@ -146,10 +160,15 @@ fn the_first_line_counts_the_keys_that_fail_and_tells_the_first() {
     );
     assert!(text.contains("line 1: p0's write of 5 to key 1 is acknowledged"), "{text}");
     assert!(!text.contains("request") && !text.contains("0.000"), "{text}");
+
     let history = [key(3, 5), key(2, 7), key(1, 6)].concat();
-    assert_says("", &history, "2 of 3 keys fail; the first: p0's read of key 2 is answered with 7");
-    assert_says("", &history, "line 7: does not fit");
-    assert_eq!(judged(&[], &history)["anomalies"][0]["operations"], json!([6]));
+    assert_report_contains(
+        "",
+        &history,
+        "2 of 3 keys fail; the first: p0's read of key 2 is answered with 7",
+    );
+    assert_report_contains("", &history, "line 7: does not fit");
+    assert_eq!(json_report(&[], &history)["anomalies"][0]["operations"], json!([6]));
 }
 
 #[test]
@@ -157,35 +176,47 @@ fn a_read_of_nil_is_a_violation_unless_it_means_not_known() {
     let nil = sequential(&[(0, "write", "1", "1"), (0, "read", "nil", "nil")]);
     for model in ["--model register", "--model cas-register"] {
         assert_eq!(verdict(model, &nil), "violation");
-        assert_says(model, &nil, "Knossos takes a read of nil as \"not known\"");
-        assert_says(model, &nil, "say `--ignore-nil-reads`");
+        assert_report_contains(model, &nil, "Knossos takes a read of nil as \"not known\"");
+        assert_report_contains(model, &nil, "say `--ignore-nil-reads`");
     }
+
     let option = "--ignore-nil-reads";
     assert_eq!(verdict(option, &nil), "unknown", "only the write is left");
     let then = |answer| nil.clone() + &sequential(&[(0, "read", "nil", answer)]);
     assert_eq!(verdict(option, &then("1")), "ok");
-    assert_says(option, &then("1"), "not checked: 1 read of nil");
+    assert_report_contains(option, &then("1"), "not checked: 1 read of nil");
     assert_eq!(verdict(option, &then("2")), "violation");
     assert!(!text("", &then("2")).contains("Knossos"), "the option would not help");
 }
 
 #[test]
-fn a_message_may_be_late_but_not_lost() {
+fn a_broadcast_may_be_late_but_not_lost() {
     let sent = sequential(&[(0, "broadcast", "1", "1")]);
     let reads =
         |first, second| sequential(&[(1, "read", "nil", first), (2, "read", "nil", second)]);
     let finals = |first, second| reads(first, second).replace(":f :read", ":f :read :final? true");
+
     assert_eq!(verdict("", &(sent.clone() + &reads("[]", "[1]"))), "ok");
     assert_eq!(verdict("", &(sent.clone() + &reads("[1]", "[]"))), "violation");
     assert_eq!(verdict("", &(sent.clone() + &reads("[2]", "[1]"))), "violation");
     assert_eq!(verdict("", &(sent.clone() + &finals("[1]", "[1]"))), "ok");
-    let deaf = sent.clone() + &finals("nil", "[1]");
-    expect!["p1's read lacks 1, which was acknowledged"].assert_eq(&violation("", &deaf));
-    assert_says("", &deaf, "line 1: p0's broadcast of 1 is acknowledged");
+
+    let never_received = sent.clone() + &finals("nil", "[1]");
+    expect!["p1's read lacks 1, which was acknowledged"].assert_eq(&violation("", &never_received));
+    assert_report_contains("", &never_received, "line 1: p0's broadcast of 1 is acknowledged");
+
     assert_eq!(verdict("", &(sent.replace(":ok", ":info") + &finals("[]", "[1]"))), "unknown");
-    assert_says("", &(reads("[]", "[]") + &sent), "unknown: no update was acknowledged in time");
+    assert_report_contains(
+        "",
+        &(reads("[]", "[]") + &sent),
+        "unknown: no update was acknowledged in time",
+    );
+
     let late = [sent, reads("[]", "[1]"), sequential(&[(0, "broadcast", "2", "2")])].concat();
-    assert_eq!(judged(&[], &late)["not-checked"], json!(["1 update too late for the final reads"]));
+    assert_eq!(
+        json_report(&[], &late)["not-checked"],
+        json!(["1 update too late for the final reads"])
+    );
 }
 
 #[test]
@@ -211,6 +242,7 @@ fn ids_are_unique_and_echoes_equal() {
         |second| sequential(&[(0, "generate", "nil", "[n1 1]"), (1, "generate", "nil", second)]);
     assert_eq!(verdict("", &ids("[n2 1]")), "ok");
     expect![[r#"the id ["n1", 1] was generated twice"#]].assert_eq(&violation("", &ids("[n1 1]")));
+
     let echo = |text: &str| {
         let body = format!("{{:type \"echo_ok\", :in_reply_to 1, :echo \"Please echo {text}\"}}");
         sequential(&[(0, "echo", "\"Please echo 35\"", &body)])
@@ -224,10 +256,11 @@ fn ids_are_unique_and_echoes_equal() {
 /// are assignments.
 fn logs(polls: &[&str]) -> String {
     let send = |event: u32| {
-        let (sent, stored) =
-            (format!("[[:send \"9\" {event}]]"), format!("[[:send \"9\" [{event} {event}]]]"));
+        let sent = format!("[[:send \"9\" {event}]]");
+        let stored = format!("[[:send \"9\" [{event} {event}]]]");
         sequential(&[(0, "send", &sent, &stored)])
     };
+
     let assign = sequential(&[(1, "assign", "[\"9\"]", "[\"9\"]")]);
     let polls = polls.iter().map(|events| match *events {
         "assign" => assign.clone(),
@@ -238,6 +271,7 @@ fn logs(polls: &[&str]) -> String {
             sequential(&[(1, "poll", "[[:poll]]", &format!("[[:poll {{\"9\" [{events}]}}]]"))])
         }
     });
+
     let crash =
         "{:process 2 :type :invoke :f :crash}\n{:process 2 :type :info :f :crash}\n".to_owned();
     (1..=3).map(send).chain([crash]).chain(polls).collect()
@@ -264,24 +298,27 @@ fn a_consumer_gets_each_event_from_its_offset_on() {
         (&["subscribe", "[1 1]", "[3 3]", "[2 2]"], "ok"),
         (&["assign", ""], "unknown"),
     ];
+
     let found = verdicts("", &cases.map(|(polls, _)| logs(polls)));
     for ((polls, expected), verdict) in cases.iter().zip(&found) {
         assert_eq!(verdict, expected, "{polls:?}");
     }
+
     let skip = logs(&["assign", "[1 1]", "[3 3]"]);
     expect!["p1's poll of log 9 skips 2 at offset 2"].assert_eq(&violation("", &skip));
-    assert_eq!(judged(&[], &skip)["anomalies"][0]["operations"], json!([2, 12]));
+    assert_eq!(json_report(&[], &skip)["anomalies"][0]["operations"], json!([2, 12]));
     assert_eq!(
-        judged(&[], &logs(&["assign", "[2 2]"]))["not-checked"],
+        json_report(&[], &logs(&["assign", "[2 2]"]))["not-checked"],
         json!(["2 acknowledged events that no poll returned"])
     );
 }
 
 #[test]
-fn an_answer_of_the_wrong_form_is_the_fault_of_the_system_only_if_elara_recorded_it() {
+fn a_malformed_result_is_a_violation_only_in_a_history_that_elara_recorded() {
     let history = sequential(&[(0, "txn", "[[:r x nil]]", "7")]);
     assert_eq!(elara_reading(&["check", "-"], &history).status.code(), Some(2));
+
     let of_a_run =
         format!("{{:process :elara :type :info :f :model :value list-append}}\n{history}");
-    assert_says("", &of_a_run, "violation: line 3: the value is 7; expected a list");
+    assert_report_contains("", &of_a_run, "violation: line 3: the value is 7; expected a list");
 }

@@ -1,4 +1,4 @@
-//! The edges of the checkers of queues and locks, on histories that were written by hand.
+//! Edge cases of the checkers of queues and locks, on handwritten histories.
 
 use expect_test::expect;
 
@@ -9,17 +9,19 @@ use crate::common::program::{elara, out};
 /// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event
 /// takes a second.
 fn history(operations: &str) -> String {
-    let events = operations.split("; ").flat_map(|operation| {
+    let mut lines = Vec::new();
+    for operation in operations.split("; ") {
         let words: Vec<&str> = operation.split(' ').collect();
-        [("invoke", words[2]), (words[3], words.get(4).unwrap_or(&words[2]))].map(
-            |(phase, value)| {
-                format!(":process {} :type :{phase} :f :{} :value {value}", words[0], words[1])
-            },
-        )
-    });
-    let lines =
-        (1..).zip(events).map(|(second, event)| format!("{{{event} :time {second}000000000}}"));
-    lines.collect::<Vec<_>>().join("\n")
+        let [process, function, argument, outcome, ..] = words[..] else { panic!("{operation}") };
+        let result = words.get(4).copied().unwrap_or(argument);
+
+        for (phase, value) in [("invoke", argument), (outcome, result)] {
+            let second = lines.len() + 1;
+            let event = format!(":process {process} :type :{phase} :f :{function} :value {value}");
+            lines.push(format!("{{{event} :time {second}000000000}}"));
+        }
+    }
+    lines.join("\n")
 }
 
 /// Each case has its operations, and the first letters of its verdicts at these levels.
@@ -80,6 +82,7 @@ fn a_holder_whose_lease_has_ended_must_not_overwrite_its_successor() {
     let levels = ["exclusive", "fenced", "lease=3s", "lease=9s"];
     let overtaken = "0 acquire [1,0] ok 5; 0 read [1,5] ok nil; 1 acquire [2,0] ok 6; 1 read [2,6] \
         ok nil; 1 write [2,6] ok; 1 release [2,6] ok";
+
     let mut cases = Vec::new();
     for (late_write, token, seen, expected) in [
         ("fail", 7, 2, "ooov"),
@@ -107,11 +110,12 @@ fn a_lock_must_be_free_again_after_the_faults() {
 }
 
 #[test]
-fn a_lock_is_neither_accused_nor_passed_for_what_a_history_does_not_show() {
+fn a_lease_is_unknown_if_the_history_cannot_decide_it() {
     let repeated = "0 acquire [1,0] info; 2 acquire [1,0] ok 5; 1 acquire [2,0] ok 6";
     let with_lease = |lease, operations| {
         verdict(&format!("--model lock --consistency lease={lease}"), &history(operations))
     };
+
     assert_eq!(
         ["0s", "4s", "6s"].map(|lease| with_lease(lease, repeated)),
         ["unknown", "ok", "violation"]
@@ -149,7 +153,7 @@ fn events(events: &str) -> String {
 }
 
 #[test]
-fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
+fn a_late_response_neither_hides_a_violation_nor_causes_one() {
     let set = "0:invoke:add:1 1:invoke:read:nil 1:ok:read:[1] 0:fail:add:1";
     let lock = "0:invoke:write:[1,5] 1:invoke:read:[2,6] 1:ok:read:1 0:fail:write:[1,5]";
     for (arguments, history) in
@@ -158,6 +162,7 @@ fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
         let summary = violation(arguments, &events(history));
         assert!(summary.contains("1 fails, though a read has returned it"), "{summary}");
     }
+
     let queue = "0:invoke:enqueue:1 0:ok:enqueue:1 0:invoke:enqueue:2 0:ok:enqueue:2 \
         1:invoke:dequeue:nil 0:invoke:dequeue:nil 0:ok:dequeue:2 0:invoke:dequeue:nil \
         0:ok:dequeue:1 1:ok:dequeue:1";
@@ -167,8 +172,9 @@ fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
 /// The histories and verdicts are those of `set-full-test` and `total-queue-test` in Jepsen's
 /// `checker_test.clj`.
 #[test]
-fn jepsen_has_the_same_violations() {
-    let of_set = |letters: &str| {
+fn the_test_cases_of_jepsen_have_the_same_violations() {
+    // A lowercase letter invokes an operation. A capital, a digit or `-` completes it.
+    let set_history = |letters: &str| {
         let each = letters.chars().map(|letter| match letter {
             'a' => "0:invoke:add:0",
             'A' => "0:ok:add:0",
@@ -183,6 +189,7 @@ fn jepsen_has_the_same_violations() {
         });
         events(&each.collect::<Vec<_>>().join(" "))
     };
+
     let mut cases = Vec::new();
     for (histories, expected) in [
         ("aAr0", "ok"),
@@ -193,7 +200,8 @@ fn jepsen_has_the_same_violations() {
     ] {
         cases.extend(histories.split(' ').map(|letters| (letters, expected)));
     }
-    let histories: Vec<String> = cases.iter().map(|(letters, _)| of_set(letters)).collect();
+
+    let histories: Vec<String> = cases.iter().map(|(letters, _)| set_history(letters)).collect();
     for level in ["eventual", "every-read"] {
         let found = verdicts(&format!("--model set --consistency {level}"), &histories);
         for ((letters, expected), verdict) in cases.iter().zip(&found) {
@@ -205,6 +213,7 @@ fn jepsen_has_the_same_violations() {
     let begun = "1:invoke:enqueue:1 2:invoke:enqueue:2 2:ok:enqueue:2";
     let sane = "3:invoke:dequeue:1 3:ok:dequeue:1 3:invoke:dequeue:2 3:ok:dequeue:2";
     assert_eq!(verdict(arguments, &events(&format!("{begun} {sane}"))), "ok");
+
     let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil \
         5:ok:dequeue:9 6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
     expect!["message 9 is delivered, but no enqueue of it can have taken effect"]
@@ -215,7 +224,8 @@ fn jepsen_has_the_same_violations() {
 fn each_workload_is_listed_and_each_checker_states_its_property() {
     let listed = out(&elara(&["list", "workloads"]));
     let names = listed.lines().skip(1).filter_map(|line| line.split_whitespace().next());
-    assert!(names.eq(elara_workloads::known(&[]).iter().map(|it| it.name)), "{listed}");
+    assert!(names.eq(elara_workloads::known(&[]).iter().map(|workload| workload.name)), "{listed}");
+
     let checkers = out(&elara(&["list", "checkers"]));
     assert!(
         checkers.contains("all-elements-stay") && !checkers.contains("Checks each run"),

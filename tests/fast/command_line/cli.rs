@@ -29,10 +29,12 @@ fn without_arguments_and_with_help_the_examples_come_first() {
 #[test]
 fn the_command_help_prints_the_help_of_a_command() {
     assert_eq!(out(&elara(&["help", "run"])), out(&elara(&["run", "--help"])));
+
     let help = out(&elara(&["help"])).replace('\n', " ");
     for term in ["deterministic simulation testing", "fault injection", "counterexample", "fsync"] {
         assert!(help.contains(term), "{term}: {help}");
     }
+
     refused(&elara(&["help", "rum"]), "rum");
 }
 
@@ -41,8 +43,10 @@ fn a_long_help_begins_with_a_few_common_options_and_groups_the_others() {
     for command in ["run", "replay", "sweep", "shrink", "compare", "check", "crash-test"] {
         let help = out(&elara(&[command, "--help"]));
         let (_, options) = help.split_once("\nOptions:\n").expect("it has options");
-        let common = options.lines().take_while(|it| it.is_empty() || it.starts_with(' '));
-        assert!(common.filter(|it| it.get(6..8) == Some("--")).count() <= 8, "{help}");
+        let common = options.lines().take_while(|line| line.is_empty() || line.starts_with(' '));
+        let is_option = |line: &&str| line.get(6..8) == Some("--");
+
+        assert!(common.filter(is_option).count() <= 8, "{help}");
         assert!(options.contains("\nOutput:\n"), "{help}");
     }
 }
@@ -62,7 +66,7 @@ fn each_short_help_fits_one_screen_and_each_command_has_a_man_page() {
 }
 
 #[test]
-fn bad_usage_ends_with_2_and_names_the_cure() {
+fn bad_usage_exits_with_2_and_suggests_a_fix() {
     refused(&elara(&["rum"]), "'run'");
     refused(&elara(&["run"]), "SCENARIO");
     refused(&elara(&["explain"]), "elara list");
@@ -81,7 +85,7 @@ fn bad_usage_ends_with_2_and_names_the_cure() {
 }
 
 #[test]
-fn a_scenario_that_is_not_there_ends_with_2() {
+fn a_missing_scenario_exits_with_2() {
     refused(&elara(&["run", "west-cost-partition"]), "did you mean `west-coast-partition`?");
     refused(&elara(&["run", "no/such/file.json"]), "`elara list scenarios`");
     refused(&elara(&["run", env!("CARGO_TARGET_TMPDIR")]), "is a directory");
@@ -91,10 +95,12 @@ fn a_scenario_that_is_not_there_ends_with_2() {
 fn a_wrong_scenario_is_shown_with_its_line() {
     let wrong = SMALL.replace("\"duration\"", "\"durration\"");
     let output = elara_reading(&["run", "-"], &wrong);
+
     refused(
         &output,
         "-:1:32: durration: unknown key `durration` in the scenario; did you mean `duration`?",
     );
+
     let lines: Vec<String> = stderr(&output).lines().map(str::to_owned).collect();
     assert_eq!(lines.len(), 3);
     assert_eq!(lines[1].find("\"durration\""), lines[2].find('^'));
@@ -106,6 +112,7 @@ fn a_file_too_large_is_refused_before_it_is_read() {
     let path = folder.path().join("large.json");
     let file = fs::File::create(&path).expect("it can be made");
     file.set_len(100 << 20).expect("it can be sparse");
+
     refused(&elara(&["run", path.to_str().expect("it is text")]), "larger than 16 MiB");
 }
 
@@ -115,7 +122,7 @@ fn only_a_recorded_failure_is_replayed() {
 }
 
 #[test]
-fn a_replay_that_is_another_run_says_that_something_has_changed() {
+fn replay_warns_if_another_version_made_the_record() {
     let record = fs::read_to_string("scenarios/without/write-ahead-log.json").expect("it is there");
     let mut record: serde_json::Value = record.parse().expect("it is JSON");
     record["failure"]["digest"] = "0123456789abcdef".into();
@@ -128,7 +135,7 @@ fn a_replay_that_is_another_run_says_that_something_has_changed() {
 }
 
 #[test]
-fn completions_are_for_known_shells() {
+fn completions_are_generated_only_for_known_shells() {
     let script = elara(&["completions", "bash"]);
     assert_eq!(script.status.code(), Some(0));
     assert!(out(&script).contains("complete -F"));
@@ -145,13 +152,14 @@ fn overrides_are_checked_like_the_file() {
 }
 
 #[test]
-fn a_fault_is_explained_with_what_stands_inside_it() {
-    let inside: [(&str, &[&str]); 3] = [
+fn explain_lists_the_options_of_a_fault() {
+    let options: [(&str, &[&str]); 3] = [
         ("partition", &["clients", "\"ring-majority\"", "isolate", "one-way", "bridge", "pairs"]),
         ("disk", &["lying-sync", "latent-sectors"]),
         ("clock", &["step", "drift-ppm"]),
     ];
-    for (fault, names) in inside {
+
+    for (fault, names) in options {
         let page = out(&elara(&["explain", fault]));
         for name in names {
             assert!(page.contains(name), "{name} is missing:\n{page}");
@@ -161,14 +169,14 @@ fn a_fault_is_explained_with_what_stands_inside_it() {
 }
 
 #[test]
-fn a_name_without_paired_runs_ends_with_2() {
+fn ablate_exits_with_2_for_a_name_without_paired_runs() {
     refused(&elara(&["ablate", "majority-qorum"]), "did you mean `majority-quorum`?");
     let alone = "no shipped scenario has a paired run of `regressions/sync-failed-then-power`";
     refused(&elara(&["ablate", "regressions/sync-failed-then-power"]), alone);
 }
 
 #[test]
-fn colours_are_used_when_asked_for_only() {
+fn piped_output_has_colours_only_on_request() {
     assert!(!out(&elara(&["list"])).contains('\x1b'));
     assert!(out(&elara(&["list", "--color", "always"])).contains('\x1b'));
 }
@@ -186,16 +194,20 @@ fn random_faults_of_a_seed_are_shown_and_can_be_saved_as_a_scenario() {
     fs::create_dir_all(&folder).expect("a folder for the test");
     let file = folder.join("drawn.json");
     let file = file.to_str().expect("a path in UTF-8");
+
     let swarm = ["run", "-", "--seed", "5", "--set", "nemesis=\"swarm\"", "--without", "pre-vote"];
     let shown = elara_reading(&[&swarm[..], &["--drawn", file, "-v"]].concat(), SMALL);
     assert!(out(&shown).contains("Drawn by the seed"), "{}", stderr(&shown));
+
     let digest = |output: &Output| {
         let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
         json["digest"].clone()
     };
+
     let drawn = elara_reading(&[&swarm[..], &["--format", "json"]].concat(), SMALL);
     let again = elara(&["run", file, "--format", "json"]);
     assert_eq!(digest(&drawn), digest(&again), "the file knows its seed, and what is off");
+
     fs::remove_dir_all(&folder).expect("the folder of the test");
 }
 
@@ -204,6 +216,7 @@ fn a_warning_shows_its_line_and_does_not_fail_the_run() {
     let slow = SMALL
         .replace(r#""kind": "raft-kv""#, r#""kind": "raft-kv", "options": { "heartbeat": "9s" }"#);
     let output = elara_reading(&["run", "-", "-q"], &slow);
+
     assert!(out(&output).starts_with("small seed 1: "), "{}", stderr(&output));
     let message = stderr(&output);
     assert!(message.starts_with("warning: -:1:107: system.options.heartbeat: "), "{message}");
@@ -219,6 +232,7 @@ fn patterns_are_listed_by_chapter() {
     let book = list.lines().skip(2).take(30);
     let chapters =
         book.map(|line| line.trim_start().split(' ').next().and_then(|word| word.parse().ok()));
+
     assert_eq!(chapters.collect::<Vec<Option<u8>>>(), (3..=32).map(Some).collect::<Vec<_>>());
     assert_eq!(list.lines().nth(32), Some("  from other publications"));
 }

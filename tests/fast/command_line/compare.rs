@@ -34,29 +34,35 @@ fn runs(comparison: &Value) -> [[Value; 2]; 2] {
 #[test]
 fn a_recorded_failure_is_compared_with_the_run_that_has_the_pattern() {
     let comparison = compared(&["without/write-ahead-log"]);
+
     let with = ["without/write-ahead-log", "--set", "without=[]", "--set", "expect=ok"];
     assert_eq!(runs(&comparison), [run(&with), run(&["without/write-ahead-log"])]);
     assert_eq!(comparison["runs"][0]["label"], "with write-ahead-log");
     assert_eq!(comparison["runs"][0]["report"]["violations"], Value::Array(Vec::new()));
     assert_eq!(comparison["runs"][1]["report"]["verdict"], "violation");
+
     let then = &comparison["divergence"]["then"];
     assert!(then[0].as_str().is_some_and(|text| text.contains("syncs a file")), "{then}");
+
     let steps = comparison["steps"].as_array().expect("it has steps");
     let causes: Vec<_> = steps.iter().filter(|step| step["is-wrong"] == true).collect();
     assert!(causes.iter().all(|step| step["run"] == "second") && causes.len() == 1, "{causes:?}");
-    // To name the pattern, here by a synonym, changes nothing.
+
+    // Naming the pattern, here by a synonym, changes nothing.
     let named = compared(&["without/write-ahead-log", "--without", "wal"]);
     assert_eq!(runs(&named), runs(&comparison));
 }
 
 #[test]
-fn two_seeds_two_scenarios_and_a_change_make_two_runs() {
+fn compare_accepts_two_seeds_two_scenarios_or_an_override() {
     let name = "patterns/22-lamport-clock";
     let [one, other] = runs(&compared(&[name, "--seed", "2", "--seed", "3"]));
     assert_eq!([one, other], [run(&[name, "--seed", "2"]), run(&[name, "--seed", "3"])]);
+
     let [as_it_is, changed] = runs(&compared(&[name, "--set", "duration=1s"]));
     let short = run(&[name, "--set", "duration=1s"]);
     assert_eq!([as_it_is, changed], [run(&[name]), short.clone()]);
+
     // With a second scenario, the change applies to both.
     let second = "patterns/18-version-vector";
     let [one, other] = runs(&compared(&[name, second, "--set", "duration=1s"]));
@@ -65,7 +71,7 @@ fn two_seeds_two_scenarios_and_a_change_make_two_runs() {
 }
 
 #[test]
-fn the_same_run_twice_does_not_part() {
+fn identical_runs_have_no_divergence() {
     let name = "without/write-ahead-log";
     let text = elara(&["compare", name, name]);
     assert!(text.contains("The two runs are the same"), "{text}");
@@ -78,8 +84,10 @@ fn the_page_has_both_runs_and_their_animations() {
     let path = folder.path().join("page.json");
     let file = path.to_str().expect("it is text");
     elara(&["compare", "without/write-ahead-log", "-q", "--report", file]);
+
     let page: Value = serde_json::from_str(&fs::read_to_string(&path).expect("it was written"))
         .expect("it is JSON");
+
     for side in 0..2 {
         assert!(
             page["runs"][side]["animation"]["frames"]

@@ -4,16 +4,18 @@
 use crate::common::crash_test::{CrashFolder, EXAMPLE, field};
 
 #[test]
-fn no_format_passes_on_the_markup_of_a_program() {
+fn every_format_escapes_the_markup_that_a_program_prints() {
     let folder = CrashFolder::new();
     folder.write("save.sh", r"echo 1 > '<i>'; sync .; printf '<i>\033[31m\n'");
     folder.write(
         "check.sh",
         r"! read x || test -s '<i>' || { printf '<i>]]>\033[31m\r\n'; exit 1; }",
     );
+
     let text = folder.expect(1, &format!("{EXAMPLE} --report page.html --out result.json"));
-    let (page, xml) =
-        (folder.read("page.html"), folder.expect(1, &format!("{EXAMPLE} --format junit")));
+    let page = folder.read("page.html");
+    let xml = folder.expect(1, &format!("{EXAMPLE} --format junit"));
+
     assert!(text.contains(r"<i>]]>\u001b[31m"), "{text}");
     for output in [&text, &page, &xml, &folder.read("result.json")] {
         assert!(!output.contains(['\x1b', '\r']), "{output}");
@@ -33,6 +35,7 @@ fn without_a_check_the_report_lists_what_is_at_risk() {
     let report =
         folder.expect(0, "elara crash-test --run 'echo 1 > safe; sync safe; echo 2 > risky'");
     assert!(field(&report, "At risk").contains("risky"), "{report}");
+
     let safe = folder.expect(0, "elara crash-test --run 'echo 1 > safe; sync safe .'");
     assert!(safe.contains("would lose nothing") && !safe.contains("At risk"), "{safe}");
 }
@@ -51,6 +54,7 @@ fn a_test_that_proves_nothing_is_unknown() {
         let report = folder.expect(3, &format!("elara crash-test {options}"));
         assert!(report.starts_with("Unknown") && report.contains(reason), "{report}");
     }
+
     let xml = folder.expect(3, "elara crash-test --run true --check true --format junit");
     assert!(xml.contains(r#"tests="1" failures="0" errors="1""#), "{xml}");
 }

@@ -5,10 +5,12 @@ use serde_json::{Value, json};
 use crate::common::needs;
 use crate::common::place::Place;
 
-/// Each start of a server logs its files, and whether an earlier start has left a trace.
+/// A folder with the scenario `first.json`. At each start, its servers log the file that `init`
+/// made, and whether they have used the disk before.
 fn place(init: &str, faults: &Value) -> Place {
     needs::ptrace();
     let place = Place::new();
+
     let scenario = json!({
         "elara": 1, "name": "first", "faults": faults, "duration": "2s",
         "servers": { "db": {
@@ -18,6 +20,7 @@ fn place(init: &str, faults: &Value) -> Place {
         } },
         "clients": { "run": "true" }, "workload": "commands",
     });
+
     place.write("first.json", &scenario.to_string());
     place
 }
@@ -29,11 +32,14 @@ fn the_first_disk_is_durable_and_returns_after_a_wipe() {
         { "at": "1s", "wipe": "db2", "restart": "10ms" },
     ]);
     let place = place("sleep 5; echo $KIND {number} $(cat conf/name) > made", &faults);
+
     place.elara("run first.json --trust --set disk.survival=0 --trace trace.jsonl");
     let trace = place.read("trace.jsonl");
-    let found =
-        trace.lines().filter_map(|line| line.split_once("writes: found ")?.1.split_once(" ."));
+
+    let logged = trace.lines().filter_map(|line| line.split_once("writes: found "));
+    let found = logged.filter_map(|(_, rest)| rest.split_once(" ."));
     let mut found: Vec<&str> = found.map(|(words, _)| words).collect();
+    // The two servers start in any order.
     found[..2].sort_unstable();
     assert_eq!(found, ["db 1 db1", "db 2 db2", "db 2 db2 used", "db 2 db2"]);
 }
@@ -42,15 +48,17 @@ fn the_first_disk_is_durable_and_returns_after_a_wipe() {
 fn a_run_is_the_same_with_a_disk_that_was_made_for_another_seed() {
     let place = place("head -c 8 /dev/urandom | od -An -tx1 > made", &json!([]));
     let expected = "--trust --set expect={\"violation\":\"exit\"} --format json";
+
     let (sweep, _) =
         place.document(&format!("sweep first.json --seeds 2 --no-remember {expected}"));
     let (run, _) = place.document(&format!("run first.json --seed 2 {expected}"));
+
     assert!(run["digest"].is_string(), "{run:#}");
     assert_eq!(sweep["failures"][1]["digest"], run["digest"], "{sweep:#}");
 }
 
 #[test]
-fn an_init_that_fails_is_an_error_with_its_last_words() {
+fn a_failed_init_is_an_error_that_shows_its_last_output() {
     for (init, because) in [
         ("echo no room for {name} >&2; exit 3", "db1 cannot be prepared: it exited with code 3"),
         ("echo no room for {name}; exit 3", "| no room for db1"),

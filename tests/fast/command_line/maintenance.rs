@@ -7,7 +7,7 @@ use crate::common::place::Place;
 use crate::common::program::out;
 
 #[test]
-fn drawn_faults_give_the_same_run() {
+fn saved_random_faults_repeat_the_run() {
     let place = Place::new();
     let nemesis = json!([
         {
@@ -23,10 +23,13 @@ fn drawn_faults_give_the_same_run() {
         { "every": "1s", "reconfigure": "all", "for": "1ms" },
     ]);
     let options = format!("--set budget=\"unlimited\" --set nemesis={nemesis} --format json");
+
     let (first, _) = place.document(&format!("run calm.json {options} --drawn drawn.json"));
     let (second, _) = place.document("run drawn.json --format json --trace trace.jsonl");
+
     assert!(first["digest"].is_string(), "{first:#}");
     assert_eq!(first["digest"], second["digest"]);
+
     let trace = place.read("trace.jsonl");
     for kind in ["stop-requested", "upgraded", "damaged", "restored", "given up"] {
         assert!(trace.contains(&format!("\"{kind}\"")), "{kind}");
@@ -34,17 +37,20 @@ fn drawn_faults_give_the_same_run() {
 }
 
 #[test]
-fn an_administrator_who_gives_up_leaves_the_request_in_doubt_and_never_repeats_it() {
+fn a_reconfiguration_that_times_out_has_an_unknown_outcome_and_is_not_retried() {
     let place = Place::new();
     let faults = json!([
         { "at": "1s", "pause": "all", "for": "2s" },
         { "at": "1100ms", "reconfigure": "all", "for": "500ms" },
     ]);
+
     let output = place.elara(&format!("run calm.json --set faults={faults} --trace trace.jsonl"));
     assert_eq!(output.status.code(), Some(0), "{}", out(&output));
+
     let trace = place.read("trace.jsonl");
-    let is_its = |line: &&str| line.contains("\"operation\"") && line.contains("reconfigure");
-    let events: Vec<&str> = trace.lines().filter(is_its).collect();
+    let is_reconfiguration =
+        |line: &&str| line.contains("\"operation\"") && line.contains("reconfigure");
+    let events: Vec<&str> = trace.lines().filter(is_reconfiguration).collect();
     assert_eq!(events.len(), 2, "{events:#?}");
     assert!(events[1].contains("\"info\"") && events[1].contains("1600000000"), "{events:#?}");
 }
@@ -52,7 +58,9 @@ fn an_administrator_who_gives_up_leaves_the_request_in_doubt_and_never_repeats_i
 #[test]
 fn a_restored_disk_breaks_an_assumption_of_raft_but_one_damaged_disk_does_not() {
     let run = |fault: Value| {
-        Place::new().document(&format!("run calm.json --set faults=[{fault}] --format json")).0
+        let command = format!("run calm.json --set faults=[{fault}] --format json");
+        let (report, _) = Place::new().document(&command);
+        report
     };
     let damage =
         |nodes| json!({ "at": "1s", "damage": { "nodes": nodes, "file": "*", "how": "flip" } });

@@ -8,12 +8,14 @@ use crate::common::place::{Place, SPLIT};
 use crate::common::program::out;
 
 #[test]
-fn a_failure_that_was_kept_is_replayed_elsewhere() {
+fn a_saved_failure_replays_in_another_folder() {
     let place = Place::new();
     place.write("calm.json", &place.read("calm.json").replace("20ms", "100ms"));
+
     let sweep = "sweep calm.json --seeds 2 --without majority-quorum --keep found --format json";
     let (document, code) = place.document(sweep);
     assert_eq!(code, Some(1));
+
     let failure = &document["failures"][0];
     let file = format!("found{MAIN_SEPARATOR}calm-seed-1-without-majority-quorum.json");
     assert_eq!(failure["file"], file);
@@ -27,10 +29,11 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     let elsewhere = Place::new();
     let record = place.read(failure["file"].as_str().expect("a name"));
     elsewhere.write("moved.json", &record);
+
     let (replayed, code) = elsewhere.document("replay moved.json --format json");
     assert_eq!((&replayed["digest"], code), (&failure["digest"], Some(1)));
     let mut violations = replayed["violations"].as_array().expect("a list").iter();
-    assert!(violations.any(|it| it["checker"] == failure["checker"]), "{replayed}");
+    assert!(violations.any(|found| found["checker"] == failure["checker"]), "{replayed}");
 }
 
 #[test]
@@ -40,6 +43,7 @@ fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {
         let sweep = format!("sweep calm.json --seeds 1 --set duration=1s {options}");
         out(&place.elara(sweep.trim_end())).contains("\nMetrics ")
     };
+
     assert!(shows_metrics("--set nemesis=[]"));
     assert!(!shows_metrics("--set nemesis=swarm"));
     assert!(shows_metrics("--set nemesis=swarm -v"));
@@ -57,6 +61,7 @@ fn bad_usage_is_reported_before_anything_runs() {
     place.refused("sweep calm.json --keep split.json", "cannot make the folder split.json");
     place.refused("sweep calm.json calm.json --keep found", "two have the same");
     place.refused("merge nothing.json", "cannot read nothing.json");
+
     let mut kubernetes = place.command("sweep calm.json --seeds 2 --shard auto/2 --format json");
     let output = kubernetes.env("JOB_COMPLETION_INDEX", "1").output().expect("the program runs");
     let document: Value = serde_json::from_slice(&output.stdout).expect("a document");
@@ -68,6 +73,7 @@ fn a_scenario_that_cannot_run_is_refused_before_the_first_sweep() {
     let place = Place::new();
     let watched = r#"{ "kind": "raft-kv" }, "checks": { "only": ["stability"] }"#;
     place.write("blind.json", &SPLIT.replace(r#"{ "kind": "raft-kv" }"#, watched));
+
     // The first sweep would not end by itself.
     place.refused("sweep calm.json blind.json --seeds 1..1000000000", "cannot run blind.json");
 }

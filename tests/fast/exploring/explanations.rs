@@ -50,6 +50,7 @@ fn runs() -> (Scenario, [RunReport; 2]) {
 fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
     let (scenario, [_, run]) = runs();
     let explanation = Explanation::of_first(&scenario, &run).expect("the write is lost");
+
     assert_eq!(judge::problems(&explanation, &run), [""; 0]);
     let text = explanation.lines().join("\n");
     let mistake = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
@@ -62,6 +63,7 @@ fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
 #[test]
 fn different_elections_at_the_same_time_are_not_one_step() {
     let (scenario, runs) = runs();
+
     let explanations = side_by_side(runs.each_ref().map(|run| (&scenario, run)));
     let compared = [0, 1].map(|side| ComparedRun {
         label: "",
@@ -69,6 +71,7 @@ fn different_elections_at_the_same_time_are_not_one_step() {
         explanation: &explanations[side],
     });
     let steps = Comparison::of(compared).steps;
+
     let elections =
         steps.iter().filter(|step| step.text.contains("becomes leader of generation 2"));
     assert_eq!(
@@ -80,10 +83,11 @@ fn different_elections_at_the_same_time_are_not_one_step() {
 
 /// The judge of explanations can fail: it objects to each of these changes.
 #[test]
-fn a_false_word_in_an_explanation_is_noticed() {
+fn the_judge_rejects_an_explanation_with_a_false_word() {
     let (scenario, [_, run]) = runs();
+
     let explanation = Explanation::of_first(&scenario, &run).expect("the write is lost");
-    let lies = [
+    let changes = [
         ("appends index 3", "appends index 4"),
         ("writes 10", "writes 20"),
         (" acknowledges it after ", " acknowledges it after 1"),
@@ -91,12 +95,14 @@ fn a_false_word_in_an_explanation_is_noticed() {
         ("the votes of n1", "the votes of"),
         ("n1, n2 and n3 lose", "n1 and n2 lose"),
     ];
-    for (truth, lie) in lies {
-        let step = explanation.steps.iter().find(|step| step.sentence().contains(truth));
-        let step = step.unwrap_or_else(|| panic!("{truth:?} is not in {:#?}", explanation.lines()));
+
+    for (original, wrong) in changes {
+        let step = explanation.steps.iter().find(|step| step.sentence().contains(original));
+        let step =
+            step.unwrap_or_else(|| panic!("{original:?} is not in {:#?}", explanation.lines()));
         assert!(
-            judge::check_step(step, &step.sentence().replace(truth, lie), &run).is_err(),
-            "{lie}"
+            judge::check_step(step, &step.sentence().replace(original, wrong), &run).is_err(),
+            "{wrong}"
         );
     }
 }
@@ -112,12 +118,14 @@ impl Node for Forgetful {
         if ctx.id() != NodeId(0) {
             return;
         }
+
         let mut disk = ctx.disk();
         let has_restarted = disk.read_all("vote").is_ok();
         let file = disk.open("vote", OpenMode::Any).expect("the disk is sound");
         disk.write(file, 0, b"vote").expect("it is sound");
         disk.sync(file).expect("it is sound");
         disk.sync_directory("").expect("it is sound");
+
         let candidate = NodeId(1 + u32::from(has_restarted));
         ctx.claim(Claim::Vote { generation: Generation(1), candidate });
         ctx.note(|| "");
@@ -134,12 +142,15 @@ fn a_vote_that_was_synced_is_not_blamed() {
         "disk": { "survival": 0 }, "calm": "0s", "duration": "1s",
         "checks": { "only": ["binding-votes"] },
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
+
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
     let run = run_on(&opaque("own", |_| Forgetful), &scenario, &options).expect("it runs");
+
     let explanation = Explanation::of_first(&scenario, &run).expect("it votes twice");
     let text = explanation.lines().join("\n");
     assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
+
     let cause = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
     assert_eq!(
         cause, "n1 votes for n3 in generation 1, though it had voted for n2 in it",
@@ -157,6 +168,7 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
         "faults": [{ "at": "1ms", "power-failure": "n1", "restart": "100ms",
             "again": 1.0, "again-within": "3s" }],
         "duration": "10s", "checks": { "only": ["linearizability"] } }"#;
+
     let scenario = Scenario::parse("again", json.as_bytes(), &[]).expect("it is valid");
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
@@ -165,6 +177,7 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
     });
 
     let explanation = Explanation::of(&scenario, &run, &run.violations[0]);
+
     let steps: Vec<String> = explanation.steps.iter().map(ExplanationStep::sentence).collect();
     let outage = steps.iter().position(|step| step == "n1 loses power again for 100 ms");
     let outage = outage.unwrap_or_else(|| panic!("{steps:#?}"));

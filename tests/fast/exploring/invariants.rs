@@ -69,9 +69,10 @@ fn few_cases() -> Config {
 }
 
 #[test]
-fn a_state_that_lasts_for_one_step_is_seen_and_the_digest_stays() {
+fn an_invariant_sees_a_state_of_one_step_and_does_not_change_the_digest() {
     let is_uneven = |(a, b): (&Ticker, &Ticker)| (a.0, b.0) == (3, 2);
     let found = run(&tickers().always("even", move |nodes| !nodes.pairs().any(is_uneven)), &[]);
+
     assert_eq!(found.violations[0].message, "`even` is false after a step of n1");
     assert_eq!(found.violations[0].at_ns / 1_000_000_000, 2);
     assert_eq!(found.digest, run(&tickers(), &[]).digest);
@@ -85,6 +86,7 @@ fn an_error_or_a_failed_assertion_describes_the_problem() {
             None => Ok(()),
         })
         .always("assertion", |nodes| nodes.iter().for_each(|node| assert_ne!(node.0, 4)));
+
     let found = run(&system, &[]);
     let [result, assertion] = &found.violations[..] else { panic!("{found}") };
     assert!(result.message.ends_with(": n1 has 3"), "{found}");
@@ -98,6 +100,7 @@ fn a_closure_remembers_earlier_states_of_its_own_run_only() {
         nodes.get(NodeId(0)).is_none_or(|node| std::mem::replace(&mut last, node.0) <= node.0)
     });
     expect_ok_on(&system, &scenario(&[]), 1..=3);
+
     let crash = scenario(&[r#"faults=[{ "at": "2.5s", "crash": "n1", "restart": "0s" }]"#]);
     let message = failure_of(|| expect_ok_on(&system, &crash, 1..=1));
     assert!(message.contains("when n1 has handled that, `monotonic` is false"), "{message}");
@@ -113,9 +116,11 @@ fn a_node_that_has_not_started_or_has_given_up_is_not_shown() {
 #[test]
 fn eventually_needs_a_state_that_comes_after_the_faults_and_stays() {
     let verdict = |holds: fn(u64) -> bool, changes: &[&str]| {
-        let system = started().eventually("goal", move |nodes| nodes.iter().all(|it| holds(it.0)));
+        let system =
+            started().eventually("goal", move |nodes| nodes.iter().all(|node| holds(node.0)));
         run(&system, changes).verdict
     };
+
     assert_eq!(verdict(|count| count > 9, &[]), RunVerdict::Ok);
     assert_eq!(verdict(|count| count > 100, &[]), RunVerdict::Ok);
     assert_eq!(verdict(|count| count > 9, &["recovery=2s"]), RunVerdict::Violation);
@@ -129,12 +134,14 @@ fn a_test_fails_if_no_run_reaches_a_sometimes() {
     let system = started()
         .sometimes("reached", |nodes| nodes.iter().any(|node| node.0 == 3))
         .sometimes("too-late", |nodes| nodes.iter().any(|node| node.0 == 70));
+
     let of_seeds = failure_of(|| expect_ok_on(&system, &scenario(&[]), 1..=5));
     let of_cases = failure_of(|| {
         proptest!(few_cases(), |(case in cases_like(&scenario(&[])))| {
             case.check(&system)?;
         });
     });
+
     assert!(of_seeds.starts_with("`too-late` must be true sometimes, but never was in 5 runs"));
     assert_eq!(of_seeds, of_cases);
 }
@@ -150,12 +157,13 @@ fn a_property_test_whose_runs_test_nothing_fails() {
 }
 
 #[test]
-fn a_name_that_is_taken_is_refused() {
+fn an_invariant_cannot_reuse_the_name_of_another_checker() {
     let error = |system: Cluster<Ticker>| {
         let scenario = elara::scenario::parse(&system, &scenario(&["nemesis=swarm"]).to_json());
         let run = run_on(&system, &scenario.expect("it is valid"), &RunOptions::default());
         run.expect_err("it is refused").message
     };
+
     for name in ["started", "log-matching"] {
         assert!(error(started().always(name, |_| true)).contains("another name"));
     }
@@ -173,6 +181,7 @@ fn some_seeds_wait_to_see_that_an_eventually_stays_true() {
         };
         (1..=64).filter(fails).count()
     };
+
     assert!((3..16).contains(&failures(|count| count < 9)));
     assert!((3..16).contains(&failures(|count| count % 7 != 0)));
     assert_eq!(failures(|count| count != 9), 0);
@@ -187,17 +196,20 @@ fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
         })
     };
     let known = r#"known=[{ "name": "reported", "checker": "small", "matching": "old bug" }]"#;
+
     expect_ok_on(&until(99), &scenario(&[known]), 1..=2);
+
     let config = Config { max_shrink_iters: 0, ..few_cases() };
     proptest!(config, |(case in cases_like(&scenario(&[known])))| {
         case.check(&until(99))?;
     });
+
     let message = failure_of(|| expect_ok_on(&until(2), &scenario(&[known]), 1..=1));
     assert!(message.contains("a new bug") && message.contains("shrunk from"), "{message}");
 }
 
 #[test]
-fn a_broken_assumption_excuses_a_closure() {
+fn a_broken_assumption_excuses_a_violated_invariant() {
     let system = tickers().always("small", |nodes| nodes.iter().all(|node| node.0 < 3));
     let report = run(&system, &[r#"faults=[{ "at": "1s", "wipe": "all", "restart": "1ms" }]"#]);
     assert!(report.verdict == RunVerdict::Unknown && report.violations[0].is_excused(), "{report}");
@@ -222,9 +234,10 @@ impl Node for Fussy {
 }
 
 #[test]
-fn a_node_that_cannot_start_again_is_the_first_doubt() {
+fn a_node_that_cannot_restart_makes_the_run_unknown() {
     let system = with_state("own", |_| Fussy).always("true", |_| true);
     let crash = scenario(&[r#"faults=[{ "at": "1s", "crash": "n3", "restart": "1ms" }]"#]);
+
     let report = run_on(&system, &crash, &RunOptions::default()).unwrap();
     assert_eq!(report.unknown_because, ["n3 cannot start again: the journal is not empty"]);
 }

@@ -1,4 +1,4 @@
-//! The shrinker knows no correct code, and still finds counterexamples that a fix makes pass.
+//! The shrinker cannot run the fixed code, but its counterexamples must pass after the fix.
 
 use elara::explore::{ShrinkOptions, Shrunk, shrink};
 use elara::prelude::*;
@@ -44,6 +44,7 @@ fn workers(hangs_after_restart: bool) -> Cluster<Worker> {
         is_ready: false,
         ticks: 0,
     };
+
     Cluster::new("workers", Nodes::new("worker", 2..=4, worker))
         .limit("window", 8)
         .survives([Fault::Crash])
@@ -71,6 +72,7 @@ fn a_run_that_is_stuck_keeps_settings_with_which_the_fixed_code_works() {
 fn shrinking_aims_at_the_earliest_violation_and_its_record_keeps_all_checkers() {
     let system = workers(true).always("young", |nodes| nodes.iter().all(|node| node.ticks < 3));
     let shrunk = shrunk(&system);
+
     assert_eq!((&*shrunk.checker, shrunk.after.faults), ("young", 0));
     assert_eq!(shrunk.also, ["all-ready"]);
     assert!(shrunk.report.held.iter().any(|checker| checker == "all-ready"));

@@ -38,7 +38,7 @@ impl Node for Fragile {
     }
 }
 
-fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
+fn sweep_from(from: u64, shard: Option<Shard>) -> SweepReport {
     let json = r#"{ "elara": 1, "name": "fragile", "system": { "kind": "own" },
         "cluster": { "nodes": 3 },
         "workload": { "clients": [] }, "duration": "3s", "nemesis": [
@@ -48,6 +48,7 @@ fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
     let system = with_state("own", |_| Fragile::default())
         .always("whole", |nodes| nodes.iter().all(|node| !node.is_broken));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+
     let options = SweepOptions {
         seeds: Seeds { from, to: from + 11 },
         shard,
@@ -59,9 +60,10 @@ fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
 
 #[test]
 fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
-    let mut groups = swept(1, None).causes;
+    let mut groups = sweep_from(1, None).causes;
     groups.sort_by_key(elara_explore::causes::CauseReport::name);
     let [pause, crash] = &groups[..] else { panic!("{groups:#?}") };
+
     for (group, name, fault) in [(crash, "restart", " crashes"), (pause, "pause", " is paused")] {
         let text = group.explanation.join("\n");
         assert_eq!(group.name(), format!("whole, with {name} faults"));
@@ -76,10 +78,11 @@ fn merged_shards_have_the_groups_of_the_whole_sweep() {
     for (from, of) in sweeps.into_iter().take(effort::sample_size(1, sweeps.len())) {
         let shard = |index| ShardReport {
             file: String::new(),
-            report: swept(from, Some(Shard { index, of })),
+            report: sweep_from(from, Some(Shard { index, of })),
         };
+
         let merged = merge(&(1..=of).map(shard).collect::<Vec<_>>()).expect("all shards are there");
-        let whole = swept(from, None);
+        let whole = sweep_from(from, None);
         assert_eq!((merged.causes, merged.failures), (whole.causes, whole.failures));
     }
 }
@@ -113,7 +116,7 @@ impl Node for Pinging {
 }
 
 #[test]
-fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_need() {
+fn a_power_off_in_the_recovery_phase_counts_as_a_fault_of_the_failure() {
     let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
         "workload": { "clients": [] }, "duration": "100ms", "recovery-heals": "majority" }"#;
@@ -121,6 +124,7 @@ fn a_node_that_the_recovery_phase_switches_off_is_a_fault_that_a_failure_may_nee
         let system = with_state("own", |_| Pinging::default())
             .always("content", move |nodes| nodes.iter().all(holds));
         let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+
         let seeds = Seeds { from: 1, to: 8 };
         let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
         let groups = sweep(&system, &scenario, &options).expect("it runs").causes;
@@ -147,6 +151,7 @@ fn a_shrunk_run_has_no_fault_that_its_seed_lacks() {
     let system = with_state("own", |_| Pinging::default())
         .always("content", |nodes| nodes.iter().all(|node| !node.misses_a_peer));
     let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+
     let mut crashes_only = 0;
     for seed in 1..=100 {
         let seeds = Seeds { from: seed, to: seed };

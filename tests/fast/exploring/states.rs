@@ -86,11 +86,12 @@ fn long_states_are_cut_to_their_differences() {
 }
 
 #[test]
-fn a_replayed_seed_runs_once_and_shows_the_same() {
+fn a_replayed_seed_runs_once_and_shows_the_same_states() {
     let mut replay = Command::new(env::current_exe().expect("a running program has a path"));
     replay.args(["long_states_are_cut", "--nocapture"]).env("ELARA_SEED", "1");
     let printed =
         String::from_utf8(replay.output().expect("it starts").stdout).expect("it is text");
+
     assert!(printed.contains("1 passed"), "{printed}");
     assert_eq!(printed.matches("a replica starts").count(), 2);
 }
@@ -112,6 +113,7 @@ fn an_eventual_invariant_shows_a_state_in_which_it_is_false() {
     });
     let run =
         run_on(&system, &scenario(&system), &RunOptions::default().explained()).expect("it runs");
+
     assert!(
         run.state_lines(None).concat().contains(" on n1; absent on n2"),
         "{:?}",
@@ -124,8 +126,10 @@ fn a_page_has_the_changes_of_each_step() {
     let system = agreeing();
     let scenario =
         scenario(&system).set(r#"faults=[{ "at": "25ms", "crash": "n2" }]"#).expect("it is valid");
+
     let options = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
     let scene = Scene::of(&run_on(&system, &scenario, &options).expect("it runs"), None);
+
     let fields =
         scene.states.iter().filter(|change| change.lane == 1).flat_map(|change| &change.fields);
     let logs: Vec<_> = fields
@@ -139,21 +143,27 @@ fn a_page_has_the_changes_of_each_step() {
 #[test]
 fn passing_runs_format_no_state_and_a_broken_debug_changes_no_verdict() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
+
     /// A node without any state would never be shown.
     struct Opaque(#[expect(dead_code, reason = "it is the state")] u8);
+
     impl fmt::Debug for Opaque {
         fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
             CALLS.fetch_add(1, Ordering::Relaxed);
             panic!("no looking")
         }
     }
+
     impl Node for Opaque {
         type Message = ();
         type Timer = ();
         fn on_start(&mut self, _: &mut Context<'_, Self>) {}
     }
+
     let system = |holds: bool| with_state("own", |_| Opaque(0)).always("opaque", move |_| holds);
+
     expect_ok_on(&system(true), &scenario(&system(true)), 1..=3);
     assert_eq!(CALLS.load(Ordering::Relaxed), 0);
+
     assert_shows(&system(false), &["`opaque` is false", "its `Debug` panicked: no looking"]);
 }

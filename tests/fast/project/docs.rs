@@ -1,5 +1,5 @@
-//! The documentation is true: each link leads somewhere, each command line is one, each piece of a
-//! scenario can be read, and each piece of Rust stands in a file that is built.
+//! The documentation is correct: each link has a target, each command line is valid, each snippet
+//! of a scenario parses, and each snippet of Rust is in a file that is compiled.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,7 +11,7 @@ use elara::prelude::*;
 use elara_base::system::{Description, NodeKind};
 use elara_checkers::Property;
 use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
-use elara_workloads::{WORKLOADS, Workload};
+use elara_workloads::WORKLOADS;
 use expect_test::expect_file;
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ fn files(folder: impl AsRef<Path>, extension: &str) -> Vec<(PathBuf, String)> {
         let path = entry.expect("a file").path();
         if path.is_dir() && !path.ends_with("target") && !path.ends_with("node_modules") {
             found.extend(files(&path, extension));
-        } else if path.extension().is_some_and(|it| it == extension) {
+        } else if path.extension().is_some_and(|actual| actual == extension) {
             let text = fs::read_to_string(&path).expect("a text");
             found.push((path, text));
         }
@@ -42,12 +42,12 @@ fn sources() -> Vec<(PathBuf, String)> {
     ["src", "docs/examples", "tests"].map(|folder| files(folder, "rs")).concat()
 }
 
-/// A page without its blocks.
+/// A page without its code blocks.
 fn prose(text: &str) -> String {
     text.split("\n```").step_by(2).collect()
 }
 
-/// The blocks of a page, each with its language.
+/// The code blocks of a page, each with its language.
 fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let parts = text.split("\n```").skip(1).step_by(2);
     parts.map(|part| part.split_once('\n').unwrap_or((part, "")))
@@ -60,25 +60,30 @@ fn anchor(heading: &str) -> String {
     kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
+/// Whether a file is a page with a heading that has this anchor.
+fn has_anchor(file: &Path, wanted: &str) -> bool {
+    if file.extension().is_none_or(|extension| extension != "md") {
+        return false;
+    }
+    let text = prose(&fs::read_to_string(file).expect("a text"));
+    text.lines().any(|line| line.starts_with('#') && anchor(line) == wanted)
+}
+
 /// The site has each file and folder that a page links to, so this holds for the site too.
 #[test]
-fn every_link_leads_somewhere() {
+fn no_link_is_broken() {
     let mut wrong = Vec::new();
     for (path, text) in [pages(), files("scenarios", "md")].concat() {
         let text = prose(&text);
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.starts_with("https://")) {
-            let (file, place) = link.split_once('#').unwrap_or((link, ""));
+            let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
             let folder = path.parent().expect("a file is in a folder");
             let target = if file.is_empty() { path.clone() } else { folder.join(file) };
+
             let exists = target.exists()
                 && target.is_relative()
-                && (place.is_empty() || {
-                    target.extension().is_some_and(|it| it == "md")
-                        && prose(&fs::read_to_string(&target).expect("a text"))
-                            .lines()
-                            .any(|line| line.starts_with('#') && anchor(line) == place)
-                });
+                && (fragment.is_empty() || has_anchor(&target, fragment));
             if !exists {
                 wrong.push(format!("{}: {link}", path.display()));
             }
@@ -122,9 +127,12 @@ fn pages_use_the_words_of_the_field() {
     for (path, text) in &pages() {
         let text: String = prose(text).to_lowercase().split('`').step_by(2).collect();
         let words = text.split(|c: char| !c.is_alphanumeric() && !"/_'".contains(c));
-        let text = words.filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ") + " ";
-        for (habit, cure) in HABITS.iter().filter(|(it, _)| text.contains(&format!(" {it} "))) {
-            wrong.push(format!("{}: for `{habit}`, write {cure}", path.display()));
+        let text = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ") + " ";
+
+        for (habit, replacement) in HABITS {
+            if text.contains(&format!(" {habit} ")) {
+                wrong.push(format!("{}: for `{habit}`, write {replacement}", path.display()));
+            }
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -150,35 +158,42 @@ fn help(command: &str) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
+/// A line of a script without its comment, and with `elara` in place of `cargo run`.
+fn as_elara_command(line: &str) -> String {
+    let without_comment = line.split(" #").next().unwrap_or(line);
+    without_comment
+        .replace(" -F cli", "")
+        .replace(" --test elara", "")
+        .replace("cargo run --release --locked", "cargo run")
+        .replace("cargo run --release --", "elara")
+        .replace("cargo run --", "elara")
+}
+
 #[test]
 fn every_command_line_has_options_that_exist() {
-    let (mut helps, mut wrong, mut count) = (BTreeMap::new(), Vec::new(), 0);
+    let mut helps = BTreeMap::new();
+    let mut wrong = Vec::new();
+    let mut count = 0;
+
     for (path, text) in pages() {
-        let lines = blocks(&text).filter(|(language, _)| ["sh", "yaml"].contains(language));
-        for line in lines.flat_map(|(_, block)| block.lines()) {
-            let line = line
-                .split(" #")
-                .next()
-                .unwrap_or(line)
-                .replace(" -F cli", "")
-                .replace(" --test elara", "")
-                .replace("cargo run --release --locked", "cargo run");
-            let line =
-                line.replace("cargo run --release --", "elara").replace("cargo run --", "elara");
+        let scripts = blocks(&text).filter(|(language, _)| ["sh", "yaml"].contains(language));
+        for line in scripts.flat_map(|(_, block)| block.lines()).map(as_elara_command) {
             let Some((_, arguments)) = line.split_once("elara ") else { continue };
+            count += 1;
+
             let words: Vec<&str> = arguments.split(' ').collect();
             let help = helps.entry(words[0].to_owned()).or_insert_with(|| help(words[0]));
-            let known = |word: &&str| {
+            let is_known = |word: &str| {
                 let name = word.split('=').next().unwrap_or(word);
                 help.as_ref().is_some_and(|help| help.contains(name))
             };
-            let unknown = words.iter().find(|word| word.starts_with("--") && !known(word));
-            count += 1;
-            if help.is_none() || unknown.is_some() {
+            let has_unknown = words.iter().any(|word| word.starts_with("--") && !is_known(word));
+            if help.is_none() || has_unknown {
                 wrong.push(format!("{}: {line}", path.display()));
             }
         }
     }
+
     assert!(wrong.is_empty(), "{wrong:#?}");
     assert!(count > 40, "only {count} command lines were found");
 }
@@ -202,7 +217,7 @@ fn values(block: &str) -> Vec<Value> {
 }
 
 #[test]
-fn every_piece_of_a_scenario_can_be_read() {
+fn every_scenario_snippet_parses() {
     let mut count = 0;
     for (path, text) in pages() {
         let pieces = blocks(&text).filter(|(language, _)| *language == "json");
@@ -218,27 +233,31 @@ fn every_piece_of_a_scenario_can_be_read() {
                 "workload": { "clients": [{ "count": 4 }] },
                 "duration": "10m",
             });
+
+            // Put the piece where its keys show that it belongs.
             let whole = scenario.as_object_mut().expect("an object");
-            if members.contains_key("elara") && members.contains_key("system") {
+            let has = |key: &str| members.contains_key(key);
+            if has("elara") && has("system") {
                 let bytes = piece.to_string().into_bytes();
                 Scenario::parse("block", &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
                 count += 1;
                 continue;
-            } else if crate::common::FAULTS_OF_SERVERS.iter().any(|it| members.contains_key(*it)) {
+            } else if crate::common::FAULTS_OF_SERVERS.into_iter().any(has) {
                 continue; // it needs real servers
-            } else if members.contains_key("at") && !members.contains_key("do") {
+            } else if has("at") && !has("do") {
                 whole.insert("faults".into(), json!([piece]));
-            } else if members.contains_key("every") {
+            } else if has("every") {
                 whole.insert("nemesis".into(), json!([piece]));
-            } else if members.contains_key("do") {
+            } else if has("do") {
                 whole["workload"]["script"] = json!([piece]);
-            } else if members.contains_key("from") && members.contains_key("number") {
+            } else if has("from") && has("number") {
                 whole.insert("network".into(), json!({ "messages": [piece] }));
-            } else if ["network", "service-level"].iter().any(|key| members.contains_key(*key)) {
+            } else if has("network") || has("service-level") {
                 whole.extend(members.clone());
             } else {
                 continue;
             }
+
             let bytes = scenario.to_string().into_bytes();
             let read = Scenario::parse_with(&[&ANY], "block", &bytes, &[]);
             read.unwrap_or_else(|error| panic!("{}: {piece}\n{error}", path.display()));
@@ -290,7 +309,7 @@ A scenario can turn on any other checker with its key `checks`.
     page
 }
 
-fn assert_fresh(path: &str, page: &str) {
+fn assert_up_to_date(path: &str, page: &str) {
     expect_file![Path::new(env!("CARGO_MANIFEST_DIR")).join(path)].assert_eq(page);
 }
 
@@ -303,51 +322,55 @@ fn the_servers_to_use_are_those_of_the_examples() {
         let scenario: serde_json::Value = serde_json::from_str(&text).unwrap();
         let kinds: Vec<_> = scenario["servers"].as_object().unwrap().values().collect();
         let [kind] = kinds[..] else { continue };
+
         let mut kind = kind.as_object().unwrap().clone();
         kind.shift_remove("$comment");
         let install = scenario["install"].as_str().unwrap().split(" #").next();
         let name = folder.file_name().into_string().unwrap();
         servers.insert(name, serde_json::json!({ "install": install, "kind": kind }));
     }
-    let lines: Vec<_> = servers.iter().map(|(name, it)| format!("  {name:?}: {it}")).collect();
-    assert_fresh("src/scenario/servers/shipped.json", &format!("{{\n{}\n}}\n", lines.join(",\n")));
+
+    let lines: Vec<_> =
+        servers.iter().map(|(name, server)| format!("  {name:?}: {server}")).collect();
+    assert_up_to_date(
+        "src/scenario/servers/shipped.json",
+        &format!("{{\n{}\n}}\n", lines.join(",\n")),
+    );
 }
 
 /// The reference in `docs/reference/workloads.md`. Each level is described once.
 fn workloads() -> Result<String, std::fmt::Error> {
     let mut page = String::new();
-    let levels =
-        |workload: &Workload| (workload.levels)().iter().map(|it| it.name).collect::<Vec<_>>();
     let mut described = Vec::new();
-    for workload in WORKLOADS.iter().filter(|it| it.default_level().is_some()) {
-        let alias =
-            workload.alias.map(|it| format!(" Maelstrom calls it `{it}`.")).unwrap_or_default();
+    for workload in WORKLOADS {
+        let Some(default_level) = workload.default_level() else { continue };
+        let alias = workload.alias.map(|alias| format!(" Maelstrom calls it `{alias}`."));
+        let alias = alias.unwrap_or_default();
         writeln!(page, "\n### {}\n\n{}{alias}\n", workload.name, workload.about)?;
+
         writeln!(page, "| request | result | weight | meaning |\n|---|---|---|---|")?;
-        for function in workload.all_functions().filter(|it| !it.example[0].is_empty()) {
-            let weight = workload.functions.iter().find(|(it, _)| it.name == function.name);
-            let ([request, result], weight) = (function.example, weight.map(|it| it.1.to_string()));
-            writeln!(
-                page,
-                "| `{request}` | `{result}` | {} | {} |",
-                weight.unwrap_or_default(),
-                function.about
-            )?;
+        for function in workload.all_functions() {
+            let [request, result] = function.example;
+            if request.is_empty() {
+                continue;
+            }
+            let weighted = workload.functions.iter().find(|(other, _)| other.name == function.name);
+            let weight = weighted.map(|(_, weight)| weight.to_string()).unwrap_or_default();
+            writeln!(page, "| `{request}` | `{result}` | {weight} | {} |", function.about)?;
         }
-        let default = workload.default_level().expect("it has levels").name;
-        let names = levels(workload).join("`, `");
+
+        let mut levels = (workload.levels)();
+        let names = levels.iter().map(|level| level.name).collect::<Vec<_>>().join("`, `");
+        let default = default_level.name;
         writeln!(page, "\nLevels: `{names}`. A run checks `{default}` by default.")?;
-        let new: Vec<_> =
-            (workload.levels)().into_iter().filter(|it| !described.contains(&it.about)).collect();
-        page += if new.is_empty() { "" } else { "\n" };
-        for level in new {
-            writeln!(
-                page,
-                "- `{}{}`: {}",
-                level.name,
-                level.bound.map_or("", |_| "=DURATION"),
-                level.about
-            )?;
+
+        levels.retain(|level| !described.contains(&level.about));
+        if !levels.is_empty() {
+            page.push('\n');
+        }
+        for level in levels {
+            let bound = if level.bound.is_some() { "=DURATION" } else { "" };
+            writeln!(page, "- `{}{bound}`: {}", level.name, level.about)?;
             described.push(level.about);
         }
     }
@@ -355,21 +378,22 @@ fn workloads() -> Result<String, std::fmt::Error> {
 }
 
 #[test]
-fn the_reference_of_workloads_is_fresh() {
-    let (path, heading) = ("docs/reference/workloads.md", "\n## All workloads\n");
+fn the_reference_of_workloads_is_up_to_date() {
+    let path = "docs/reference/workloads.md";
+    let heading = "\n## All workloads\n";
     let page = fs::read_to_string(path).expect("the page exists");
     let (guide, _) = page.split_once(heading).expect("it has the heading");
-    assert_fresh(path, &[guide, heading, &workloads().expect("a text takes it")].concat());
+    assert_up_to_date(path, &[guide, heading, &workloads().expect("a text takes it")].concat());
 }
 
 #[test]
-fn the_table_of_claims_is_fresh() {
-    assert_fresh("docs/reference/claims.md", &claims());
+fn the_table_of_claims_is_up_to_date() {
+    assert_up_to_date("docs/reference/claims.md", &claims());
 }
 
 #[test]
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-fn the_table_of_system_calls_is_fresh() {
+fn the_table_of_system_calls_is_up_to_date() {
     let introduction = "# System calls
 
 This page lists how [elara's kernel](kernel.md) treats each Linux system call. It is generated from
@@ -380,20 +404,20 @@ This page lists how [elara's kernel](kernel.md) treats each Linux system call. I
 - An *absent* call fails as on a kernel that lacks the feature, so programs use their fallback.
 - A call that is not listed fails with `ENOSYS`.
 ";
-    assert_fresh(
+    assert_up_to_date(
         "docs/reference/system-calls.md",
         &(introduction.to_owned() + &elara_process::system_calls_page()),
     );
 }
 
 #[test]
-fn every_piece_of_rust_is_built_somewhere() {
+fn every_rust_snippet_is_in_a_file_that_is_compiled() {
     let files = sources();
     let mut wrong = Vec::new();
     for (path, text) in pages() {
         for (_, block) in blocks(&text).filter(|(language, _)| *language == "rust") {
             let lines = block.lines().map(str::trim).filter(|line| !line.is_empty());
-            let stands_in = |(_, file): &(_, String)| {
+            let contains_block = |(_, file): &(_, String)| {
                 // A search of the whole text rules out most files, and is much faster.
                 if !lines.clone().all(|line| file.contains(line)) {
                     return false;
@@ -401,7 +425,7 @@ fn every_piece_of_rust_is_built_somewhere() {
                 let mut rest = file.lines().map(str::trim);
                 lines.clone().all(|line| rest.any(|other| other == line))
             };
-            if !files.iter().any(stands_in) {
+            if !files.iter().any(contains_block) {
                 wrong.push(format!("{}:\n{block}", path.display()));
             }
         }

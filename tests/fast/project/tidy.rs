@@ -1,5 +1,5 @@
-//! The architecture, as a test: who may import whom, what is banned where, how long lines may be,
-//! and what every file must have. Each message names the cure.
+//! The architecture, as a test: which module may import which, what is banned where, how long lines
+//! may be, and what every file must have. Each message names the fix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -36,7 +36,7 @@ const IMPORTS: &[(&str, &str)] = &[
     ("report", "primitives words"),
 ];
 
-/// Where a run must be the same for ever: no order by address, no wall clock, no thread, no
+/// The crates whose code must be deterministic: no order by address, no wall clock, no thread, no
 /// environment.
 const DETERMINISTIC: &[&str] =
     &["base", "patterns", "checkers", "workloads", "simulation", "systems"];
@@ -62,8 +62,8 @@ fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// The sources of the library and the program, without the files that are compiled for tests only:
-/// those may reach further.
+/// The sources of the library and the program. Leaves out the files that are compiled only for
+/// tests, because they may break the rules.
 fn product() -> Vec<(PathBuf, String)> {
     let all = sources("src");
     let tests: Vec<PathBuf> =
@@ -110,8 +110,8 @@ fn is_in(path: &Path, module: &str) -> bool {
     path.starts_with(&module) || path.with_extension("") == module
 }
 
-/// The code of a file without its inline tests, which come last and may reach further. A test
-/// module that is only declared, as in `mod tests;`, may stand anywhere.
+/// The code of a file without its inline tests, which come last and may break the rules. A test
+/// module that is only declared, as in `mod tests;`, may be anywhere.
 fn code(text: &str) -> &str {
     let is_inline =
         |start: &usize| text[*start..].lines().nth(1).is_some_and(|line| line.ends_with('{'));
@@ -131,8 +131,8 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     lines.filter(|(_, line)| !line.trim_start().starts_with("//"))
 }
 
-/// All problems at once, so that one run shows them all.
-fn none(problems: &[String]) {
+/// Fails with all problems at once, so that one run shows them all.
+fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
@@ -154,19 +154,25 @@ fn imports_point_down_the_table_only() {
             }
             continue;
         };
+        let is_allowed = |name: &str| {
+            Path::new(module).ends_with(name) || allowed.split(' ').any(|other| other == name)
+        };
+
         for (number, line) in code_lines(&text) {
-            let may = |name: &str| {
-                Path::new(module).ends_with(name) || allowed.split(' ').any(|other| other == name)
-            };
             let mut names: Vec<&str> = names_after(line, "elara_base::").collect();
             names.extend(names_after(line, "elara_simulation::").map(|name| match name {
                 "world" | "client" => name,
                 _ => "simulation",
             }));
-            names.extend(line.contains("elara_checkers").then_some("checkers"));
+            if line.contains("elara_checkers") {
+                names.push("checkers");
+            }
             // A row of a whole crate says nothing about the imports inside it.
-            names.extend(names_after(line, "crate::").filter(|_| module.contains('/')));
-            for name in names.into_iter().filter(|name| name.is_empty() || !may(name)) {
+            if module.contains('/') {
+                names.extend(names_after(line, "crate::"));
+            }
+
+            for name in names.into_iter().filter(|name| name.is_empty() || !is_allowed(name)) {
                 problems.push(format!(
                     "{shown}:{number}: `{module}` must not import `{name}`; change the design, not \
                      this test",
@@ -174,7 +180,7 @@ fn imports_point_down_the_table_only() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
@@ -191,6 +197,7 @@ fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
             folders.insert(name);
         }
     }
+
     let page = fs::read_to_string(root.join("docs/explanation/architecture.md")).expect("a text");
     let diagram = page.split("## Crates").nth(1).and_then(|rest| rest.split("```").nth(1));
     let words = diagram.expect("a diagram").split_whitespace();
@@ -199,6 +206,7 @@ fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
         .filter(|name| !name.is_empty())
         .map(str::to_owned)
         .collect();
+
     assert_eq!(
         drawn, folders,
         "docs/explanation/architecture.md draws each folder of src as `name/`"
@@ -218,11 +226,12 @@ fn no_doctest_is_turned_off() {
         };
         let manifest =
             path.ancestors().find_map(|folder| fs::read_to_string(folder.join("Cargo.toml")).ok());
+
         if blocks.any(is_rust) && manifest.expect("it is in a crate").contains("doctest = false") {
             problems.push(format!("{}: remove `doctest = false` from its crate", path.display()));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// A packaged crate has only its own folder.
@@ -234,7 +243,7 @@ fn crates_include_no_file_from_outside() {
             problems.push(format!("{}:{number}: move the file here", path.display()));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// Their crate could import the rest of elara-base too.
@@ -250,23 +259,24 @@ fn patterns_know_only_the_primitives() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
-fn nothing_banned_is_used_where_runs_must_repeat() {
+fn deterministic_crates_use_nothing_that_is_banned() {
     let mut problems = Vec::new();
     for (path, text) in product() {
         if !DETERMINISTIC.iter().any(|module| is_in(&path, module)) {
             continue;
         }
+
         for (number, line) in code_lines(&text) {
-            for (word, cure) in BANNED.iter().filter(|(word, _)| line.contains(word)) {
-                problems.push(format!("{}:{number}: `{word}`: {cure}", path.display()));
+            for (word, fix) in BANNED.iter().filter(|(word, _)| line.contains(word)) {
+                problems.push(format!("{}:{number}: `{word}`: {fix}", path.display()));
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// The workspace denies `unsafe`, but a lint that is only denied can be allowed again.
@@ -279,7 +289,7 @@ fn only_the_overrides_of_the_c_library_are_unsafe() {
 }
 
 #[test]
-fn files_open_with_why_and_have_short_lines() {
+fn files_begin_with_a_comment_and_have_short_lines() {
     let mut problems = Vec::new();
     for (path, text) in product().into_iter().chain(sources("tests")) {
         let shown = path.display();
@@ -293,12 +303,12 @@ fn files_open_with_why_and_have_short_lines() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// The page's modules and its style are read by people too.
 #[test]
-fn the_files_of_the_page_open_with_why_and_have_short_lines() {
+fn the_files_of_the_page_begin_with_a_comment_and_have_short_lines() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
     let mut problems = Vec::new();
     for entry in fs::read_dir(folder).expect("the page's folder") {
@@ -308,20 +318,22 @@ fn the_files_of_the_page_open_with_why_and_have_short_lines() {
         if !["// ", "/* ", "<!DOCTYPE"].iter().any(|begin| text.starts_with(begin)) {
             problems.push(format!("{shown}: opens without a comment: say why it is as it is"));
         }
-        let long = |line: &str| line.chars().count() > LINE_CHARACTERS_MAX;
-        if let Some(place) = text.lines().position(long) {
-            problems.push(format!("{shown}:{}: over {LINE_CHARACTERS_MAX}; wrap it", place + 1));
+
+        let is_too_long = |line: &str| line.chars().count() > LINE_CHARACTERS_MAX;
+        if let Some(index) = text.lines().position(is_too_long) {
+            problems.push(format!("{shown}:{}: over {LINE_CHARACTERS_MAX}; wrap it", index + 1));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
-fn nothing_is_left_behind() {
+fn no_unfinished_or_debugging_code_remains() {
     // Written in two parts, so that this file does not find itself.
     let left =
         [("TO", "DO"), ("FIX", "ME"), ("#[ig", "nore"), ("unimple", "mented!("), ("db", "g!(")];
     let left = left.map(|(first, second)| format!("{first}{second}"));
+
     let mut problems = Vec::new();
     for (path, text) in sources("src").into_iter().chain(sources("tests")) {
         for (number, line) in text.lines().enumerate() {
@@ -334,7 +346,7 @@ fn nothing_is_left_behind() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// A pattern's header has five fixed parts, and the pattern has tests of its own.
@@ -345,6 +357,7 @@ fn every_pattern_states_its_problem_rule_invariant_duty_and_source() {
     // A pattern may have details beside it, in a folder of its name.
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/patterns");
     let is_pattern = |path: &Path| path.parent() == Some(&*folder) && !path.ends_with("lib.rs");
+
     for (path, text) in files.into_iter().filter(|(path, _)| is_pattern(path)) {
         let header: String = text.lines().take_while(|line| line.starts_with("//!")).collect();
         for part in
@@ -358,7 +371,7 @@ fn every_pattern_states_its_problem_rule_invariant_duty_and_source() {
             problems.push(format!("{}: a pattern has tests of its own", path.display()));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// Habits that make texts hard to read for engineers from other countries, each with a better way.
@@ -376,24 +389,25 @@ fn comments_use_the_words_of_the_field() {
     for (path, text) in product() {
         let mut is_first = true;
         for (number, line) in text.lines().enumerate() {
-            let coverage_points = ["/// ", "//! ", "// "];
-            let comment =
-                coverage_points.iter().find_map(|point| line.trim_start().strip_prefix(point));
+            let prefixes = ["/// ", "//! ", "// "];
+            let comment = prefixes.iter().find_map(|prefix| line.trim_start().strip_prefix(prefix));
             let Some(comment) = comment else {
                 is_first = true;
                 continue;
             };
+
+            // A capitalised habit counts only at the start of a comment.
             let is_found = |habit: &str| {
                 let opens = habit.starts_with(char::is_uppercase);
                 if opens { is_first && comment.starts_with(habit) } else { comment.contains(habit) }
             };
-            for (habit, cure) in HABITS.iter().filter(|(habit, _)| is_found(habit)) {
-                problems.push(format!("{}:{}: `{habit}`: {cure}", path.display(), number + 1));
+            for (habit, fix) in HABITS.iter().filter(|(habit, _)| is_found(habit)) {
+                problems.push(format!("{}:{}: `{habit}`: {fix}", path.display(), number + 1));
             }
             is_first = false;
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// Public types that may share a name: each system has its own, or the module says which one is
@@ -404,8 +418,8 @@ const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Fault Key KeyV
 
 /// A name in an error or a search should say which type it is.
 #[test]
-fn public_types_have_names_of_their_own() {
-    let mut homes: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
+fn public_types_have_unique_names() {
+    let mut definitions: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     for (path, text) in product() {
         for (_, line) in code_lines(&text) {
             let declared = ["struct ", "enum ", "trait ", "type "].iter().find_map(|kind| {
@@ -413,20 +427,21 @@ fn public_types_have_names_of_their_own() {
                 rest.split(|c: char| !c.is_alphanumeric()).next()
             });
             if let Some(name) = declared {
-                homes.entry(name.to_owned()).or_default().push(path.clone());
+                definitions.entry(name.to_owned()).or_default().push(path.clone());
             }
         }
     }
-    homes.retain(|_, homes| homes.len() > 1);
-    let shared: Vec<&str> = homes.keys().map(String::as_str).collect();
+
+    definitions.retain(|_, definitions| definitions.len() > 1);
+    let shared: Vec<&str> = definitions.keys().map(String::as_str).collect();
     let allowed: Vec<&str> = SHARED_NAMES.split_whitespace().collect();
     assert_eq!(
         shared, allowed,
-        "say in the new name what the type holds, as in `LogEntry`: {homes:#?}"
+        "say in the new name what the type holds, as in `LogEntry`: {definitions:#?}"
     );
 }
 
-/// A pattern that nobody misses would be no pattern: a paired run shows what happens without it.
+/// A paired run must show why each pattern is needed.
 #[test]
 fn every_pattern_with_a_file_is_switched_off_in_a_shipped_scenario() {
     let scenarios: Vec<_> = common::shipped().iter().map(|file| common::load(file)).collect();
@@ -439,11 +454,10 @@ fn every_pattern_with_a_file_is_switched_off_in_a_shipped_scenario() {
             problems.push(format!("{name}: switch it off in the `ablations` of a scenario"));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
-/// A system is built from the patterns that it names: its code uses them, or the components do that
-/// it uses.
+/// A system uses each pattern that it lists, either in its own code or through a component.
 #[test]
 fn systems_name_the_patterns_that_they_use() {
     let product = product();
@@ -453,8 +467,10 @@ fn systems_name_the_patterns_that_they_use() {
         let names = lines.flat_map(|(_, line)| names_after(line, of));
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     };
+
     let mut problems = Vec::new();
     for system in elara_scenario::book::descriptions() {
+        // Follow the components that the system uses, and those that they use.
         let mut modules = vec![format!("systems/{}", system.name.replace('-', "_"))];
         let mut patterns = BTreeSet::new();
         let mut next = 0;
@@ -466,12 +482,13 @@ fn systems_name_the_patterns_that_they_use() {
             let new: Vec<_> = components.filter(|name| !modules.contains(name)).collect();
             modules.extend(new);
         }
+
         let is_used = |name: &str| patterns.contains(&name.replace('-', "_"));
         for name in system.presentation.patterns.iter().filter(|name| !is_used(name)) {
             problems.push(format!("{}: it does not use {name}", system.name));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// A reader who finds a pattern in a system's list wants to see what happens there without it.
@@ -479,38 +496,39 @@ fn systems_name_the_patterns_that_they_use() {
 fn a_system_can_switch_off_every_pattern_that_it_lists() {
     let mut problems = Vec::new();
     for system in elara_scenario::book::descriptions() {
-        let has_switch = |name: &str| system.ablations.iter().any(|it| it.name == name);
+        let has_switch = |name: &str| system.ablations.iter().any(|ablation| ablation.name == name);
         for name in system.presentation.patterns.iter().filter(|name| !has_switch(name)) {
             problems.push(format!("{}: add {name} to its `ablations.rs`", system.name));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
-/// Where systems may be named.
-const NAMING: &[&str] = &["systems", "patterns"];
+/// The crates that may name a system.
+const MAY_NAME_SYSTEMS: &[&str] = &["systems", "patterns"];
 
-/// Everybody else reads what a system says about itself.
+/// All other code must read the system's `Description`.
 #[test]
 fn only_systems_name_a_system() {
-    let may = |path: &Path| NAMING.iter().any(|module| is_in(path, module));
-    let names = |line: &str| {
+    let is_exempt = |path: &Path| MAY_NAME_SYSTEMS.iter().any(|module| is_in(path, module));
+    let names_a_system = |line: &str| {
         let line = line.to_lowercase();
         let words = line.split(|c: char| !c.is_ascii_alphanumeric());
         words.into_iter().any(|word| word.starts_with("raft") || word.starts_with("paxos"))
     };
+
     let mut problems = Vec::new();
-    for (path, text) in product().into_iter().filter(|(path, _)| !may(path)) {
-        for (number, line) in code_lines(&text).filter(|(_, line)| names(line)) {
+    for (path, text) in product().into_iter().filter(|(path, _)| !is_exempt(path)) {
+        for (number, line) in code_lines(&text).filter(|(_, line)| names_a_system(line)) {
             let shown = path.display();
             problems.push(format!("{shown}:{number}: ask the system's `Description`: {line}"));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
-/// Wrong parts come from `ablations.rs` only: nobody else puts parts together, or changes one. The
-/// crates below the systems cannot: they know none.
+/// Only `ablations.rs` may build or change the `Parts` of a system. The crates below the systems
+/// are exempt, because they cannot import them.
 #[test]
 fn only_ablations_build_parts_that_are_not_the_default() {
     let mut problems = Vec::new();
@@ -528,7 +546,7 @@ fn only_ablations_build_parts_that_are_not_the_default() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// The folders that explain and show runs, and the files there that read the texts of users or of
@@ -553,11 +571,12 @@ const EVENT_WORDS: &[&str] = &[
 
 /// A heuristic may select the steps of an explanation, but never word them.
 #[test]
-fn the_selection_of_steps_has_no_words() {
+fn the_selection_of_steps_contains_no_wording() {
     let mut problems = Vec::new();
     let selecting: Vec<_> =
         product().into_iter().filter(|(path, _)| is_in(path, "explanation/selection")).collect();
     assert!(selecting.len() > 1, "the module has moved");
+
     for (path, text) in selecting {
         for (number, line) in code_lines(&text) {
             let has_phrase =
@@ -570,33 +589,40 @@ fn the_selection_of_steps_has_no_words() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
-fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
+fn only_one_module_has_the_wording_of_events_and_nothing_parses_it() {
     let readers =
         "strip_prefix strip_suffix starts_with ends_with split_once contains split replace";
     let mut problems = Vec::new();
     for (path, text) in product() {
-        let has = |modules: &[&str]| modules.iter().any(|module| is_in(&path, module));
-        for (number, line) in code_lines(&text).filter(|_| has(EXPLAINING)) {
-            let place = format!("{}:{number}", path.display());
+        let is_in_any = |modules: &[&str]| modules.iter().any(|module| is_in(&path, module));
+        if !is_in_any(EXPLAINING) {
+            continue;
+        }
+
+        for (number, line) in code_lines(&text) {
+            let location = format!("{}:{number}", path.display());
             let reads_word = |reader: &str| {
                 let call = format!("{reader}(\"");
-                let mut literals = line.split(&call).skip(1).filter_map(|it| it.split('"').next());
+                let mut literals =
+                    line.split(&call).skip(1).filter_map(|rest| rest.split('"').next());
                 literals.any(|literal| literal.contains(char::is_alphabetic))
             };
-            if !has(PARSING) && readers.split(' ').any(reads_word) {
+            if !is_in_any(PARSING) && readers.split(' ').any(reads_word) {
                 problems.push(format!(
-                    "{place}: it takes a text apart; decide by the type of the event"
+                    "{location}: it takes a text apart; decide by the type of the event"
                 ));
             }
             if let Some(words) = EVENT_WORDS.iter().find(|words| line.contains(**words)) {
-                problems.push(format!("{place}: `{words}`: ask `Words` for the sentence"));
+                problems.push(format!("{location}: `{words}`: ask `Words` for the sentence"));
             }
         }
     }
+
+    // The same for the scripts of the page.
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
     for entry in fs::read_dir(folder).expect("the page's folder") {
         let path = entry.expect("an entry").path();
@@ -607,6 +633,7 @@ fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
                     [".match(", ".split(", ".startsWith(", ".endsWith(", ".includes(", ".replace("];
                 readers.iter().any(|reader| line.contains(&format!("{field}{reader}")))
             };
+
             let has_words = EVENT_WORDS.iter().any(|words| line.contains(words));
             if has_words
                 || ["event.text", "subject", "clause", "detail", "label"].into_iter().any(reads)
@@ -618,7 +645,7 @@ fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
             }
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// The names of the phases, of the stops and of the kinds of faults.
@@ -681,7 +708,7 @@ fn only_parsers_compare_the_names_of_phases_stops_and_faults() {
             ));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 /// Code that is not test code does not unwrap: it says with `expect` why the value is there.
@@ -693,5 +720,5 @@ fn nothing_unwraps_outside_tests() {
             problems.push(format!("{}:{number}: use expect(\"why it holds\")", path.display()));
         }
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }

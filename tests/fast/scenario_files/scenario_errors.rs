@@ -1,5 +1,5 @@
-//! The errors of wrong scenarios: the place, the path, the problem and the fix, to the letter; and
-//! nothing whatever makes the parser panic.
+//! The exact errors of wrong scenarios, each with its position, path, problem and fix. No input
+//! makes the parser panic.
 
 use elara_scenario::Scenario;
 use expect_test::expect_file;
@@ -39,11 +39,11 @@ fn error_of(bytes: &[u8], overrides: &[&str]) -> String {
 }
 
 #[test]
-fn the_base_of_all_cases_is_sound() {
+fn the_base_scenario_is_valid() {
     assert_eq!(error_of(BASE.as_bytes(), &[]), "nothing is wrong with base");
 }
 
-/// The value of a line of a block.
+/// The text after `name:` in a block of the snapshot.
 fn line<'a>(block: &'a str, name: &str) -> Option<&'a str> {
     block.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim_start)
 }
@@ -51,7 +51,7 @@ fn line<'a>(block: &'a str, name: &str) -> Option<&'a str> {
 /// Each block of the snapshot has one mistake: `replace` and `by` change the base, or `set` is an
 /// override. For a new case, leave the text after `error:` empty, and update the snapshots.
 #[test]
-fn each_mistake_is_reported_with_its_place_and_its_fix() {
+fn each_mistake_is_reported_with_its_position_and_its_fix() {
     let snapshot = expect_file!["golden/scenario_errors.txt"];
     let cases = snapshot.data();
     let blocks: Vec<&str> = cases.split("\n\n").collect();
@@ -121,6 +121,7 @@ fn a_file_that_is_no_scenario_is_refused() {
         ),
         (&large, "s.json: the file is larger than 16 MiB; a scenario is a JSON file of a few KiB"),
     ];
+
     for (bytes, message) in cases {
         assert_eq!(error_of(bytes, &[]), message);
     }
@@ -144,12 +145,13 @@ fn a_count_that_does_not_fit_32_bits_is_refused() {
 fn an_error_shows_the_line_it_is_about() {
     let text = BASE.replace("\"heal\"", "\"hael\"");
     let error = Scenario::parse("s.json", text.as_bytes(), &[]).expect_err("it is wrong");
+
     let excerpt = error.excerpt.expect("it is about a line");
     assert_eq!(excerpt.line, r#"    { "at": "30s", "hael": "all" }"#);
     assert_eq!(&excerpt.line[excerpt.column - 1..excerpt.column + 5], "\"hael\"");
 }
 
-/// A part of the text replaced by something that may fit or not.
+/// The base scenario with a few ranges of bytes replaced, so that it may no longer be JSON.
 fn mutated() -> impl Strategy<Value = Vec<u8>> {
     let piece = prop_oneof![
         Just(b"\"".to_vec()),
@@ -164,11 +166,12 @@ fn mutated() -> impl Strategy<Value = Vec<u8>> {
         Just("\"\u{1f4a5}\"".as_bytes().to_vec()),
         prop::collection::vec(any::<u8>(), 0..4),
     ];
+
     let edit = (any::<prop::sample::Index>(), 0_usize..12, piece);
     prop::collection::vec(edit, 1..5).prop_map(|edits| {
         let mut bytes = BASE.as_bytes().to_vec();
-        for (place, length, piece) in edits {
-            let from = place.index(bytes.len());
+        for (position, length, piece) in edits {
+            let from = position.index(bytes.len());
             let to = (from + length).min(bytes.len());
             bytes.splice(from..to, piece);
         }
@@ -198,6 +201,7 @@ fn retyped() -> impl Strategy<Value = String> {
         "{\"leader\":{}}",
         "\"-0.000000001s\"",
     ]);
+
     (prop::sample::select(values), other)
         .prop_map(|(value, other)| BASE.replacen(&format!("\"{value}\""), other, 1))
 }
@@ -226,7 +230,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(effort::sample_size(24, 2_000)))]
 
     #[test]
-    fn no_value_in_a_wrong_place_makes_the_parser_panic(text in retyped()) {
+    fn no_value_of_a_wrong_type_makes_the_parser_panic(text in retyped()) {
         error_of(text.as_bytes(), &[]);
     }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::common::schema::{self, complaint, objects, parse, schema};
 
 #[test]
-fn every_shipped_scenario_is_read_and_fits_the_schema_with_and_without_comments() {
+fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments() {
     for (name, text) in SCENARIOS {
         let scenario = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(!scenario.about.is_empty(), "{name} says what it is about");
@@ -23,24 +23,24 @@ fn every_shipped_scenario_is_read_and_fits_the_schema_with_and_without_comments(
 
         let mut paths = Vec::new();
         objects(&value, "", &mut paths);
-        for (place, path) in paths.iter().enumerate() {
+        for (index, path) in paths.iter().enumerate() {
             let comments = [json!("why"), json!(["why", "and what for"]), json!([])];
             let object = value.pointer_mut(path).expect("the path was found in it");
-            object["$comment"] = comments[place % comments.len()].clone();
+            object["$comment"] = comments[index % comments.len()].clone();
         }
         assert_eq!(parse(&value.to_string()), Ok(scenario), "{name}");
         assert_eq!(complaint(schema(), &value), None, "{name}");
     }
 }
 
-static OWN: Description = Description {
+static CUSTOM: Description = Description {
     fault_points: &["flush-fails"],
     kinds: &[NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
     ..Description::new("points")
 };
 
 #[test]
-fn the_fault_examples_of_the_reference_are_read() {
+fn the_fault_examples_of_the_reference_parse() {
     let reference = include_str!("../../../docs/reference/scenarios.md");
     for form in elara_scenario::fault::FAULTS {
         assert!(
@@ -48,10 +48,12 @@ fn the_fault_examples_of_the_reference_are_read() {
             "docs/reference/scenarios.md shows: {}",
             form.example
         );
+
         // It needs real servers; the tests of the command line run it.
         if crate::common::FAULTS_OF_SERVERS.contains(&form.name) {
             continue;
         }
+
         let text = |kind| {
             format!(
                 r#"{{ "elara": 1, "name": "x", "duration": "60s", "system": {{ "kind": "{kind}" }},
@@ -60,10 +62,12 @@ fn the_fault_examples_of_the_reference_are_read() {
                 form.example
             )
         };
+
         // Only a system of your own has fault points and actions.
-        let scenario = Scenario::parse_with(&[&OWN], "s.json", text("points").as_bytes(), &[]);
+        let scenario = Scenario::parse_with(&[&CUSTOM], "s.json", text("points").as_bytes(), &[]);
         let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name));
         assert_eq!(scenario.faults[0].fault.kind().name(), form.name);
+
         let value = serde_json::from_str(&text("raft-kv")).expect("it is JSON");
         assert_eq!(complaint(schema(), &value), None, "{}", form.name);
     }
@@ -74,11 +78,13 @@ fn every_key_is_in_the_reference() {
     let reference = include_str!("../../../docs/reference/scenarios.md");
     let mut keys = Vec::new();
     schema::keys(schema(), &mut keys);
+
     // `elara explain` describes what belongs to one system.
     let systems = elara_scenario::book::descriptions();
     let options = systems.iter().flat_map(|system| system.options).map(|option| option.name);
     let functions = systems.iter().flat_map(|system| system.functions).copied();
     let explained: Vec<&str> = options.chain(functions).collect();
+
     let is_missing = |key: &&String| {
         !explained.contains(&key.as_str()) && !reference.contains(&format!("`{key}`"))
     };
@@ -98,6 +104,7 @@ fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system()
         let disk = Scenario::parse_with(&[&LINUX], "a.json", text.as_bytes(), &[]).unwrap().disk;
         (disk.file_system, !disk.tearing.is_never())
     };
+
     assert_eq!(disk(""), (FileSystem::Ext4, false));
     assert_eq!(disk(r#", "disk": { "sync": "1ms" }"#), (FileSystem::Ext4, false));
     assert_eq!(disk(r#", "disk": { "tearing": 1 }"#), (FileSystem::Ext4, true));
@@ -106,13 +113,13 @@ fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system()
 
 /// Code and files must not disagree about what is left out.
 #[test]
-fn a_scenario_begun_in_code_is_the_shortest_file() {
+fn a_new_scenario_in_code_has_the_defaults_of_a_file() {
     let text = concat!(
         r#"{ "elara": 1, "name": "short", "duration": "10s", "#,
         r#""system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#
     );
-    let begun = Scenario::new("short", SystemChoice::named("raft-kv"), Cluster::of_size(3));
-    assert_eq!(parse(text), Ok(begun));
+    let in_code = Scenario::new("short", SystemChoice::named("raft-kv"), Cluster::of_size(3));
+    assert_eq!(parse(text), Ok(in_code));
 }
 
 fn with_changes(changes: &[&str]) -> Result<Scenario, String> {

@@ -1,5 +1,5 @@
-//! Scenarios that are made in code are held to what a file can say: whoever runs them refuses the
-//! same as the parser, and what is accepted can be written down and read again.
+//! A scenario that is built in code follows the rules of a file: runs, sweeps and shrinking refuse
+//! what the parser refuses, and a valid scenario can be written and read back.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use elara_simulation::world::fault::{
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 
-fn asking(system: SystemChoice, function: &str) -> Scenario {
+fn with_function(system: SystemChoice, function: &str) -> Scenario {
     Scenario {
         workload: WorkloadOptions::of(2, &[(function, 1)]),
         duration: Duration::from_secs(1),
@@ -34,8 +34,8 @@ fn asking(system: SystemChoice, function: &str) -> Scenario {
 }
 
 #[test]
-fn a_function_that_is_misspelt_in_code_is_refused_by_whoever_runs_the_scenario() {
-    let scenario = asking(SystemChoice::named("raft-kv"), "wirte");
+fn run_sweep_and_shrink_refuse_a_misspelt_function() {
+    let scenario = with_function(SystemChoice::named("raft-kv"), "wirte");
     let system = shipped(&scenario.system).expect("it is shipped");
     let options = ShrinkOptions {
         checker: None,
@@ -45,6 +45,7 @@ fn a_function_that_is_misspelt_in_code_is_refused_by_whoever_runs_the_scenario()
         stop: &|| false,
         watch: &|_| {},
     };
+
     for problem in [
         run(&scenario, &RunOptions::default()).expect_err("it is refused").to_string(),
         sweep(system, &scenario, &SweepOptions::default()).expect_err("it is refused").to_string(),
@@ -73,77 +74,87 @@ fn base() -> Scenario {
     }
 }
 
-fn crash(scenario: &mut Scenario, target: Target) -> &mut ScheduledFault {
+/// Adds a crash to the scenario, and returns it for further changes.
+fn add_crash(scenario: &mut Scenario, target: Target) -> &mut ScheduledFault {
     let fault = ScheduledFault::new(Instant::ZERO, Fault::Crash { target, restart: None });
     scenario.faults.push(fault);
     scenario.faults.last_mut().expect("there is one")
 }
 
-/// A mistake, and the message about it.
-type Slip = (&'static str, fn(&mut Scenario));
+/// The expected error, and an edit that makes a valid scenario invalid.
+type InvalidEdit = (&'static str, fn(&mut Scenario));
 
-/// Mistakes that code can make and no file can: each makes a valid scenario invalid, and has this
-/// message.
-const SLIPS: &[Slip] = &[
-    ("name: expected a name of 1 to 200 characters", |it| it.name.clear()),
-    ("duration: a time span of zero", |it| it.duration = Duration::ZERO),
-    ("recovery: expected a time span", |it| it.recovery = Duration::MAX),
-    ("workload.operations.wirte: unknown function `wirte`; did you mean `write`?", |it| {
-        it.workload.operations.push(("wirte".into(), 1));
+/// Mistakes that code can make, but no file that parses.
+const INVALID_EDITS: &[InvalidEdit] = &[
+    ("name: expected a name of 1 to 200 characters", |scenario| scenario.name.clear()),
+    ("duration: a time span of zero", |scenario| scenario.duration = Duration::ZERO),
+    ("recovery: expected a time span", |scenario| scenario.recovery = Duration::MAX),
+    ("workload.operations.wirte: unknown function `wirte`; did you mean `write`?", |scenario| {
+        scenario.workload.operations.push(("wirte".into(), 1));
     }),
-    ("workload: no scenario file can express this", |it| {
-        it.workload.operations = vec![("read".into(), 1); 2];
+    ("workload: no scenario file can express this", |scenario| {
+        scenario.workload.operations = vec![("read".into(), 1); 2];
     }),
-    ("workload.operations: no function has a weight above 0", |it| {
-        it.workload.operations = vec![("read".into(), 0)];
+    ("workload.operations: no function has a weight above 0", |scenario| {
+        scenario.workload.operations = vec![("read".into(), 0)];
     }),
-    ("workload.timeout: a time span of zero", |it| it.workload.timeout = Duration::ZERO),
-    ("workload.clients[0].near: there is no region `region#2`", |it| {
-        it.workload.clients[0].near = Some(2);
+    ("workload.timeout: a time span of zero", |scenario| {
+        scenario.workload.timeout = Duration::ZERO;
     }),
-    ("workload.script[0].value: `read` takes no value", |it| {
+    ("workload.clients[0].near: there is no region `region#2`", |scenario| {
+        scenario.workload.clients[0].near = Some(2);
+    }),
+    ("workload.script[0].value: `read` takes no value", |scenario| {
         let operation = Operation::new("read", 1, Value::Int(2));
-        it.workload.script =
+        scenario.workload.script =
             Some(vec![ScriptedOperation { client: 0, at: Instant::ZERO, to: None, operation }]);
     }),
-    ("faults[0].crash: there is no node or region `node#5`", |it| {
-        _ = crash(it, Target::Node(NodeId(5)));
+    ("faults[0].crash: there is no node or region `node#5`", |scenario| {
+        add_crash(scenario, Target::Node(NodeId(5)));
     }),
-    ("faults[0].crash: there is no node or region `region#2`", |it| {
-        _ = crash(it, Target::Region(2));
+    ("faults[0].crash: there is no node or region `region#2`", |scenario| {
+        add_crash(scenario, Target::Region(2));
     }),
-    ("faults[0].crash: the list is empty", |it| _ = crash(it, Target::List(Vec::new()))),
-    ("faults[0].for: unknown key `for` in crash", |it| {
-        crash(it, Target::Any).lasts = Some(Duration::from_secs(1));
+    ("faults[0].crash: the list is empty", |scenario| {
+        add_crash(scenario, Target::List(Vec::new()));
     }),
-    ("faults[0].at: 18446744073709551615ns is too long", |it| {
-        crash(it, Target::Any).at = Instant::MAX;
+    ("faults[0].for: unknown key `for` in crash", |scenario| {
+        add_crash(scenario, Target::Any).lasts = Some(Duration::from_secs(1));
     }),
-    ("faults[0].partition: a partition has at least two sides", |it| {
-        crash(it, Target::Any).fault = Fault::Partition(Partition {
+    ("faults[0].at: 18446744073709551615ns is too long", |scenario| {
+        add_crash(scenario, Target::Any).at = Instant::MAX;
+    }),
+    ("faults[0].partition: a partition has at least two sides", |scenario| {
+        add_crash(scenario, Target::Any).fault = Fault::Partition(Partition {
             shape: PartitionShape::Sides(vec![Target::Region(0)]),
             mode: PartitionMode::Cut,
             flapping: None,
             keeps_in_flight: false,
         });
     }),
-    ("network.delay.uniform: the first value is greater", |it| {
-        it.network.link.delay = Distribution::Uniform(Duration::from_secs(1), Duration::ZERO);
+    ("network.delay.uniform: the first value is greater", |scenario| {
+        scenario.network.link.delay = Distribution::Uniform(Duration::from_secs(1), Duration::ZERO);
     }),
-    ("network.messages[0].from: there is no node `node#9`", |it| {
-        let (from, to) = (LinkEnd::Node(NodeId(9)), LinkEnd::Node(NodeId(0)));
-        it.network.fates = vec![MessageFate { from, to, number: 0, fate: ExplicitFate::Lost }];
+    ("network.messages[0].from: there is no node `node#9`", |scenario| {
+        let from = LinkEnd::Node(NodeId(9));
+        let to = LinkEnd::Node(NodeId(0));
+        scenario.network.fates =
+            vec![MessageFate { from, to, number: 0, fate: ExplicitFate::Lost }];
     }),
-    ("cluster.nodes[1]: the node `n1` is declared twice", |it| it.cluster.names[1] = "n1".into()),
-    ("cluster: no scenario file can express this", |it| it.cluster.regions[1].name = "east".into()),
-    ("checks[0]: unknown checker \"linearisability\"", |it| {
-        it.checks = Checks::Also(vec!["linearisability".into()]);
+    ("cluster.nodes[1]: the node `n1` is declared twice", |scenario| {
+        scenario.cluster.names[1] = "n1".into();
     }),
-    ("coverage[0]: raft-kv has no coverage point `elected`", |it| {
-        it.coverage.push("elected".into());
+    ("cluster: no scenario file can express this", |scenario| {
+        scenario.cluster.regions[1].name = "east".into();
     }),
-    ("system: no scenario file can express this", |it| {
-        it.system.options.push(("segment-bytes".into(), OptionValue::Count(4_096)));
+    ("checks[0]: unknown checker \"linearisability\"", |scenario| {
+        scenario.checks = Checks::Also(vec!["linearisability".into()]);
+    }),
+    ("coverage[0]: raft-kv has no coverage point `elected`", |scenario| {
+        scenario.coverage.push("elected".into());
+    }),
+    ("system: no scenario file can express this", |scenario| {
+        scenario.system.options.push(("segment-bytes".into(), OptionValue::Count(4_096)));
     }),
 ];
 
@@ -151,27 +162,31 @@ const SLIPS: &[Slip] = &[
 fn only_valid_scenarios_are_read_back_unchanged() {
     let read =
         |scenario: &Scenario| Scenario::parse("drawn.json", scenario.to_json().as_bytes(), &[]);
-    for (seed, (slip, make)) in effort::seeds(SLIPS.len() as u64, 1_000).zip(SLIPS.iter().cycle()) {
+
+    let seeds = effort::seeds(INVALID_EDITS.len() as u64, 1_000);
+    for (seed, (expected, make_invalid)) in seeds.zip(INVALID_EDITS.iter().cycle()) {
         let swarm = Scenario { seed, nemesis: Nemesis::Swarm(Vec::new()), ..base() };
         let options = RunOptions { events_max: Some(1_000), ..RunOptions::default() };
         let report = run(&swarm, &options).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         let faults = expand(&swarm, &report).faults.into_iter().take(6).collect();
+
         let valid = Scenario { seed, faults, ..base() };
         assert_eq!(valid.validate(), Ok(()), "seed {seed}");
         assert_eq!(read(&valid), Ok(valid.clone()), "seed {seed}");
 
         let mut invalid = valid;
-        make(&mut invalid);
-        assert!(invalid.validate().is_err(), "seed {seed}: {slip}");
-        assert_ne!(read(&invalid), Ok(invalid), "seed {seed}: {slip}");
+        make_invalid(&mut invalid);
+        assert!(invalid.validate().is_err(), "seed {seed}: {expected}");
+        assert_ne!(read(&invalid), Ok(invalid), "seed {seed}: {expected}");
     }
 }
 
 #[test]
-fn a_slip_in_code_is_reported_with_its_path() {
-    for (expected, make) in SLIPS {
+fn a_mistake_in_code_is_reported_with_its_path() {
+    for (expected, make_invalid) in INVALID_EDITS {
         let mut scenario = base();
-        make(&mut scenario);
+        make_invalid(&mut scenario);
+
         let problem = scenario.validate().expect_err(expected).to_string();
         assert!(problem.contains(&format!(": {expected}")), "{problem}");
     }

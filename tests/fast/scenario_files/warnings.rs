@@ -1,5 +1,4 @@
-//! Settings that defeat the purpose of a scenario get a warning, which names the place and the
-//! effect.
+//! A setting that defeats the purpose of a scenario gets a warning with its position and effect.
 
 use elara::book::SCENARIOS;
 use elara_run::warnings::warnings;
@@ -19,14 +18,15 @@ const SENSIBLE: &str = r#"{
 
 /// The warnings, as a user reads them.
 fn warnings_of(set: &[&str]) -> Vec<String> {
-    let (text, set) =
-        (SENSIBLE.as_bytes(), set.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>());
+    let text = SENSIBLE.as_bytes();
+    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse("s.json", text, &set).unwrap_or_else(|error| panic!("{error}"));
-    let place = |it: elara_run::warnings::Warning| {
-        let place = Scenario::locate("s.json", text, &set, &it.paths, &it.message);
-        place.expect("it was read before").to_string()
+
+    let with_position = |warning: elara_run::warnings::Warning| {
+        let located = Scenario::locate("s.json", text, &set, &warning.paths, &warning.message);
+        located.expect("it was read before").to_string()
     };
-    warnings(&scenario).into_iter().map(place).collect()
+    warnings(&scenario).into_iter().map(with_position).collect()
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn no_shipped_scenario_has_a_warning() {
         let scenario = Scenario::parse(name, text.as_bytes(), &[]);
         // Programs in any language are systems on Linux only.
         let Ok(scenario) = scenario else { continue };
-        found.extend(warnings(&scenario).into_iter().map(|it| format!("{name}: {it:?}")));
+        found.extend(warnings(&scenario).into_iter().map(|warning| format!("{name}: {warning:?}")));
     }
     assert!(found.is_empty(), "{found:#?}");
 }
@@ -53,12 +53,14 @@ fn a_setting_that_defeats_its_purpose_is_named_with_its_effect() {
     let snapshot = expect_file!["golden/warnings.txt"];
     let mut actual = Vec::new();
     for set in snapshot.data().lines().filter_map(|line| line.strip_prefix("set: ")) {
-        let place = format!("--set {set}: ");
+        let prefix = format!("--set {set}: ");
         let found = warnings_of(&[set]);
-        let found: Vec<&str> = found.iter().filter_map(|it| it.strip_prefix(&place)).collect();
+        let found: Vec<&str> =
+            found.iter().filter_map(|warning| warning.strip_prefix(&prefix)).collect();
         assert!(!found.is_empty(), "{set} has no warning");
         actual.push(format!("set: {set}\nwarning: {}\n", found.join("\nwarning: ")));
     }
+
     assert!(actual.len() > 10, "all cases are read");
     snapshot.assert_eq(&actual.join("\n"));
 }
@@ -72,13 +74,11 @@ fn a_slow_network_is_no_mistake_while_some_messages_are_fast() {
     );
 }
 
-/// The file does not mention what the warning is about, so it names the line that does.
+/// The warning is about a default, which has no line. So it names the setting that conflicts.
 #[test]
-fn a_default_that_does_not_fit_is_shown_where_the_file_differs_from_it() {
+fn a_warning_about_a_default_points_at_the_conflicting_setting() {
     let warnings = warnings_of(&["network.delay=200ms"]);
     assert_eq!(warnings.len(), 2, "{warnings:#?}");
-    assert!(
-        warnings.iter().all(|it| it.starts_with("--set network.delay=200ms: network.delay: ")),
-        "{warnings:#?}"
-    );
+    let prefix = "--set network.delay=200ms: network.delay: ";
+    assert!(warnings.iter().all(|warning| warning.starts_with(prefix)), "{warnings:#?}");
 }

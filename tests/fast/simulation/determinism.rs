@@ -13,13 +13,13 @@ use elara_run::repeat::{Repeater, Repetition};
 use crate::common;
 use crate::common::clusters::opaque;
 
-/// Counts its starts in a place that outlives the run, and so behaves differently each time.
+/// Sends a counter that outlives the run, and so behaves differently each time.
 struct Leaky;
 
 #[derive(Clone, Debug, Hash)]
 struct Tell(u64);
 
-static STARTS: AtomicU64 = AtomicU64::new(0);
+static COUNTER: AtomicU64 = AtomicU64::new(0);
 
 impl Node for Leaky {
     type Message = Tell;
@@ -33,8 +33,8 @@ impl Node for Leaky {
 
     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
         if ctx.id() == NodeId(1) {
-            let first_free = STARTS.fetch_add(1, Ordering::Relaxed);
-            ctx.send(NodeId(0), Tell(first_free));
+            let count = COUNTER.fetch_add(1, Ordering::Relaxed);
+            ctx.send(NodeId(0), Tell(count));
         }
     }
 }
@@ -63,6 +63,7 @@ fn another_process_gives_the_same_digest() {
     let scenario = common::load(file).set(light).expect("it is valid");
     let [here, other] = [3, 4].map(|seed| common::run(&scenario, seed, &[]).digest);
     assert_ne!(here, other, "another seed is another run");
+
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["run", file, "--set", light, "--seed", "3", "--format", "json"])

@@ -1,5 +1,5 @@
-//! The execution model, seen from outside: when effects happen, what a crash forestalls, what a
-//! pause moves, how a run ends, and that the same seed gives the same run.
+//! The execution model, seen from outside: when effects happen, which ones a crash prevents or a
+//! pause delays, how a run ends, and that the same seed gives the same run.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -17,24 +17,28 @@ use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, PowerFailur
 use elara_simulation::world::options::DiskOptions;
 
 use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, Reached, Steps, crash, heard, list, millis, n, steps};
+use crate::common::steps::{
+    MILLI, Reached, Steps, crash, heard, millis, node_target, steps, timed_notes,
+};
 
 #[test]
 fn effects_of_a_handler_after_a_sync_wait_for_the_sync() {
     // one-way delay of 1 ms after 14, 16 and 18 ms
-    assert_eq!(heard(&steps().simulate()), list(&[(15, "1"), (17, "2"), (19, "3")]));
+    assert_eq!(heard(&steps().simulate()), timed_notes(&[(15, "1"), (17, "2"), (19, "3")]));
 }
 
 #[test]
-fn a_power_failure_cuts_a_handler_at_any_point_between_two_disk_operations() {
+fn a_power_failure_can_interrupt_a_handler_between_any_two_disk_operations() {
     // For each moment of the failure: which messages were sent before it, and how many bytes were
     // durable.
     for (at, sent, durable) in [(13, 0, 0), (15, 1, 1), (17, 2, 2), (19, 3, 3)] {
         let failure = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(0)), millis(50)));
         let outcome = steps().fault(millis(at), failure).simulate();
+
         let received: Vec<String> = heard(&outcome).into_iter().map(|(_, text)| text).collect();
         let before = &received[..received.iter().take_while(|text| text.len() == 1).count()];
         assert_eq!(before.len(), sent, "power failed at {at} ms: {received:?}");
+
         let found = received.iter().find_map(|text| text.strip_prefix("10")).unwrap_or("0");
         let found: usize = found.parse().expect("a count");
         // The write under way may have survived; what was synced must have.
@@ -50,24 +54,23 @@ fn a_process_crash_keeps_the_page_cache() {
     };
     // At 15 ms the second byte is written (at 14 ms) but not synced.
     let outcome = steps().fault(millis(15), crash).simulate();
-    assert_eq!(heard(&outcome), list(&[(15, "1"), (66, "102")]));
+    assert_eq!(heard(&outcome), timed_notes(&[(15, "1"), (66, "102")]));
 }
 
 #[test]
-fn a_pause_moves_the_rest_of_a_handler() {
+fn a_pause_delays_the_rest_of_a_handler() {
     let pause = MachineFault::Pause.on(Target::Node(NodeId(0)));
     // 15 ms to 25 ms: what would have been sent at 16 and 18 ms is sent 10 ms later.
     let outcome = steps().fault_for(millis(15), millis(10), pause).simulate();
-    assert_eq!(heard(&outcome), list(&[(15, "1"), (27, "2"), (29, "3")]));
+    assert_eq!(heard(&outcome), timed_notes(&[(15, "1"), (27, "2"), (29, "3")]));
 }
 
 #[test]
 fn a_slow_processor_keeps_messages_waiting() {
     let slow = MachineFault::SlowCpu(millis(5)).on(Target::Node(NodeId(1)));
     let outcome = steps().fault(MILLI, slow).simulate();
-    // They arrive at 15, 17 and 19 ms; each handler takes 5 ms, and what it does it does at its
-    // end.
-    assert_eq!(heard(&outcome), list(&[(20, "1"), (25, "2"), (30, "3")]));
+    // They arrive at 15, 17 and 19 ms. Each handler takes 5 ms, and its effects happen at its end.
+    assert_eq!(heard(&outcome), timed_notes(&[(20, "1"), (25, "2"), (30, "3")]));
 }
 
 #[test]
@@ -83,7 +86,7 @@ fn keeping_a_trace_does_not_change_the_run() {
     assert_eq!(steps().recording(RecordingLevel::Digest).simulate().digest, kept);
 }
 
-/// Panics when it is asked.
+/// Panics at the third request.
 struct Fragile;
 
 impl Node for Fragile {
@@ -101,8 +104,9 @@ impl Node for Fragile {
 }
 
 #[test]
-fn a_panic_in_a_node_is_a_verdict() {
+fn a_panic_in_a_node_is_a_violation() {
     let outcome = SimulationBuilder::new(|_| Fragile).clients(1, &[("write", 1)]).simulate();
+
     let (checker, violation) = &outcome.violations[0];
     assert_eq!(checker.name, "panic");
     assert!(
@@ -114,12 +118,14 @@ fn a_panic_in_a_node_is_a_verdict() {
 }
 
 #[test]
-fn a_stopped_node_hears_nothing_until_it_starts_again() {
+fn a_stopped_node_receives_nothing_until_it_restarts() {
     let crash = Fault::Crash { target: Target::Node(NodeId(1)), restart: None };
     let outcome = steps().fault(millis(16), crash).simulate();
-    assert_eq!(heard(&outcome), list(&[(15, "1")]));
+    assert_eq!(heard(&outcome), timed_notes(&[(15, "1")]));
+
     let stopped = outcome.trace.iter().filter(|event| event.fact == Fact::Stopped(Stop::Crash));
     assert_eq!(stopped.count(), 1);
+
     // The recovery phase starts it again.
     let starts = |event: &&elara_base::trace::Event| {
         event.node == Some(NodeId(1)) && matches!(event.fact, Fact::Started { .. })
@@ -132,12 +138,13 @@ fn a_stopped_node_hears_nothing_until_it_starts_again() {
 fn a_paused_node_that_crashes_does_not_finish_its_work() {
     let node = || Target::Node(NodeId(0));
     let crash = Fault::Crash { target: node(), restart: Some(Distribution::Constant(millis(50))) };
+
     // Paused at 15 ms: the second byte is written, and the third, due at 16 ms, must wait. At 19 ms
     // the process dies.
     let pause = MachineFault::Pause.on(node());
     let outcome =
         steps().fault_for(millis(15), millis(100), pause).fault(millis(19), crash).simulate();
-    assert_eq!(heard(&outcome), list(&[(15, "1"), (70, "102")]));
+    assert_eq!(heard(&outcome), timed_notes(&[(15, "1"), (70, "102")]));
 }
 
 /// Node 0 syncs in line from 10 to 12 ms, then in the background, and tells node 1 when that has
@@ -187,21 +194,22 @@ fn overlapping() -> SimulationBuilder {
 }
 
 #[test]
-fn a_pause_moves_the_end_of_a_background_sync_that_it_kept_from_beginning() {
+fn a_pause_delays_a_background_sync_that_has_not_begun() {
     // In line until 12 ms, in the background until 14 ms, one-way delay of 1 ms.
-    assert_eq!(heard(&overlapping().simulate()), list(&[(15, "9")]));
-    // The pause from 11 to 21 ms puts the start of the background sync off to 22 ms, and its end to
+    assert_eq!(heard(&overlapping().simulate()), timed_notes(&[(15, "9")]));
+
+    // The pause from 11 to 21 ms delays the start of the background sync to 22 ms, and its end to
     // 24 ms.
     let pause = MachineFault::Pause.on(Target::Node(NodeId(0)));
     let outcome = overlapping().fault_for(millis(11), millis(10), pause).simulate();
-    assert_eq!(heard(&outcome), list(&[(25, "9")]));
+    assert_eq!(heard(&outcome), timed_notes(&[(25, "9")]));
 }
 
 /// Syncs in the background at 10 ms, and stops itself if that fails. At 11 ms it has something else
 /// to do.
-struct Careful;
+struct StopsOnDiskError;
 
-impl Node for Careful {
+impl Node for StopsOnDiskError {
     type Message = ();
     type Timer = u32;
 
@@ -234,10 +242,10 @@ impl Node for Careful {
 /// The sync fails before the recovery phase, and the busy node learns of it in the recovery phase.
 /// An operator starts it again.
 #[test]
-fn a_node_that_learns_late_of_a_fault_is_started_again() {
+fn a_node_that_stops_at_a_late_disk_error_is_restarted() {
     let failing = DiskFault { sync_failure: Some(Probability::ALWAYS), ..DiskFault::default() };
     let node = || Target::Node(NodeId(0));
-    let outcome = SimulationBuilder::new(|_| Careful)
+    let outcome = SimulationBuilder::new(|_| StopsOnDiskError)
         .nodes(1)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })
         .fault(MILLI, MachineFault::Disk(failing).on(node()))
@@ -245,18 +253,19 @@ fn a_node_that_learns_late_of_a_fault_is_started_again() {
         .duration(millis(40))
         .recording(RecordingLevel::Trace)
         .simulate();
-    let times = |is_meant: fn(&Fact) -> bool| -> Vec<Instant> {
-        let meant = outcome.trace.iter().filter(|event| is_meant(&event.fact));
-        meant.map(|event| event.at).collect()
+
+    let times = |is_wanted: fn(&Fact) -> bool| -> Vec<Instant> {
+        let wanted = outcome.trace.iter().filter(|event| is_wanted(&event.fact));
+        wanted.map(|event| event.at).collect()
     };
     let stops = times(|fact| matches!(fact, Fact::Stopped(Stop::Exit(_))));
     assert!(stops.len() == 1 && stops[0] > Instant::ZERO + millis(40), "{stops:?}");
     assert_eq!(times(|fact| matches!(fact, Fact::Started { .. })).len(), 2);
 }
 
-/// Syncs from 10 to 12 ms in `Busy`; meanwhile two timers run out and wait, and the first of them
+/// Syncs from 10 to 12 ms in `Busy`. Meanwhile two timers expire and wait, and the first of them
 /// cancels the other.
-struct Forgetful;
+struct Canceller;
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
 enum Alarm {
@@ -265,7 +274,7 @@ enum Alarm {
     Victim,
 }
 
-impl Node for Forgetful {
+impl Node for Canceller {
     type Message = Reached;
     type Timer = Alarm;
 
@@ -291,20 +300,21 @@ impl Node for Forgetful {
 }
 
 #[test]
-fn a_timer_that_was_cancelled_while_it_waited_for_its_node_is_not_heard_of() {
-    let outcome = SimulationBuilder::new(|_| Forgetful)
+fn an_expired_timer_can_be_cancelled_while_it_waits_for_a_busy_node() {
+    let outcome = SimulationBuilder::new(|_| Canceller)
         .nodes(1)
         .disk(DiskOptions { sync: Distribution::Constant(millis(2)), ..DiskOptions::default() })
         .duration(millis(50))
         .recording(RecordingLevel::Trace)
         .simulate();
-    assert_eq!(heard(&outcome), list(&[(10, "Busy"), (12, "Cancel")]));
+
+    assert_eq!(heard(&outcome), timed_notes(&[(10, "Busy"), (12, "Cancel")]));
 }
 
-/// Panics wherever a node can be called outside of its handlers.
-struct Hollow;
+/// Panics in `waits_for`, which is called outside of its handlers.
+struct PanicsInWaitsFor;
 
-impl Node for Hollow {
+impl Node for PanicsInWaitsFor {
     type Message = Reached;
     type Timer = ();
 
@@ -318,23 +328,26 @@ impl Node for Hollow {
 }
 
 #[test]
-fn a_panic_in_the_factory_or_in_waits_for_is_a_verdict_too() {
-    let lives = Cell::new(0);
+fn a_panic_in_the_factory_or_in_waits_for_is_a_violation() {
+    let starts_so_far = Cell::new(0);
     let factory = move |_| {
-        lives.set(lives.get() + 1);
-        assert!(lives.get() < 3, "no third life");
+        starts_so_far.set(starts_so_far.get() + 1);
+        assert!(starts_so_far.get() < 3, "no third life");
         Steps
     };
+
     let outcome = SimulationBuilder::new(factory)
         .nodes(2)
         .fault(millis(10), crash(1, Some(5)))
         .duration(millis(50))
         .simulate();
-    let message = &outcome.violations[0].1.message;
-    assert!(message.contains("panicked: no third life"), "{message}");
+
+    let (_, violation) = &outcome.violations[0];
+    assert!(violation.message.contains("panicked: no third life"), "{}", violation.message);
     assert_eq!(outcome.end, Instant::ZERO + millis(15));
 
-    let outcome = SimulationBuilder::new(|_| Hollow).nodes(1).duration(millis(5)).simulate();
+    let outcome =
+        SimulationBuilder::new(|_| PanicsInWaitsFor).nodes(1).duration(millis(5)).simulate();
     let (checker, violation) = &outcome.violations[0];
     assert_eq!(checker.name, "panic");
     assert!(violation.message.contains("nobody knows"), "{}", violation.message);
@@ -369,16 +382,18 @@ fn a_message_that_a_full_mailbox_refuses_is_lost_and_not_delivered() {
     let outcome = SimulationBuilder::new(|_| Flood)
         .nodes(2)
         .delay(MILLI, MILLI)
-        .fault_for(MILLI, millis(20), MachineFault::Pause.on(n(1)))
+        .fault_for(MILLI, millis(20), MachineFault::Pause.on(node_target(1)))
         .duration(millis(50))
         .simulate();
+
     assert_eq!(outcome.delivered + outcome.network.lost, FLOOD);
     assert_eq!(outcome.coverage["heard"], outcome.delivered);
     assert!(outcome.network.lost > 0);
 }
+
 #[test]
 fn a_slow_process_that_dies_before_it_acts_has_done_nothing() {
-    let slow = MachineFault::SlowCpu(millis(5)).on(n(1));
+    let slow = MachineFault::SlowCpu(millis(5)).on(node_target(1));
     let outcome = steps().fault(MILLI, slow).fault(millis(18), crash(1, None)).simulate();
     assert_eq!(heard(&outcome), []);
 }

@@ -1,4 +1,4 @@
-//! Checkers and reports go by the condition of the cluster, not by the names of its faults.
+//! Checkers and reports use the health of the cluster, not the names of its faults.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,8 +10,8 @@ use elara_scenario::Scenario;
 
 use crate::common;
 
-/// The first story, with slower clients and a cut from 3 s to 21 s. Returns the exit code and the
-/// report.
+/// Runs `west-coast-partition` with slower clients and a partition from 3 s to 21 s. Returns the
+/// exit code and the report.
 fn west_coast(arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")))
@@ -41,6 +41,7 @@ fn a_flapping_partition_is_three_cuts_and_the_minority_may_work_between_them() {
     let (code, report) =
         west_coast(&[&flapping[..], &["--without", "pre-vote", "--format=json"]].concat());
     assert_eq!(code, Some(1), "{report}");
+
     let report: serde_json::Value = serde_json::from_str(&report).expect("it is JSON");
     let violation = &report["violations"][0];
     assert_eq!(violation["checker"], "quiet-minority");
@@ -81,6 +82,7 @@ fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
         let scenario = Scenario::parse("repair", json.as_bytes(), &[]);
         common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[]).verdict
     };
+
     assert_eq!(verdict(r#", "flapping": "30s""#), RunVerdict::Ok);
     assert_eq!(verdict(""), RunVerdict::Unknown);
 }
@@ -97,7 +99,7 @@ fn run(faults: &str) -> RunReport {
 }
 
 #[test]
-fn a_fault_is_over_when_its_effect_is_and_not_when_the_recovery_phase_begins() {
+fn a_fault_ends_with_its_effect_even_before_the_recovery_phase() {
     let faults = [
         r#""crash": "n1", "restart": "100ms""#,
         r#""stop": "n1", "restart": "100ms""#,
@@ -109,6 +111,7 @@ fn a_fault_is_over_when_its_effect_is_and_not_when_the_recovery_phase_begins() {
         r#""disk": { "nodes": "n1", "bit-rot": 1 }"#,
         r#""pause": "n1" }, { "at": "1500ms", "crash": "n1", "restart": "100ms""#,
     ];
+
     let at = |seconds: u64| Instant::from_nanos(seconds * 1_000_000_000);
     for fault in faults {
         let run = run(&format!(r#"{{ "at": "1s", {fault} }}"#));
@@ -141,6 +144,7 @@ fn a_fault_without_an_effect_says_why() {
         assert!(text.ends_with("(without effect: down already)"), "{text}");
         assert!(!second("2500ms", fault).contains("without effect"), "{fault}");
     }
+
     assert!(second("2500ms", r#""restart": "n1""#).ends_with("(without effect: running already)"));
     assert_eq!(second("1500ms", r#""restart": "n1""#), "n1 is started");
     assert_eq!(second("1500ms", r#""crash": ["n1", "n2"]"#), "n2 crashes for 3.5 s");

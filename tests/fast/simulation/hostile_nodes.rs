@@ -1,5 +1,5 @@
-//! No code of a node ends elara: a panic in it is a verdict, wherever it happens, and a message to
-//! a node that is not there is lost.
+//! No code of a node crashes elara: a panic anywhere in it is a violation, and a message to a node
+//! that does not exist is lost.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -34,7 +34,7 @@ use crate::common::builder::SimulationBuilder;
 use crate::common::clusters::opaque;
 use crate::common::steps::{MILLI, millis};
 
-/// The code of a message that panics.
+/// The method of a message that panics.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Code {
     Hash,
@@ -45,30 +45,31 @@ enum Code {
     Drop,
 }
 
+/// A message that panics in one of its methods.
 struct Bomb(Code);
 
 impl Bomb {
-    fn runs(&self, code: Code) {
+    fn panic_if_in(&self, code: Code) {
         assert!(self.0 != code, "{code:?} went off");
     }
 }
 
 impl Hash for Bomb {
     fn hash<H: Hasher>(&self, _: &mut H) {
-        self.runs(Code::Hash);
+        self.panic_if_in(Code::Hash);
     }
 }
 
 impl Clone for Bomb {
     fn clone(&self) -> Self {
-        self.runs(Code::Clone);
+        self.panic_if_in(Code::Clone);
         Self(self.0)
     }
 }
 
 impl fmt::Debug for Bomb {
     fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.runs(Code::Debug);
+        self.panic_if_in(Code::Debug);
         Ok(())
     }
 }
@@ -77,19 +78,19 @@ impl Drop for Bomb {
     fn drop(&mut self) {
         // A second panic would end any program in Rust.
         if !std::thread::panicking() {
-            self.runs(Code::Drop);
+            self.panic_if_in(Code::Drop);
         }
     }
 }
 
 impl Message for Bomb {
     fn kind(&self) -> &'static str {
-        self.runs(Code::Kind);
+        self.panic_if_in(Code::Kind);
         "bomb"
     }
 
     fn size(&self) -> usize {
-        self.runs(Code::Size);
+        self.panic_if_in(Code::Size);
         1
     }
 }
@@ -112,21 +113,23 @@ impl Node for Bomber {
     }
 }
 
-fn bombed(code: Code, link: LinkOptions) -> Outcome {
+fn run_with_bombs(code: Code, link: LinkOptions) -> Outcome {
+    // Only a trace needs the text and the kind of a message.
+    let recording = match code {
+        Code::Debug | Code::Kind => RecordingLevel::Trace,
+        _ => RecordingLevel::Digest,
+    };
+
     SimulationBuilder::new(move |_| Bomber(code))
         .nodes(2)
         .network(NetworkOptions { link, ..NetworkOptions::default() })
         .duration(millis(50))
-        .recording(if matches!(code, Code::Debug | Code::Kind) {
-            RecordingLevel::Trace
-        } else {
-            RecordingLevel::Digest
-        })
+        .recording(recording)
         .simulate()
 }
 
 #[test]
-fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
+fn a_panic_in_any_method_of_a_message_is_a_violation_of_its_sender() {
     let always = Probability::ALWAYS;
     let link = LinkOptions { delay: Distribution::Constant(MILLI), ..LinkOptions::default() };
     let twice = LinkOptions { duplication: always, ..link };
@@ -134,6 +137,7 @@ fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
     let lost = LinkOptions { loss: always, ..link };
     // It is still under way when the run ends.
     let slow = LinkOptions { delay: Distribution::Constant(millis(5_000)), ..link };
+
     let cases = [
         (Code::Hash, link),
         (Code::Kind, link),
@@ -144,8 +148,9 @@ fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
         (Code::Drop, lost),
         (Code::Drop, slow),
     ];
+
     for (code, link) in cases {
-        let outcome = bombed(code, link);
+        let outcome = run_with_bombs(code, link);
         let [(checker, violation)] = &outcome.violations[..] else {
             panic!("{code:?}: {:?}", outcome.violations)
         };
@@ -189,20 +194,25 @@ impl Node for Sticky {
 }
 
 #[test]
-fn a_panic_of_a_timer_or_of_a_node_that_goes_is_a_verdict() {
+fn a_panic_while_hashing_a_timer_or_dropping_a_node_is_a_violation() {
     let run =
         |nodes| SimulationBuilder::new(|_| Sticky).nodes(nodes).duration(millis(50)).simulate();
     let message = |outcome: &Outcome| {
         assert_eq!(outcome.violations.len(), 1, "the first panic says enough");
-        outcome.violations[0].1.message.clone()
+        let (_, violation) = &outcome.violations[0];
+        violation.message.clone()
     };
+
     assert!(message(&run(3)).starts_with("node#2 panicked: a fuse has no digest"));
     assert!(message(&run(2)).starts_with("node#0 panicked: it stays"));
 }
 
-/// Believes in seven nodes, however many there are: it sends to all of them, claims much about the
-/// last one, and sends clients there first.
-struct Believer(u32);
+/// Assumes seven nodes, however many there are: it sends to all of them, makes claims about the
+/// last one, and redirects most requests to nodes that may not exist.
+#[derive(Default)]
+struct AssumesSeven {
+    requests: u32,
+}
 
 #[derive(Clone, Debug, Hash)]
 struct Hello;
@@ -210,12 +220,13 @@ impl Message for Hello {}
 
 const LAST: NodeId = NodeId(6);
 
-impl Node for Believer {
+impl Node for AssumesSeven {
     type Message = Hello;
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         (0..=LAST.0).for_each(|node| ctx.send(NodeId(node), Hello));
+
         let generation = Generation(1);
         for claim in [
             Claim::Role { generation, role: Role::Follower, reason: None },
@@ -238,14 +249,19 @@ impl Node for Believer {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        self.0 += 1;
-        let leader = if self.0.is_multiple_of(2) { LAST } else { NodeId(3) };
-        let knows = self.0.is_multiple_of(3);
-        ctx.reply(request.token, if knows { Reply::ok(0) } else { Reply::NotLeader(Some(leader)) });
+        self.requests += 1;
+        let reply = if self.requests.is_multiple_of(3) {
+            Reply::ok(0)
+        } else if self.requests.is_multiple_of(2) {
+            Reply::NotLeader(Some(LAST))
+        } else {
+            Reply::NotLeader(Some(NodeId(3)))
+        };
+        ctx.reply(request.token, reply);
     }
 }
 
-/// Objects when node 0 is greeted by node 1.
+/// Reports a violation when node 0 receives a message from node 1.
 #[derive(Default)]
 struct Unsociable;
 
@@ -270,23 +286,24 @@ impl Checker for Unsociable {
     }
 }
 
-/// Three nodes; judged by every checker that needs no more than that.
-fn believers(nodes: usize) -> Scenario {
-    let judges = checkers().filter(|entry| entry.key().is_none());
-    let judges = judges.map(|entry| entry.property.name.to_owned());
+/// A scenario with every checker that needs no key of its own.
+fn scenario(nodes: usize) -> Scenario {
+    let entries = checkers().filter(|entry| entry.key().is_none());
+    let names = entries.map(|entry| entry.property.name.to_owned());
     Scenario {
         workload: WorkloadOptions::of(3, &[("write", 1)]),
-        checks: Checks::Only(judges.collect()),
+        checks: Checks::Only(names.collect()),
         duration: Duration::from_secs(2),
         ..Scenario::new("believers", SystemChoice::own(), Cluster::of_size(nodes))
     }
 }
 
 #[test]
-fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_it() {
-    let system = opaque("own", |_| Believer(0));
+fn a_message_to_a_missing_node_is_lost_and_clients_ignore_redirects_to_it() {
+    let system = opaque("own", |_| AssumesSeven::default());
     let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_on(&system, &believers(3), &keep).expect("it runs");
+    let run = run_on(&system, &scenario(3), &keep).expect("it runs");
+
     let misaddressed: Vec<(NodeId, NodeId)> = run
         .recording
         .trace
@@ -298,6 +315,7 @@ fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_i
         .collect();
     let missing = (0..3).flat_map(|from| (3..7).map(move |to| (NodeId(from), NodeId(to))));
     assert_eq!(misaddressed, missing.collect::<Vec<_>>());
+
     assert_eq!(run.messages.lost, 3 * 4, "nothing else was lost");
     assert_eq!(run.messages.sent, run.messages.lost + run.messages.delivered);
     assert!(run.operations.ok > 100, "{run}");
@@ -305,11 +323,12 @@ fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_i
 }
 
 #[test]
-fn shrinking_takes_nodes_away_that_others_still_believe_in() {
-    let system = opaque("own", |_| Believer(0)).checker(Unsociable::default);
-    let scenario = Scenario { checks: Checks::Default, ..believers(7) };
+fn shrinking_removes_nodes_that_others_still_send_to() {
+    let system = opaque("own", |_| AssumesSeven::default()).checker(Unsociable::default);
+    let scenario = Scenario { checks: Checks::Default, ..scenario(7) };
     let options = ShrinkOptions { checker: Some("unsociable".into()), ..ShrinkOptions::default() };
     let shrunk = shrink(&system, &scenario, &options).expect("it fails");
+
     assert_eq!(shrunk.after.nodes, 2, "{:?}", shrunk.explanation);
     assert_eq!(shrunk.report.verdict, RunVerdict::Violation);
 }
@@ -339,6 +358,7 @@ fn an_answer_to_a_request_of_another_run_is_a_panic_of_the_node() {
         let cluster = SimulationBuilder::new(|_| Confused).nodes(nodes).clients(1, &[("write", 1)]);
         cluster.duration(millis(500)).simulate()
     };
+
     assert!(run(1).operations.ok > 0);
     for nodes in [2, 5] {
         let (checker, violation) = &run(nodes).violations[0];

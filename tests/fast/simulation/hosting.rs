@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::common::builder::SimulationBuilder;
 use crate::common::clusters::opaque;
-use crate::common::steps::{MILLI, millis, n};
+use crate::common::steps::{MILLI, millis, node_target};
 
 /// The interface that a foreign crate wants from its host.
 trait Storage {
@@ -62,6 +62,7 @@ impl Node for Host {
         let (journal, records) = opened.expect("no fault lasts so long");
         let number = records.last().map_or(0, |record| record[0]);
         ctx.claim(("found", records.len() as u64, number.into()));
+
         self.0 = Some(Foreign { storage: OnDisk(journal), number });
         ctx.set_timer((), MILLI);
     }
@@ -78,6 +79,7 @@ fn run(trigger: Option<Trigger>, fault: Fault) -> Outcome {
         sync: elara_base::primitives::distribution::Distribution::Constant(MILLI),
         ..DiskOptions::default()
     };
+
     let run = SimulationBuilder::new(|_| Host::default())
         .nodes(1)
         .disk(slow)
@@ -103,13 +105,15 @@ fn found(outcome: &Outcome) -> Vec<(u64, u64)> {
 fn power_can_fail_between_two_writes_of_the_crate() {
     let mut halves = 0;
     for operation in 1..=12 {
-        let failure = Fault::PowerFailure(PowerFailure::of(n(0), millis(2)));
+        let failure = Fault::PowerFailure(PowerFailure::of(node_target(0), millis(2)));
         let outcome = run(Some(Trigger::DiskOperation(operation)), failure);
         assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
+
         let starts = found(&outcome);
         assert_eq!(starts.len(), 2, "operation {operation}");
         // The first of the two records is there and the second is not.
-        halves += u32::from(starts[1].0 % 2 == 1);
+        let (records, _) = starts[1];
+        halves += u32::from(records % 2 == 1);
     }
     assert!((1..12).contains(&halves), "{halves} of 12 losses of power left half of a pair");
 }
@@ -120,11 +124,13 @@ fn a_panic_at_a_disk_error_ends_the_process_and_is_no_violation() {
         sync_failure: Some(elara_base::primitives::random::Probability::ALWAYS),
         ..DiskFault::default()
     };
-    let outcome = run(None, MachineFault::Disk(effect).on(n(0)));
+    let outcome = run(None, MachineFault::Disk(effect).on(node_target(0)));
+
     assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
     let exits =
         outcome.trace.iter().filter(|event| event.fact == Fact::Stopped(Stop::Exit("it panicked")));
     assert_eq!(exits.count(), 1);
+
     let has_message = outcome.trace.iter().any(
         |event| matches!(&event.fact, Fact::Note(note) if note.text.contains("the storage works")),
     );

@@ -1,4 +1,4 @@
-//! Graceful stops, upgrades, restored disks, damaged files, and the triggers that count signs, for
+//! Graceful stops, upgrades, restored disks, damaged files, and the triggers that count events, for
 //! nodes in Rust.
 
 use std::time::Duration;
@@ -18,10 +18,10 @@ use elara_simulation::world::fault::{
 use elara_simulation::world::options::DiskOptions;
 
 use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, crash, heard, millis, n, steps};
+use crate::common::steps::{MILLI, crash, heard, millis, node_target, steps};
 
-/// Every 10 ms it appends a digit to `data/wal`, syncs it, and shows that in every way. It logs the
-/// file at each start.
+/// Every 10 ms it appends a digit to `data/wal` and syncs it. Then it reports that with a coverage
+/// point, a log line and a message. It logs the file at each start.
 struct Writer {
     /// The time that it needs to shut down.
     shutdown: Option<Duration>,
@@ -47,6 +47,7 @@ impl Node for Writer {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         _ = ctx.disk().create_directory("data");
         ctx.disk().sync_directory("").expect("no faults");
+
         let found = ctx.disk().read_all("data/wal").map(|bytes| bytes.escape_ascii().to_string());
         ctx.log(&format!("{} finds {}", ctx.version(), found.unwrap_or_else(|_| "nothing".into())));
         ctx.set_timer(Timer::Append, millis(10));
@@ -56,11 +57,13 @@ impl Node for Writer {
         if timer == Timer::ShutDown {
             return ctx.shut_down();
         }
+
         let file = ctx.disk().open("data/wal", OpenMode::Any).expect("no faults");
         let count = ctx.disk().len(file).expect("no faults") + 1;
         ctx.disk().append(file, &[b'0' + (count % 10) as u8]).expect("no faults");
         ctx.disk().sync(file).expect("no faults");
         ctx.disk().sync_directory("data").expect("no faults");
+
         ctx.cover(if count % 2 == 1 { "wal.odd" } else { "wal.even" });
         ctx.log(&format!("has {count} entries"));
         ctx.send(ctx.id(), if count % 2 == 1 { Report::Odd } else { Report::Even });
@@ -92,26 +95,28 @@ fn after(delay: u32) -> Option<Distribution> {
 }
 
 fn stop(grace: u32, restart: Option<Distribution>) -> Fault {
-    Fault::Stop { target: n(0), restart, grace: millis(grace) }
+    Fault::Stop { target: node_target(0), restart, grace: millis(grace) }
 }
 
-/// The life of a node after its first start: each event with its time in milliseconds.
-fn life(outcome: &Outcome, node: u32) -> Vec<String> {
-    let own = outcome.trace.iter().filter(|it| it.node == Some(NodeId(node)));
-    let shown = own.filter(|event| match &event.fact {
-        Fact::Note(note) => note.text.contains("finds") && event.at.as_nanos() > 0,
-        fact => matches!(fact, Fact::Stopped(_) | Fact::Damaged(_) | Fact::Restored(_)),
-    });
-    let text = |fact: &Fact| match fact {
-        Fact::Note(note) => note.text.to_string(),
-        fact => fact.to_string(),
-    };
-    shown.map(|it| format!("{} {}", it.at.as_nanos() / 1_000_000, text(&it.fact))).collect()
+/// The stops, restarts and disk faults of a node, each with its time in milliseconds.
+fn timeline(outcome: &Outcome, node: u32) -> Vec<String> {
+    let mut lines = Vec::new();
+    for event in outcome.trace.iter().filter(|event| event.node == Some(NodeId(node))) {
+        let nanos = event.at.as_nanos();
+        let text = match &event.fact {
+            Fact::Note(note) if note.text.contains("finds") && nanos > 0 => note.text.to_string(),
+            Fact::Stopped(_) | Fact::Damaged(_) | Fact::Restored(_) => event.fact.to_string(),
+            _ => continue,
+        };
+        lines.push(format!("{} {text}", nanos / 1_000_000));
+    }
+    lines
 }
 
 #[test]
 fn a_node_that_is_asked_to_stop_runs_on_until_it_shuts_down_or_is_killed() {
-    let stopped = |shutdown, fault| life(&writers(shutdown).fault(millis(25), fault).simulate(), 0);
+    let stopped =
+        |shutdown, fault| timeline(&writers(shutdown).fault(millis(25), fault).simulate(), 0);
     assert_eq!(stopped(Some(12), stop(50, after(5))), ["37 shuts down", "42 initial finds 123"]);
     let killed = ["75 is killed before it has shut down", "80 initial finds 1234567"];
     assert_eq!(stopped(None, stop(50, after(5))), killed);
@@ -123,16 +128,21 @@ fn a_node_that_is_asked_to_stop_runs_on_until_it_shuts_down_or_is_killed() {
 #[test]
 fn a_node_without_a_handler_shuts_down_at_once_but_finishes_its_work() {
     let outcome = steps().fault(millis(11), stop(50, None)).simulate();
-    assert_eq!(life(&outcome, 0), ["18 shuts down"]);
+    assert_eq!(timeline(&outcome, 0), ["18 shuts down"]);
 }
 
 #[test]
-fn a_crash_takes_over_from_a_stop_and_a_pause_outlasts_its_grace() {
+fn a_crash_overrides_a_graceful_stop_and_a_paused_node_is_killed_after_the_grace_period() {
     let stopping = || writers(Some(20)).fault(millis(25), stop(50, after(5)));
+
     let crashed = stopping().fault(millis(26), crash(0, Some(10))).simulate();
-    assert_eq!(life(&crashed, 0), ["26 crashes", "36 initial finds 12"]);
-    let paused = stopping().fault(millis(26), MachineFault::Pause.on(n(0))).simulate();
-    assert_eq!(life(&paused, 0), ["75 is killed before it has shut down", "80 initial finds 12"]);
+    assert_eq!(timeline(&crashed, 0), ["26 crashes", "36 initial finds 12"]);
+
+    let paused = stopping().fault(millis(26), MachineFault::Pause.on(node_target(0))).simulate();
+    assert_eq!(
+        timeline(&paused, 0),
+        ["75 is killed before it has shut down", "80 initial finds 12"]
+    );
 }
 
 fn upgrade(target: Target, version: Option<&'static str>) -> Fault {
@@ -144,14 +154,15 @@ fn upgrade(target: Target, version: Option<&'static str>) -> Fault {
 fn an_upgrade_takes_one_node_after_the_other_and_a_second_one_rolls_back() {
     let outcome = writers(Some(1))
         .fault(millis(5), upgrade(Target::All, None))
-        .fault(millis(60), upgrade(n(0), None))
-        .fault(millis(60), upgrade(n(1), Some("v3")))
+        .fault(millis(60), upgrade(node_target(0), None))
+        .fault(millis(60), upgrade(node_target(1), Some("v3")))
         .simulate();
+
     let first = ["6 shuts down", "8 next finds nothing", "61 shuts down", "63 initial finds 12345"];
-    assert_eq!(life(&outcome, 0), first);
-    assert_eq!(life(&outcome, 1)[..3], ["19 shuts down", "21 next finds 1", "61 shuts down"]);
-    assert!(life(&outcome, 1)[3].starts_with("63 v3 finds"));
-    assert_eq!(life(&outcome, 2), ["32 shuts down", "34 next finds 123"]);
+    assert_eq!(timeline(&outcome, 0), first);
+    assert_eq!(timeline(&outcome, 1)[..3], ["19 shuts down", "21 next finds 1", "61 shuts down"]);
+    assert!(timeline(&outcome, 1)[3].starts_with("63 v3 finds"));
+    assert_eq!(timeline(&outcome, 2), ["32 shuts down", "34 next finds 123"]);
 }
 
 #[test]
@@ -162,55 +173,63 @@ fn an_upgrade_continues_after_a_node_that_is_down_or_crashes_and_ends_with_the_f
         .fault(millis(16), crash(1, Some(1)))
         .fault(millis(192), upgrade(Target::All, Some("late")))
         .simulate();
-    assert_eq!(life(&outcome, 0)[..2], ["1 crashes", "8 next finds nothing"]);
-    assert_eq!(life(&outcome, 1), ["16 crashes", "17 next finds 1"]);
-    assert_eq!(life(&outcome, 2), ["31 shuts down", "33 next finds 123"]);
+
+    assert_eq!(timeline(&outcome, 0)[..2], ["1 crashes", "8 next finds nothing"]);
+    assert_eq!(timeline(&outcome, 1), ["16 crashes", "17 next finds 1"]);
+    assert_eq!(timeline(&outcome, 2), ["31 shuts down", "33 next finds 123"]);
 }
 
 #[test]
-fn a_restored_disk_is_as_it_was_and_its_copy_disturbs_nothing() {
-    let restore = |age| Fault::Restore { target: n(0), age: millis(age), restart: after(1) };
-    let found = |age| life(&writers(None).fault(millis(75), restore(age)).simulate(), 0)[2].clone();
+fn a_restored_disk_has_its_old_content_and_the_backup_does_not_affect_the_node() {
+    let restore =
+        |age| Fault::Restore { target: node_target(0), age: millis(age), restart: after(1) };
+    let found =
+        |age| timeline(&writers(None).fault(millis(75), restore(age)).simulate(), 0)[2].clone();
+
     assert_eq!(found(50), "76 initial finds 12");
     assert_eq!(found(0), "76 initial finds 1234567");
     assert_eq!(found(1_000), "76 initial finds nothing");
+
     // At 15 ms the first step is durable, and the handler that writes all three has returned.
     let outcome = steps().fault(millis(65), restore(50)).simulate();
-    let heard = heard(&outcome).into_iter().map(|(_, step)| step);
-    let heard: Vec<String> = heard.collect();
+    let heard: Vec<String> = heard(&outcome).into_iter().map(|(_, step)| step).collect();
     assert_eq!(heard[..3], ["1", "2", "3"]);
     assert!(["101", "102"].contains(&&*heard[3]), "{heard:?}");
 }
 
 #[test]
-fn damage_hits_the_named_place_of_a_matching_file() {
+fn damage_hits_the_given_offset_of_a_matching_file() {
     let damaged = |kind, offset| {
-        let damage = FileDamage::of(n(0), "w?l", kind);
+        let damage = FileDamage::of(node_target(0), "w?l", kind);
         let fault = Fault::Damage(FileDamage { offset, restart: after(1), ..damage });
-        let life = life(&writers(None).fault(millis(55), fault).simulate(), 0);
-        assert_eq!(life[0], "55 loses power");
-        [&life[1][3..], &life[2]["56 initial finds ".len()..]].map(str::to_owned)
+        let timeline = timeline(&writers(None).fault(millis(55), fault).simulate(), 0);
+        assert_eq!(timeline[0], "55 loses power");
+        [&timeline[1][3..], &timeline[2]["56 initial finds ".len()..]].map(str::to_owned)
     };
+
     let zeroed = ["has 2 bytes of `data/wal` zeroed, at offset 3", "123\\x00\\x00"];
     assert_eq!(damaged(DamageKind::Zero, Some(3)), zeroed);
+
     let cut = ["loses the last 2 bytes of `data/wal`, from offset 3", "123"];
     assert_eq!(damaged(DamageKind::Truncate, Some(3)), cut);
+
     assert_eq!(damaged(DamageKind::Remove, None), ["loses the file `data/wal`", "nothing"]);
+
     let [words, found] = damaged(DamageKind::Flip, Some(4));
     assert_eq!(words, "has 1 bit flipped in `data/wal`, at offset 4");
     assert!(found.starts_with("1234") && found != "12345", "{found}");
 }
 
 #[test]
-fn damage_without_a_matching_file_is_missed_and_stops_nobody() {
+fn damage_without_a_matching_file_is_missed_and_stops_no_node() {
     let fault = Fault::Damage(FileDamage::of(Target::All, "*.sst", DamageKind::Flip));
     let outcome = writers(None).fault(millis(55), fault).simulate();
     assert_eq!(outcome.missed.len(), 1);
-    assert!(life(&outcome, 0).is_empty());
+    assert!(timeline(&outcome, 0).is_empty());
 }
 
 #[test]
-fn a_trigger_counts_its_signs_with_and_without_a_trace() {
+fn a_trigger_counts_matching_events_with_and_without_a_trace() {
     for (filter, nth, found) in [
         (EventFilter::CoveragePoint("wal.even"), 2, "1234"),
         (EventFilter::Log("^has [35] entries$"), 2, "12345"),
@@ -221,9 +240,10 @@ fn a_trigger_counts_its_signs_with_and_without_a_trace() {
         let trigger = Trigger::Event { filter, node: Some(NodeName::Fixed(NodeId(1))), nth };
         let fault = Fault::Crash { target: Target::TriggerNode, restart: after(1) };
         let run = || writers(None).fault_on(MILLI, trigger, fault.clone());
+
         let traced = run().simulate();
-        assert!(life(&traced, 1)[1].ends_with(&format!(" {found}")), "{filter:?}");
-        assert!(life(&traced, 0).is_empty(), "{filter:?}");
+        assert!(timeline(&traced, 1)[1].ends_with(&format!(" {found}")), "{filter:?}");
+        assert!(timeline(&traced, 0).is_empty(), "{filter:?}");
         assert_eq!(run().recording(RecordingLevel::Digest).simulate().digest, traced.digest);
     }
 }

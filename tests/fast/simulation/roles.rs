@@ -34,24 +34,28 @@ fn run(change: &str) -> RunReport {
 }
 
 #[test]
-fn a_name_waits_for_its_node_and_keeps_it() {
+fn a_role_binds_to_the_first_matching_node_and_keeps_it() {
     let mut leaders = Vec::new();
     for seed in 1..=6 {
         let run = run(&format!("seed={seed}"));
         assert_eq!(run.verdict, RunVerdict::Ok, "{:?}", run.unknown_because);
+
         let [a, b, c, next] = [0, 1, 2, 3].map(|role| run.overview.roles[role].nodes[0]);
         assert_eq!(a, run.overview.leaders[0].node);
         assert!(a != b && b != c && c != a && next != a);
-        let affected: Vec<_> = run.overview.faults.iter().map(|it| it.nodes[0]).collect();
+        let affected: Vec<_> = run.overview.faults.iter().map(|span| span.nodes[0]).collect();
         assert_eq!(affected, [b, a, a, next]);
-        let asked = run.recording.trace.iter().find_map(|event| match event.fact {
+
+        // The client is the endpoint after the three nodes.
+        let first_request = run.recording.trace.iter().find_map(|event| match event.fact {
             Fact::Sent { from, to, .. } if from.0 == 3 => Some((event.at, to)),
             _ => None,
         });
-        assert_eq!(asked, Some((run.overview.roles[2].at, c.into())));
+        assert_eq!(first_request, Some((run.overview.roles[2].at, c.into())));
         leaders.push(a);
     }
-    assert!(leaders.iter().any(|it| *it != leaders[0]));
+
+    assert!(leaders.iter().any(|leader| *leader != leaders[0]));
 }
 
 #[test]

@@ -56,10 +56,17 @@ impl Node for Announcer {
     fn on_request(&mut self, _: Request, _: &mut Context<'_, Self>) {}
 }
 
-const PLAIN: &[Fault] = &[Fault::Partition, Fault::Pause];
-const HARDY: &[Fault] = &[Fault::Partition, Fault::Pause, Fault::Link, Fault::Crash];
+const NO_CRASHES: &[Fault] = &[Fault::Partition, Fault::Pause];
+const WITH_CRASHES: &[Fault] = &[Fault::Partition, Fault::Pause, Fault::Link, Fault::Crash];
 
-/// These nodes, which survive no other than these faults.
+/// Whether the network keeps the order of the messages on a link.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Links {
+    Ordered,
+    Unordered,
+}
+
+/// A cluster of these nodes that survives only these faults.
 fn cluster<N: Node<Message = Announcement> + Debug>(
     nodes: Nodes<N>,
     faults: &[Fault],
@@ -98,7 +105,9 @@ fn arrivals(run: &RunReport) -> BTreeMap<(u32, u32), Vec<u64>> {
     let mut links: BTreeMap<_, Vec<u64>> = BTreeMap::new();
     let is_stepped = |event: &&Event| event.fact != Fact::PhaseBegan(Stage::Recovery);
     for event in run.recording.trace.iter().take_while(is_stepped) {
-        if let (Fact::Delivered { from, number, .. }, Some(to)) = (&event.fact, event.node) {
+        if let Fact::Delivered { from, number, .. } = &event.fact
+            && let Some(to) = event.node
+        {
             links.entry((from.0, to.0)).or_default().push(*number);
         }
     }
@@ -106,8 +115,9 @@ fn arrivals(run: &RunReport) -> BTreeMap<(u32, u32), Vec<u64>> {
 }
 
 /// The stepped runs among the first seeds of a swarm. Each is ok, and its list of steps repeats it.
-fn stepped_runs(faults: &[Fault], is_ordered: bool, seeds: u64) -> impl Iterator<Item = RunReport> {
+fn stepped_runs(faults: &[Fault], links: Links, seeds: u64) -> impl Iterator<Item = RunReport> {
     let system = system(faults);
+    let is_ordered = links == Links::Ordered;
     let keys = format!(r#""nemesis": "swarm", "network": {{ "ordered": {is_ordered} }}"#);
     let scenario = parse(&system, &keys).unwrap();
 
@@ -125,17 +135,13 @@ fn stepped_runs(faults: &[Fault], is_ordered: bool, seeds: u64) -> impl Iterator
 
 /// Checks a sample of stepped runs, and then further ones until `check` has returned true for one.
 #[track_caller]
-fn check_until_found(
-    faults: &[Fault],
-    is_ordered: bool,
-    mut check: impl FnMut(&RunReport) -> bool,
-) {
+fn check_until_found(faults: &[Fault], links: Links, mut check: impl FnMut(&RunReport) -> bool) {
     const SEEDS_MAX: u64 = 200;
     // Only some seeds turn on each fault, so a few runs cannot show that it never happens.
     let seeds_min = effort::sample_size(24, SEEDS_MAX);
 
     let mut is_found = false;
-    for run in stepped_runs(faults, is_ordered, SEEDS_MAX) {
+    for run in stepped_runs(faults, links, SEEDS_MAX) {
         is_found |= check(&run);
         if is_found && run.seed >= seeds_min {
             break;
@@ -161,8 +167,9 @@ fn only_the_listed_messages_arrive_and_in_the_listed_order() {
         { "deliver": "announcement", "from": "n1", "to": "n2", "sent-in": 2, "copy": true },
         { "wait": "10s" }
     ]"#;
-    let system = system(PLAIN);
+    let system = system(NO_CRASHES);
     let strict = parse(&system, steps).unwrap();
+
     let error = run_on(&system, &strict, &RunOptions::default()).unwrap_err().to_string();
     let expected = "step 4 cannot happen: no `announcement` from n3 to n2 is in flight. In \
                     flight: `announcement` from n1 to n2 (sent in step 1), ";
@@ -175,8 +182,8 @@ fn only_the_listed_messages_arrive_and_in_the_listed_order() {
 }
 
 #[test]
-fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
-    check_until_found(PLAIN, false, |run| {
+fn the_scheduler_neither_duplicates_nor_restarts_unless_the_system_survives_that() {
+    check_until_found(NO_CRASHES, Links::Unordered, |run| {
         assert!(run.messages.duplicated == 0 && !has_restart(run), "seed {}", run.seed);
         arrivals(run).values().any(|numbers| !numbers.is_sorted())
     });
@@ -186,7 +193,7 @@ fn the_scheduler_duplicates_and_restarts_only_if_the_system_survives_that() {
 fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
     let mut has_duplicated = false;
     let mut has_restarted = false;
-    check_until_found(HARDY, false, |run| {
+    check_until_found(WITH_CRASHES, Links::Unordered, |run| {
         has_duplicated |= run.messages.duplicated > 0;
         has_restarted |= has_restart(run);
         has_duplicated && has_restarted
@@ -195,7 +202,7 @@ fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
 
 #[test]
 fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
-    check_until_found(HARDY, true, |run| {
+    check_until_found(WITH_CRASHES, Links::Ordered, |run| {
         let mut gaps = 0;
         let mut expected = BTreeMap::new();
         for event in &run.recording.trace {
@@ -214,8 +221,9 @@ fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
 
 #[test]
 fn a_system_that_relies_on_time_has_no_stepped_runs() {
-    assert!(stepped_runs(&[Fault::Partition, Fault::Crash], false, 24).next().is_none());
-    assert!(stepped_runs(&[Fault::Pause, Fault::Crash], false, 24).next().is_none());
+    for faults in [[Fault::Partition, Fault::Crash], [Fault::Pause, Fault::Crash]] {
+        assert!(stepped_runs(&faults, Links::Unordered, 24).next().is_none());
+    }
 }
 
 /// Doubles its timeout without a limit, until a peer answers.
@@ -252,7 +260,7 @@ impl Node for Retrier {
 #[test]
 fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
     let retrier = |_: &NodeConfig| Retrier { timeout: PERIOD, is_answered: false };
-    let system = cluster(Nodes::new("node", 1, retrier), PLAIN)
+    let system = cluster(Nodes::new("node", 1, retrier), NO_CRASHES)
         .eventually("answered", |nodes| nodes.iter().all(|node| node.is_answered));
 
     // The next retry is 205 s away, and the default of `recovery` is 120 s.
@@ -264,9 +272,10 @@ fn a_node_that_has_backed_off_during_the_steps_gets_the_time_to_recover() {
 
 #[test]
 fn a_stepped_run_does_not_depend_on_the_duration() {
-    let system = system(HARDY);
+    let system = system(WITH_CRASHES);
     let swarm = parse(&system, r#""nemesis": "swarm", "fixed": ["duration"]"#).unwrap();
-    for run in stepped_runs(HARDY, false, 24).take(3) {
+
+    for run in stepped_runs(WITH_CRASHES, Links::Unordered, 24).take(3) {
         for duration in [Duration::from_secs(2), Duration::from_secs(600)] {
             let other = traced(&system, &Scenario { seed: run.seed, duration, ..swarm.clone() });
             assert_eq!(other.digest, run.digest, "seed {} for {duration:?}", run.seed);
@@ -276,7 +285,7 @@ fn a_stepped_run_does_not_depend_on_the_duration() {
 
 #[test]
 fn each_setting_that_rules_out_stepped_runs_is_named() {
-    let system = system(HARDY);
+    let system = system(WITH_CRASHES);
     let mut sentences = String::new();
     for (keys, has_steps) in [
         (r#""nemesis": "swarm""#, true),
@@ -304,11 +313,12 @@ fn each_setting_that_rules_out_stepped_runs_is_named() {
 }
 
 #[test]
-fn a_majority_stays_up_under_random_faults_and_a_listed_outage_of_one_proves_nothing() {
+fn random_faults_keep_a_majority_up_and_a_listed_outage_of_a_majority_is_unknown() {
     let system = cluster(announcers().may_stop(AtMost::Minority), &[])
         .survives([Fault::Crash, Fault::PowerFailure, Fault::Shutdown])
         .always("has-a-timer", |nodes| nodes.iter().all(|node| node.due.is_some()));
     let swarm = parse(&system, r#""nemesis": "swarm""#).unwrap();
+
     let mut stops = 0;
     for seed in 1..=40 {
         let mut up = 0;
@@ -335,14 +345,15 @@ fn a_majority_stays_up_under_random_faults_and_a_listed_outage_of_one_proves_not
 fn the_roles_of_a_closure_are_checked_like_claims() {
     let nodes = announcers()
         .role(|node| (node.count, if node.count == 2 { Role::Leader } else { Role::Follower }));
-    let system = cluster(nodes, PLAIN);
+    let system = cluster(nodes, NO_CRASHES);
     let run = traced(&system, &parse(&system, r#""seed": 1"#).unwrap());
     assert_eq!(run.violations[0].checker, "election-safety");
 }
 
 #[test]
 fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
-    let system = system(PLAIN).always("silent", |nodes| nodes.iter().all(|node| node.count < 2));
+    let system =
+        system(NO_CRASHES).always("silent", |nodes| nodes.iter().all(|node| node.count < 2));
     let steps = r#""steps": [
         { "timer": "Tick", "on": "n1", "times": "until-send" },
         { "deliver": "announcement", "from": "n1", "to": "n2" },
@@ -363,10 +374,11 @@ fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
 #[test]
 fn messages_in_flight_arrive_after_the_last_step_unless_a_step_loses_them() {
     let arrivals = |loss: &str| {
-        let system = system(PLAIN);
+        let system = system(NO_CRASHES);
         let steps =
             format!(r#""steps": [{{ "timer": "Tick", "on": "n1", "times": "until-send" }}{loss}]"#);
         let run = traced(&system, &parse(&system, &steps).unwrap());
+
         let is_first = |event: &&Event| match event.fact {
             Fact::Delivered { from, number, .. } => from.0 == 0 && number == 0,
             _ => false,
@@ -395,7 +407,7 @@ fn steps_that_make_no_sense_are_rejected() {
             "step 1 cannot deliver a message of step 1",
         ),
     ] {
-        let error = parse(&system(PLAIN), keys).unwrap_err();
+        let error = parse(&system(NO_CRASHES), keys).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
 }

@@ -29,8 +29,8 @@ fn scenario(nodes: u32, faults: &Json) -> Scenario {
     Scenario::parse("targets.json", text.to_string().as_bytes(), &[]).unwrap()
 }
 
-/// The nodes of the last fault, in each of some runs of three nodes.
-fn victims(faults: &Json) -> Vec<Vec<NodeId>> {
+/// For each of 12 runs of three nodes, the nodes that the last fault affected.
+fn affected_nodes(faults: &Json) -> Vec<Vec<NodeId>> {
     let scenario = scenario(3, faults);
     let runs = (1..=12).map(|seed| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
@@ -51,7 +51,7 @@ fn a_random_target_chooses_a_node_that_the_fault_can_hit() {
     ] {
         for target in ["any", "minority"] {
             let faults = json!([{ "at": "0.1s", first: nodes }, { "at": "0.5s", second: target }]);
-            assert!(victims(&faults).iter().all(|nodes| *nodes == [NodeId(2)]), "{faults}");
+            assert!(affected_nodes(&faults).iter().all(|nodes| *nodes == [NodeId(2)]), "{faults}");
         }
     }
 }
@@ -60,7 +60,7 @@ fn a_random_target_chooses_a_node_that_the_fault_can_hit() {
 fn the_ends_of_a_random_link_differ() {
     for (from, to) in [("any", "any"), ("any", "n1"), ("n1", "any")] {
         let faults = json!([{ "at": "0.1s", "link": { "from": from, "to": to, "loss": 1 } }]);
-        assert!(victims(&faults).iter().all(|nodes| nodes.len() == 2), "{faults}");
+        assert!(affected_nodes(&faults).iter().all(|nodes| nodes.len() == 2), "{faults}");
     }
 }
 

@@ -1,5 +1,5 @@
-//! Faults that wait for something to happen: each hits in the moment it names, at the node where it
-//! happened, and what that node would have done next does not happen.
+//! Faults with a trigger: each begins at the moment of its trigger, on the node where that
+//! happened, and prevents what that node would have done next.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
 
 use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, Reached, crash, heard, list, millis, n, steps};
+use crate::common::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
 
-const fn crash_there() -> Fault {
+const fn crash_at_trigger() -> Fault {
     Fault::Crash { target: Target::TriggerNode, restart: None }
 }
 
 /// The messages that node 1 received before the recovery phase, which begins at 200 ms.
-fn heard_in_time(outcome: &Outcome) -> Vec<String> {
+fn heard_before_recovery(outcome: &Outcome) -> Vec<String> {
     let in_time = heard(outcome).into_iter().filter(|(at, _)| *at < 200);
     in_time.map(|(_, text)| text).collect()
 }
@@ -29,15 +29,21 @@ fn heard_in_time(outcome: &Outcome) -> Vec<String> {
 #[test]
 fn every_point_between_two_disk_operations_of_a_handler_can_be_hit() {
     let power = PowerFailure { restart: None, ..PowerFailure::of(Target::TriggerNode, MILLI) };
-    for fault in [crash_there(), Fault::PowerFailure(power)] {
+    for fault in [crash_at_trigger(), Fault::PowerFailure(power)] {
         // From 5 ms on: open, sync of the directory, and three times append, sync, and a message,
         // at no cost of time.
         for k in 1..=8 {
             let trigger = Trigger::DiskOperation(k);
             let outcome = steps().fault_on(millis(5), trigger, fault.clone()).simulate();
+
             let steps_before = (k.saturating_sub(3)) / 2;
             let expected: Vec<String> = (1..=steps_before).map(|step| step.to_string()).collect();
-            assert_eq!(heard_in_time(&outcome), expected, "{} after {k} operations", fault.kind());
+            assert_eq!(
+                heard_before_recovery(&outcome),
+                expected,
+                "{} after {k} operations",
+                fault.kind()
+            );
             assert_eq!(outcome.faults[0].nodes, [NodeId(0)]);
         }
     }
@@ -47,18 +53,23 @@ fn every_point_between_two_disk_operations_of_a_handler_can_be_hit() {
 fn a_node_can_fail_right_after_each_of_its_messages() {
     for nth in 1..=11 {
         let trigger = Trigger::Action { node: NodeId(0), nth };
-        let outcome = steps().fault_on(millis(5), trigger, crash_there()).simulate();
+        let outcome = steps().fault_on(millis(5), trigger, crash_at_trigger()).simulate();
         let sent = (1..=nth.saturating_sub(2) / 3).map(|step| step.to_string());
-        assert_eq!(heard_in_time(&outcome), sent.collect::<Vec<_>>(), "after {nth} actions");
+        assert_eq!(
+            heard_before_recovery(&outcome),
+            sent.collect::<Vec<_>>(),
+            "after {nth} actions"
+        );
     }
+
     let other = Trigger::Action { node: NodeId(1), nth: 1 };
-    assert_eq!(steps().fault_on(millis(5), other, crash_there()).simulate().faults, []);
+    assert_eq!(steps().fault_on(millis(5), other, crash_at_trigger()).simulate().faults, []);
 }
 
 #[test]
 fn healing_does_not_cancel_a_fault_that_waits_for_its_trigger() {
     let outcome = steps()
-        .fault_on(MILLI, Trigger::DiskOperation(1), crash_there())
+        .fault_on(MILLI, Trigger::DiskOperation(1), crash_at_trigger())
         .fault(millis(5), Fault::Heal { target: Target::All })
         .simulate();
     assert_eq!(outcome.missed, []);
@@ -74,8 +85,9 @@ fn the_operations_of_other_nodes_do_not_count_for_a_fault_of_one_node() {
     assert_eq!(missed.missed.len(), 1, "a fault whose trigger never came is reported");
 }
 
-/// Node 0 tells node 1 how far it is between its claims: at 10 ms as a candidate and leader of
-/// generation 1 that commits, at 30 ms again, at 50 ms of generation 2.
+/// Node 0 claims that it is a candidate, that it leads, and that it commits, and sends node 1 a
+/// numbered message around each claim. It does so at 10 and 30 ms in generation 1, and at 50 ms in
+/// generation 2.
 struct Claimant;
 
 impl Node for Claimant {
@@ -116,9 +128,9 @@ fn claimant() -> SimulationBuilder {
         .recording(RecordingLevel::Trace)
 }
 
-/// The last thing that node 1 heard of node 0, which crashes upon this from `at` on.
+/// The last message that node 1 got from node 0, which crashes at the first trigger after `at`.
 fn last_heard(at: u32, trigger: Trigger) -> Option<String> {
-    let outcome = claimant().fault_on(millis(at), trigger, crash_there()).simulate();
+    let outcome = claimant().fault_on(millis(at), trigger, crash_at_trigger()).simulate();
     // The recovery phase starts it again.
     heard(&outcome).into_iter().rfind(|(at, _)| *at < 60).map(|(_, text)| text)
 }
@@ -145,29 +157,31 @@ fn a_fault_waits_for_the_next_time_after_it_is_armed() {
 fn a_fault_hits_a_node_that_begins_to_recover() {
     let restart = Some(Distribution::Constant(millis(5)));
     let outcome = claimant()
-        .fault(millis(2), Fault::Crash { target: n(0), restart })
-        .fault_on(millis(3), Trigger::Recovery, crash_there())
+        .fault(millis(2), Fault::Crash { target: node_target(0), restart })
+        .fault_on(millis(3), Trigger::Recovery, crash_at_trigger())
         .simulate();
+
     let stops = outcome.trace.iter().filter(|event| event.fact == Fact::Stopped(Stop::Crash));
     let times: Vec<u64> = stops.map(|event| event.at.as_nanos() / 1_000_000).collect();
     assert_eq!(times, [2, 7]);
 }
 
 #[test]
-fn a_pause_upon_a_claim_puts_off_the_rest_of_the_handler() {
+fn a_pause_upon_a_claim_delays_the_rest_of_the_handler() {
     let pause = MachineFault::Pause.on(Target::TriggerNode);
     let paused = claimant().fault_on(MILLI, Trigger::Election, pause);
     let outcome = paused.simulate();
     // The pause stays until the recovery phase at 60 ms.
-    assert_eq!(heard(&outcome)[..2], list(&[(11, "10"), (61, "11")]));
+    assert_eq!(heard(&outcome)[..2], timed_notes(&[(11, "10"), (61, "11")]));
 }
 
 #[test]
 fn a_fault_without_a_target_stays_armed() {
-    // When a node stands for election there is no leader to be hit, any time.
+    // Whenever the node is a candidate, there is no leader to crash.
     let fault = Fault::Crash { target: Target::Leader, restart: None };
     let outcome = claimant().fault_on(MILLI, Trigger::Election, fault).simulate();
-    assert_eq!(heard(&outcome).pop().expect("it ran").1, "53");
+    let (_, last) = heard(&outcome).pop().expect("it ran");
+    assert_eq!(last, "53");
     assert_eq!(outcome.faults.len(), 0, "a candidate is no leader");
     assert_eq!(outcome.missed.len(), 1);
 }
@@ -178,6 +192,7 @@ fn a_fault_at_the_first_action_may_start_a_node_before_its_turn() {
     let outcome = SimulationBuilder::new(|_| Greeter)
         .fault_on(Duration::ZERO, trigger, Fault::Restart { target: Target::All })
         .simulate();
+
     assert_eq!(outcome.faults.len(), 1);
     assert!(outcome.health.nodes().all(|node| outcome.health.up_since(node).is_some()));
 }

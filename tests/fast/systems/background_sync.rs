@@ -45,17 +45,17 @@ impl Node for Writer {
     }
 }
 
-/// Checks that the journal never has fewer records than `promised` has ever said.
+/// Checks that the journal never has fewer records than `promised` has returned before.
 fn cluster(promised: fn(&Journal) -> u64) -> Cluster<Writer> {
-    let mut most = 0;
+    let mut promised_max = 0;
     Cluster::of(1, |_| Writer::default())
         .survives([Fault::Crash, Fault::PowerFailure, Fault::SlowDisk, Fault::DiskError])
         .assumes_no([Fault::Partition, Fault::Link])
         .set("disk.sync=12ms")
         .always("promises-are-kept", move |nodes| {
             nodes.iter().filter_map(|node| node.journal.as_ref()).all(|journal| {
-                most = most.max(promised(journal));
-                journal.written() >= most
+                promised_max = promised_max.max(promised(journal));
+                journal.written() >= promised_max
             })
         })
 }
@@ -73,7 +73,7 @@ fn durable_records_survive_power_failures_and_disk_errors() {
 }
 
 #[test]
-fn records_that_are_only_written_do_not() {
+fn records_that_are_written_but_not_synced_can_be_lost() {
     let message = failure_of(|| cluster(Journal::written).expect_ok(1..=200));
     assert!(message.contains("promises-are-kept"), "{message}");
 }

@@ -45,7 +45,7 @@ impl Worker {
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "it is a handler")]
-    fn obey(&mut self, order: Order, ctx: &mut Context<'_, Self>) {
+    fn execute(&mut self, order: Order, ctx: &mut Context<'_, Self>) {
         let journal = self.journal();
         match order {
             Order::Append => {
@@ -69,7 +69,8 @@ impl Node for Worker {
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        self.journal = Some(Journal::open(&mut ctx.disk(), "log").expect("the disk works").0);
+        let (journal, _) = Journal::open(&mut ctx.disk(), "log").expect("the disk works");
+        self.journal = Some(journal);
         ctx.set_timer(Timer::Ping, Duration::from_millis(50));
         self.defer_apply(ctx);
     }
@@ -102,21 +103,21 @@ impl Node for Worker {
     }
 }
 
-/// Checks that no node ever has fewer records than `promised` has said, and that all work is done
-/// in the end.
+/// Checks that no node ever has fewer records than `promised` has returned before, and that all
+/// work is done in the end.
 fn workers(promised: fn(&Journal) -> u64) -> Cluster<Worker> {
     let nodes = Nodes::new("worker", 2, |_| Worker::default()).action(
         |random, _| if random.one_in(5) { Order::Flush } else { Order::Append },
-        Worker::obey,
+        Worker::execute,
     );
 
-    let mut most = [0; 2];
+    let mut promised_max = [0; 2];
     Cluster::new("workers", nodes)
         .survives([Fault::Crash, Fault::PowerFailure])
         .always("promises-are-kept", move |nodes| {
             nodes.with_ids().all(|(id, node)| {
-                most[id.index()] = most[id.index()].max(node.count(promised));
-                node.count(Journal::written) >= most[id.index()]
+                promised_max[id.index()] = promised_max[id.index()].max(node.count(promised));
+                node.count(Journal::written) >= promised_max[id.index()]
             })
         })
         .eventually("all-is-applied", |nodes| {
@@ -223,6 +224,7 @@ fn the_search_stalls_a_sync_until_the_power_fails() {
     let cluster = workers(Journal::written).set("disk.sync=0s");
     let scenario = cluster.scenario();
     let stalls = |run: &RunReport| run.exposure.faults.contains_key("stall");
+
     assert!(
         (1..=50).map(|seed| run(&cluster, &scenario, seed)).any(|run| run.fails() && stalls(&run))
     );

@@ -113,7 +113,7 @@ fn run(cluster: &Cluster<Peer>, seed: u64) -> RunReport {
 }
 
 #[test]
-fn a_cluster_that_makes_no_sense_is_refused_before_any_run() {
+fn an_invalid_cluster_is_refused_before_any_run() {
     let auditors = |name| Nodes::new(name, 1, |_| Auditor::default());
     let messages = [
         failure_of(|| drop(Cluster::new("a", peers(2, PERIOD).may_lose(3)))),
@@ -135,6 +135,7 @@ fn a_cluster_that_makes_no_sense_is_refused_before_any_run() {
             drop(Cluster::new("a", peers(5, PERIOD).may_lose(2)).set("cluster.nodes=1").scenario());
         }),
     ];
+
     expect_test::expect_file!["golden/senseless_clusters.txt"]
         .assert_eq(&(messages.join("\n") + "\n"));
 }
@@ -174,12 +175,13 @@ fn steps_name_actions_and_the_kinds_of_foreign_messages() {
         let scenario = elara::scenario::parse(&cluster, &json).unwrap();
         run_on(&cluster, &scenario, &RunOptions::default()).unwrap().verdict
     };
+
     assert_eq!(verdict(8), RunVerdict::Ok);
     assert_eq!(verdict(9), RunVerdict::Violation);
 }
 
 #[test]
-fn a_sweep_says_what_it_has_tested() {
+fn a_sweep_reports_what_it_has_tested() {
     let cluster = depositors().switch("audit").always("true", |_| true);
     let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
     let report = sweep(&cluster, &cluster.scenario(), &options).unwrap();
@@ -204,11 +206,14 @@ fn the_first_failure_is_the_same_for_any_number_of_threads() {
         let run = sweep(&cluster, &cluster.scenario(), &options).unwrap().first_failure.unwrap();
         (run.seed, run.digest)
     };
-    let alone = first_failure(1);
-    assert_eq!([first_failure(2), first_failure(7)], [alone.clone(), alone.clone()]);
+
+    let (seed, digest) = first_failure(1);
+    for threads in [2, 7] {
+        assert_eq!(first_failure(threads), (seed, digest.clone()));
+    }
 
     let message = failure_of(|| cluster.expect_ok_for(Duration::from_secs(60)));
-    assert!(message.contains(&format!("ELARA_SEED={} ", alone.0)), "{message}");
+    assert!(message.contains(&format!("ELARA_SEED={seed} ")), "{message}");
 }
 
 #[test]
@@ -274,7 +279,7 @@ impl Node for Store {
 }
 
 #[test]
-fn clients_alone_find_a_store_that_forgets() {
+fn a_history_alone_shows_that_a_store_loses_writes_in_a_crash() {
     let store = || Cluster::of(1, |_| Store::default()).clients(&workload::REGISTER);
     store().expect_ok(1..=10);
 
@@ -283,7 +288,7 @@ fn clients_alone_find_a_store_that_forgets() {
 }
 
 #[test]
-fn a_failure_shows_the_states_of_each_type_of_node_apart() {
+fn a_failure_shows_the_states_of_each_type_of_node_separately() {
     let nodes = Nodes::new("peer", 2, |config| Peer::new(config, PERIOD));
     let cluster = Cluster::new("types", nodes.message_kind(|message| &message.kind))
         .nodes(Nodes::new("auditor", 1, |_| Auditor::default()))
@@ -330,7 +335,7 @@ proptest! {
 
 #[test]
 fn the_size_of_a_message_decides_how_long_a_narrow_link_needs() {
-    let has_heard = |size: fn(&Foreign) -> usize| {
+    let is_delivered = |size: fn(&Foreign) -> usize| {
         let peers = Nodes::new("peer", 2, |config| Peer::new(config, Duration::from_millis(50)))
             .message_kind(|message| &message.kind)
             .message_size(size);
@@ -343,8 +348,9 @@ fn the_size_of_a_message_decides_how_long_a_narrow_link_needs() {
         let scenario = elara::scenario::parse(&cluster, json).unwrap();
         run_on(&cluster, &scenario, &RunOptions::default()).unwrap().fails()
     };
-    assert!(has_heard(|_| 100));
-    assert!(!has_heard(|_| 100 << 20));
+
+    assert!(is_delivered(|_| 100));
+    assert!(!is_delivered(|_| 100 << 20));
 }
 
 /// Counts to two: once for the action, and once for its message to itself.
@@ -401,6 +407,7 @@ fn a_cluster_gets_no_fault_that_it_has_not_declared() {
         .assumes_no([Fault::Link, Fault::Partition])
         .fault_point("crash")
         .always("true", |_| true);
+
     for seed in 1..=20 {
         let run = run(&cluster, seed);
         assert_eq!(run.messages.lost, 0, "seed {seed}");

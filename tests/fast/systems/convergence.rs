@@ -7,7 +7,7 @@ use crate::common::replicas::{Observer, Repair, scenario, system};
 const OBSERVERS: [Observer; 2] = [Observer::Invariant, Observer::Claims];
 
 /// Each node serves its clients alone, until the recovery phase heals the partition.
-const APART: &str = r#"faults=[{"at": "0s", "partition": [["n1"], ["n2"], ["n3"]]}]"#;
+const ALL_ISOLATED: &str = r#"faults=[{"at": "0s", "partition": [["n1"], ["n2"], ["n3"]]}]"#;
 
 fn run(repair: Repair, observer: Observer, set: &[&str]) -> RunReport {
     let system = system(repair, observer);
@@ -24,12 +24,13 @@ fn divergence(run: &RunReport, observer: Observer) -> &str {
 }
 
 #[test]
-fn traffic_may_repair_replicas_only_if_the_scenario_says_so_and_the_violation_names_that_line() {
+fn traffic_may_repair_replicas_only_if_allowed_and_the_violation_suggests_the_setting() {
+    // Each value of `repair` allows more than the one before. `needed` is the first that suffices.
     let values = ["background", "on-read", "on-write"];
     for (repair, needed) in [(Repair::AntiEntropy, 0), (Repair::OnRead, 1), (Repair::Never, 2)] {
         for (allowed, value) in values.iter().enumerate() {
             for observer in OBSERVERS {
-                let run = run(repair, observer, &[APART, &format!("repair={value}")]);
+                let run = run(repair, observer, &[ALL_ISOLATED, &format!("repair={value}")]);
                 if needed <= allowed {
                     assert_eq!(run.verdict, RunVerdict::Ok, "{repair:?} with {value}: {run}");
                 } else {
@@ -42,18 +43,18 @@ fn traffic_may_repair_replicas_only_if_the_scenario_says_so_and_the_violation_na
 }
 
 #[test]
-fn a_divergence_stands_if_the_run_is_stopped_during_the_further_traffic() {
+fn a_divergence_is_reported_even_if_the_run_is_stopped_during_later_traffic() {
     for observer in OBSERVERS {
-        let whole = run(Repair::Never, observer, &[APART]);
+        let whole = run(Repair::Never, observer, &[ALL_ISOLATED]);
         let limit = format!("limits.events={}", whole.events - 10);
-        let stopped = run(Repair::Never, observer, &[APART, &limit]);
+        let stopped = run(Repair::Never, observer, &[ALL_ISOLATED, &limit]);
         assert!(stopped.stopped.is_some(), "{stopped}");
         divergence(&stopped, observer);
     }
 }
 
 #[test]
-fn no_line_is_suggested_if_traffic_does_not_help() {
+fn no_setting_is_suggested_if_traffic_does_not_help() {
     let system = system(Repair::AntiEntropy, Observer::Invariant).eventually("never", |_| false);
     let run = run_on(&system, &scenario(&system, &[]), &RunOptions::default()).unwrap();
 

@@ -1,5 +1,5 @@
-//! The description of a system decides who judges it, which options there are and which faults; a
-//! system without one is judged by its behaviour.
+//! The description of a system decides its checkers, options and faults. A system without one is
+//! checked by its behaviour.
 
 use std::time::Duration;
 
@@ -43,14 +43,21 @@ fn run(system: &dyn System, scenario: &Scenario) -> RunReport {
     run_on(system, scenario, &RunOptions::default()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn objecting(report: &RunReport) -> Vec<&str> {
+fn violated(report: &RunReport) -> Vec<&str> {
     report.violations.iter().map(|found| &*found.checker).collect()
 }
 
-/// A register that n1 copies to the others before it answers; or, if it is naive, one for each
-/// node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Design {
+    /// n1 decides for all nodes.
+    Primary,
+    /// Each node decides alone, which is the bug.
+    Independent,
+}
+
+/// A register that n1 copies to the others before it answers, or an independent one on each node.
 struct Register {
-    primary: bool,
+    design: Design,
     value: Value,
     waiting: Vec<(ReplyToken, u64)>,
     copies: u64,
@@ -64,8 +71,8 @@ enum Copy {
 impl Message for Copy {}
 
 impl Register {
-    fn new(primary: bool) -> Self {
-        Self { primary, value: Value::Nil, waiting: Vec::new(), copies: 0 }
+    fn new(design: Design) -> Self {
+        Self { design, value: Value::Nil, waiting: Vec::new(), copies: 0 }
     }
 }
 
@@ -82,24 +89,27 @@ impl Node for Register {
                 ctx.send(from, Copy::Taken(number));
             }
             Copy::Taken(number) => {
-                if let Some(place) = self.waiting.iter().position(|(_, known)| *known == number) {
-                    ctx.reply(self.waiting.remove(place).0, Reply::ok(Value::Nil));
+                if let Some(index) = self.waiting.iter().position(|(_, known)| *known == number) {
+                    let (token, _) = self.waiting.remove(index);
+                    ctx.reply(token, Reply::ok(Value::Nil));
                 }
             }
         }
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        if self.primary && ctx.id() != NodeId(0) {
+        if self.design == Design::Primary && ctx.id() != NodeId(0) {
             return ctx.reply(request.token, Reply::NotLeader(Some(NodeId(0))));
         }
         if request.operation.function == functions::READ {
             return ctx.reply(request.token, Reply::ok(self.value.clone()));
         }
+
         self.value = request.operation.value;
-        if !self.primary {
+        if self.design == Design::Independent {
             return ctx.reply(request.token, Reply::ok(Value::Nil));
         }
+
         self.copies += 1;
         self.waiting.push((request.token, self.copies));
         ctx.broadcast(&Copy::Take(self.copies, self.value.clone()));
@@ -107,18 +117,19 @@ impl Node for Register {
 }
 
 #[test]
-fn a_system_that_says_nothing_is_judged_by_what_clients_see() {
+fn a_system_without_a_description_is_checked_by_its_history() {
     let scenario = scenario(&elara_base::system::DEFAULT_DESCRIPTION);
-    let correct = run(&opaque("own", |_| Register::new(true)), &scenario);
+    let correct = run(&opaque("own", |_| Register::new(Design::Primary)), &scenario);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
-    let broken = run(&opaque("own", |_| Register::new(false)), &scenario);
-    assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
+
+    let broken = run(&opaque("own", |_| Register::new(Design::Independent)), &scenario);
+    assert_eq!(violated(&broken), ["linearizability"], "{broken}");
 }
 
-/// Agrees with everything.
-struct Content;
+/// A checker that accepts every run.
+struct AlwaysOk;
 
-impl Checker for Content {
+impl Checker for AlwaysOk {
     fn property(&self) -> Property {
         Property::new("content", When::Always)
     }
@@ -137,16 +148,16 @@ impl Checker for Content {
 }
 
 #[test]
-fn a_checker_of_ones_own_is_added_to_the_others() {
-    let system = opaque("own", |_| Register::new(false)).checker(|| Content);
+fn a_custom_checker_is_added_to_the_others() {
+    let system = opaque("own", |_| Register::new(Design::Independent)).checker(|| AlwaysOk);
     let broken = run(&system, &scenario(&elara_base::system::DEFAULT_DESCRIPTION));
-    assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
+    assert_eq!(violated(&broken), ["linearizability"], "{broken}");
 }
 
-/// Each node proposes its own number; n1 chooses the first that it hears, or, if it is naive, each
-/// its own.
+/// Each node proposes its own number. Either n1 chooses the first proposal that arrives, or each
+/// node chooses its own.
 struct Decree {
-    chooses: bool,
+    design: Design,
     chosen: Option<u64>,
 }
 
@@ -164,7 +175,7 @@ impl Node for Decree {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let value = u64::from(ctx.id().0);
         ctx.claim(Agreement::Proposed { instance: 0, value });
-        if self.chooses {
+        if self.design == Design::Primary {
             ctx.send(NodeId(0), Decision::Propose(value));
         } else {
             ctx.claim(Agreement::Chosen { instance: 0, value });
@@ -185,16 +196,15 @@ impl Node for Decree {
 }
 
 #[test]
-fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
-    let calm = Scenario {
-        workload: WorkloadOptions::default(),
-        ..scenario(&elara_base::system::DEFAULT_DESCRIPTION)
-    };
-    let decree = |chooses| opaque("own", move |_| Decree { chooses, chosen: None });
-    let correct = run(&decree(true), &calm);
+fn a_system_without_a_description_is_checked_by_its_claims() {
+    let calm = scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION);
+    let decree = |design| opaque("own", move |_| Decree { design, chosen: None });
+
+    let correct = run(&decree(Design::Primary), &calm);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
-    let broken = run(&decree(false), &calm);
-    assert_eq!(objecting(&broken), ["consensus"], "{broken}");
+
+    let broken = run(&decree(Design::Independent), &calm);
+    assert_eq!(violated(&broken), ["consensus"], "{broken}");
 }
 
 /// A log of consensus instances: the nodes accepted the first entry in different ballots, which is
@@ -207,8 +217,8 @@ impl Node for Slots {
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let first = u64::from(ctx.id().0) + 1;
-        for (index, generation) in [(1, first), (2, 9)] {
-            let (index, generation) = (LogIndex(index), Generation(generation));
+        for (index, generation) in [(LogIndex(1), Generation(first)), (LogIndex(2), Generation(9))]
+        {
             ctx.claim(Claim::Append { index, generation, digest: index.0 });
             ctx.claim(Claim::Apply { index, digest: index.0, request: None });
         }
@@ -218,7 +228,7 @@ impl Node for Slots {
 }
 
 #[test]
-fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
+fn the_invariants_of_one_design_apply_only_to_systems_that_promise_them() {
     static STRICT: Description =
         Description { invariants: &["log-matching"], ..Description::new("strict") };
     let slots = run(
@@ -226,9 +236,10 @@ fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
         &scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION),
     );
     assert_eq!(slots.verdict, RunVerdict::Ok, "{slots}");
+
     let strict = Described::new(&STRICT, |_, _| Slots);
     let strict = run(&strict, &scenario_without_clients(&STRICT));
-    assert_eq!(objecting(&strict), ["log-matching"], "{strict}");
+    assert_eq!(violated(&strict), ["log-matching"], "{strict}");
 }
 
 fn scenario_without_clients(system: &'static Description) -> Scenario {
@@ -236,10 +247,10 @@ fn scenario_without_clients(system: &'static Description) -> Scenario {
 }
 
 #[test]
-fn a_promise_that_nobody_could_check_makes_the_run_unknown() {
+fn a_promise_that_cannot_be_checked_makes_the_run_unknown() {
     static LOCKS: Description =
         Description { promises: Some(&["mutual-exclusion"]), ..Description::new("locks") };
-    let system = Described::new(&LOCKS, |_, _| Register::new(true));
+    let system = Described::new(&LOCKS, |_, _| Register::new(Design::Primary));
     let report = run(&system, &scenario(&LOCKS));
     assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
     assert!(report.unknown_because[0].starts_with("mutual-exclusion"), "{report}");
@@ -273,11 +284,11 @@ static REGISTER: Description = Description {
 fn register() -> impl System {
     Described::new(&REGISTER, |_, config: &SystemConfig| {
         assert_eq!((config.number("first"), config.word("mode")), (7, "plain"));
-        Register::new(!config.is_off("primary"))
+        Register::new(if config.is_off("primary") { Design::Independent } else { Design::Primary })
     })
 }
 
-/// The same file with one part replaced.
+/// Parses a scenario of the register, with `part` of its text replaced.
 fn read(part: &str, by: &str) -> Result<Scenario, String> {
     let text = r#"{ "elara": 1, "name": "r", "duration": "2s", "cluster": { "nodes": 3 },
         "system": { "kind": "register", "options": { "first": 7 } },
@@ -290,17 +301,19 @@ fn read(part: &str, by: &str) -> Result<Scenario, String> {
 }
 
 #[test]
-fn options_and_ablations_of_ones_own_are_set_in_the_scenario() {
+fn a_scenario_sets_custom_options_and_ablations() {
     let sound = read("[]", "[]").expect("it is valid");
     let report = run(&register(), &sound);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+
     let naive = read(r#""without": []"#, r#""without": ["primary"]"#).expect("it is valid");
     assert_eq!(
         Scenario::parse_with(&[&REGISTER], "r", naive.to_json().as_bytes(), &[]),
         Ok(naive.clone())
     );
+
     let report = run(&register(), &naive);
-    assert_eq!(objecting(&report), ["linearizability"], "{report}");
+    assert_eq!(violated(&report), ["linearizability"], "{report}");
 }
 
 #[test]
@@ -328,7 +341,7 @@ fn an_unknown_name_of_a_system_is_refused_with_the_nearest_one() {
 
 /// The parser does not see such a scenario.
 #[test]
-fn a_scenario_made_in_code_is_held_to_the_same() {
+fn a_scenario_made_in_code_gets_the_same_errors() {
     let choice = || SystemChoice::of(&REGISTER);
     let error_of = |system: SystemChoice, coverage: &[&str], off: &[&str]| {
         let coverage = coverage.iter().map(ToString::to_string).collect();
@@ -337,23 +350,27 @@ fn a_scenario_made_in_code_is_held_to_the_same() {
         let result = run_on(&register(), &scenario, &RunOptions::default());
         result.expect_err("it is wrong").message
     };
+
     let frist = choice().with("frist", OptionValue::Count(1));
     assert!(error_of(frist, &[], &[]).ends_with("did you mean `first`?"));
     let first = choice().with("first", OptionValue::Word("plain"));
     let wrong = error_of(first, &[], &[]);
     assert!(wrong.contains("system.options.first: "), "{wrong}");
+
     assert!(error_of(choice(), &["register.lout"], &[]).ends_with("did you mean `register.loud`?"));
     assert!(error_of(choice(), &[], &["primray"]).ends_with("did you mean `primary`?"));
+
     let other = error_of(SystemChoice::own(), &[], &[]);
     assert_eq!(other, "the scenario is for the system own, not for register");
 }
 
 #[test]
-fn a_fault_that_breaks_what_the_system_relies_on_proves_nothing() {
+fn a_fault_that_breaks_an_assumption_makes_the_run_unknown() {
     let at = Instant::ZERO + Duration::from_secs(1);
     let wipe = Fault::Wipe { target: Target::Node(NodeId(2)), restart: None };
     let mut scenario = read("[]", "[]").expect("it is valid");
     scenario.faults.push(ScheduledFault::new(at, wipe));
+
     let report = run(&register(), &scenario);
     assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
     assert!(report.unknown_because[0].starts_with("assumption broken: a disk"), "{report}");
@@ -361,12 +378,12 @@ fn a_fault_that_breaks_what_the_system_relies_on_proves_nothing() {
 
 #[test]
 fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
-    static SILENT: Description = Description::new("named");
-    static LISTING: Description = Description {
+    static UNDECLARED: Description = Description::new("named");
+    static DECLARED: Description = Description {
         functions: &["transfer", "send", "append", "run", "items", "hand-over"],
         ..Description::new("named")
     };
-    static TELLER: Description = Description {
+    static WITH_STANDARD: Description = Description {
         functions: &["hand-over"],
         standard_functions: &["transfer"],
         ..Description::new("named")
@@ -381,11 +398,11 @@ fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
         Scenario::parse_with(&[system], "n.json", text.as_bytes(), &[])
     };
     for (system, names, is_taken) in [
-        (&LISTING, &["transfer", "send", "append", "run", "items"][..], true),
-        (&LISTING, &["hand-over", "write"], false),
-        (&SILENT, &["transfer", "balances", "poll", "reconfigure", "open-session"], true),
-        (&SILENT, &["hand-over", "append"], false),
-        (&TELLER, &["hand-over", "transfer"], false),
+        (&DECLARED, &["transfer", "send", "append", "run", "items"][..], true),
+        (&DECLARED, &["hand-over", "write"], false),
+        (&UNDECLARED, &["transfer", "balances", "poll", "reconfigure", "open-session"], true),
+        (&UNDECLARED, &["hand-over", "append"], false),
+        (&WITH_STANDARD, &["hand-over", "transfer"], false),
     ] {
         for name in names {
             let call = format!(r#""client": 0, "at": "0s", "do": "{name}", "key": 1, "value": 1"#);
@@ -399,5 +416,5 @@ fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
     }
 
     // The fix that the error suggests.
-    parse(&LISTING, r#""kind": "bank", "operations": { "transfer": 1 }"#).unwrap();
+    parse(&DECLARED, r#""kind": "bank", "operations": { "transfer": 1 }"#).unwrap();
 }

@@ -1,5 +1,5 @@
-//! A correct system is not accused because of its scenario: of its clocks, its time limits, its
-//! workload or its administrators.
+//! The scenario of a correct system causes no false violation: neither its clocks, nor its time
+//! limits, its workload or its administrators.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,53 +34,56 @@ fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
 
 #[test]
 fn timestamps_may_be_ahead_by_the_bound_that_clocks_state() {
-    let patient =
+    let long_timeouts =
         ["system.options.request-deadline=5s", "workload.timeout=10s", "workload.retry=5s"];
     let in_a_fault = r#"faults=[{"at":"0.1s","clock":{"nodes":"all","bound":"700ms"}}]"#;
+
     // A fault that sets the bound may also make it a wrong one, which breaks an assumption.
     for (bound, verdict) in
         [("clock.bound=500ms", RunVerdict::Ok), (in_a_fault, RunVerdict::Unknown)]
     {
-        let (warnings, run) = run("txn-kv", &[&patient[..], &[bound, "duration=3s"]].concat());
+        let (warnings, run) =
+            run("txn-kv", &[&long_timeouts[..], &[bound, "duration=3s"]].concat());
         assert_eq!((warnings, run.verdict), (Vec::new(), verdict), "{run}");
         assert!(run.held.contains(&"clock-bounds".to_owned()), "{:?}", run.held);
     }
 }
 
 #[test]
-fn times_that_cannot_work_get_a_warning_and_no_accusation() {
+fn impossible_timings_give_a_warning_and_no_violation() {
     for (system, set, expected) in [
         ("txn-kv", "disk.sync=100ms", "10 syncs"),
         ("partition-log", "cpu.handler=100ms", "2 handlers"),
         ("paxos-kv", "network.delay=400ms", "a round trip"),
     ] {
         let (warnings, run) = run(system, &[set]);
-        assert!(warnings.iter().any(|it| it.contains(expected)), "{set}: {warnings:?}");
+        assert!(warnings.iter().any(|warning| warning.contains(expected)), "{set}: {warnings:?}");
         assert_eq!(run.verdict, RunVerdict::Unknown, "{set}: {run}");
-        assert!(
-            run.unknown_because.iter().any(|it| it.contains("these settings cannot work")),
-            "{run}"
-        );
+        let mut reasons = run.unknown_because.iter();
+        assert!(reasons.any(|reason| reason.contains("these settings cannot work")), "{run}");
     }
 }
 
 #[test]
-fn times_that_cannot_work_excuse_no_wrong_answer() {
+fn impossible_timings_excuse_no_wrong_answer() {
     let cut = r#"faults=[{"at":"1s","partition":["n1",["n2","n3"]],"for":"2s"}]"#;
     let wrong =
         [r#"without=["majority-quorum"]"#, cut, "duration=4s", "workload.clients[0].count=3"];
     let (warnings, run) =
         run("raft-kv", &[&wrong[..], &["system.options.staleness-bound=1ms"]].concat());
+
     assert_eq!((warnings.len(), run.verdict), (1, RunVerdict::Violation), "{run}");
 }
 
 #[test]
-fn a_minority_has_as_long_to_refuse_as_its_clients_wait() {
+fn a_minority_may_take_as_long_to_refuse_as_its_clients_wait() {
     let mut scenario = crate::common::load("scenarios/west-coast-partition.json");
     let seconds = std::time::Duration::from_secs;
-    (scenario.workload.timeout, scenario.workload.backoff) = (seconds(10), seconds(2));
+    scenario.workload.timeout = seconds(10);
+    scenario.workload.backoff = seconds(2);
     scenario.workload.think =
         elara_base::primitives::distribution::Distribution::Constant(seconds(1));
+
     let run = crate::common::run(&scenario, 1, &[]);
     assert!(run.held.contains(&"quiet-minority".to_owned()), "{run}");
 }
@@ -126,13 +129,17 @@ fn changes_in_a_partition(count: u64) -> (Vec<u64>, Vec<u64>) {
     let changes: Vec<String> = (0..count).map(change).collect();
     let cut = r#"{"at":"1s","partition":[["n1"],["n2"],["n3"],["n4"],["n5"]],"for":"5s"}"#;
     let faults = format!("faults=[{cut},{}]", changes.join(","));
+
     let (_, run) = run("raft-kv", &["cluster.nodes=5", "duration=8s", &faults]);
     assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
-    let history = run.recording.history.iter();
-    let requests = history
-        .filter(|it| it.phase == Phase::Invoke && it.operation.function == functions::RECONFIGURE);
+
+    let requests = run.recording.history.iter().filter(|event| {
+        event.phase == Phase::Invoke && event.operation.function == functions::RECONFIGURE
+    });
+    let sent = requests.map(|event| event.at.as_nanos() / 1_000_000);
+    // The first fault is the partition.
     let reported = run.overview.faults[1..].iter().map(|span| span.from.as_nanos() / 1_000_000);
-    (reported.collect(), requests.map(|it| it.at.as_nanos() / 1_000_000).collect())
+    (reported.collect(), sent.collect())
 }
 
 #[test]
@@ -158,7 +165,7 @@ fn the_recovery_phase_heals_the_only_node_of_a_client() {
 }
 
 #[test]
-fn clients_that_cannot_follow_a_referral_get_a_warning_and_no_accusation() {
+fn clients_that_cannot_follow_a_redirect_give_a_warning_and_no_violation() {
     let (warnings, run) =
         run("raft-kv", &["workload.routing=fixed", "workload.clients[0].count=3"]);
     assert!(warnings[0].contains("the routing `fixed` do not follow"), "{warnings:?}");

@@ -59,6 +59,7 @@ fn run(defect: Defect, set: &[&str]) -> RunReport {
         "workload": { "clients": [{ "count": 3 }], "rate": 50 },
         "faults": [{ "at": "2.9s", "crash": "n1", "restart": "10ms" }],
         "duration": "3s", "recovery": "20s" }"#;
+
     let set: Vec<_> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse_with(&[&REGISTER], "late", text, &set).unwrap();
     run_on(&system, &scenario, &RunOptions::default()).unwrap()
@@ -70,14 +71,14 @@ impl Response {
     }
 }
 
-const NONE: Defect = |_, _| Response::Serves;
+const NO_DEFECT: Defect = |_, _| Response::Serves;
 const ALL_LATE: Defect = |_, age| Response::Refuses.only_if(age.as_secs() < 10);
 const UPDATES_LATE: Defect =
     |request, age| Response::Refuses.only_if(age.as_secs() < 10 && !request.operation.is_read());
 
 #[test]
-fn an_outage_at_the_end_of_the_load_is_followed_to_its_end() {
-    for (defect, seconds) in [(NONE, 0..1), (ALL_LATE, 10..13), (UPDATES_LATE, 10..13)] {
+fn an_outage_at_the_end_of_the_load_is_measured_until_it_ends() {
+    for (defect, seconds) in [(NO_DEFECT, 0..1), (ALL_LATE, 10..13), (UPDATES_LATE, 10..13)] {
         let run = run(defect, &[]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
 
@@ -93,7 +94,8 @@ fn an_outage_at_the_end_of_the_load_passes_a_service_level_only_if_it_ends_in_ti
             format!(r#"service-level={{"within": "1s", "share": 0.8, "outage": "{limit}"}}"#);
         run(defect, &[&level]).verdict
     };
-    assert_eq!(limited(NONE, "2s"), RunVerdict::Ok);
+
+    assert_eq!(limited(NO_DEFECT, "2s"), RunVerdict::Ok);
     assert_eq!(limited(ALL_LATE, "2s"), RunVerdict::Violation);
     assert_ne!(limited(UPDATES_LATE, "2s"), RunVerdict::Ok);
     assert_eq!(limited(ALL_LATE, "15s"), RunVerdict::Ok);

@@ -53,25 +53,25 @@ impl Node for Store {
 static STORE: Description =
     Description { workloads: &[&own_workload::RATE_LIMIT], ..Description::new("store") };
 
-fn run(workload: &str, delay: u64, change: &str) -> RunReport {
-    let delay = Duration::from_secs(delay);
+fn run(workload: &str, delay_secs: u64, change: &str) -> RunReport {
+    let delay = Duration::from_secs(delay_secs);
     let system = Described::new(&STORE, move |_, _| Store { delay, ..Store::default() });
     let scenario = json!({
         "elara": 1, "name": "s", "system": { "kind": "store" }, "cluster": { "nodes": 1 },
         "workload": { "kind": workload, "routing": "fixed" }, "duration": "2s",
     });
-    let scenario =
-        elara::scenario::parse(&system, &scenario.to_string()).and_then(|it| it.set(change));
-    run_on(&system, &scenario.unwrap(), &RunOptions::default()).unwrap()
+
+    let scenario = elara::scenario::parse(&system, &scenario.to_string()).unwrap();
+    run_on(&system, &scenario.set(change).unwrap(), &RunOptions::default()).unwrap()
 }
 
 fn violated(run: &RunReport) -> Vec<&str> {
     assert_ne!(run.verdict, RunVerdict::Unknown, "{run}");
-    run.violations.iter().map(|it| &*it.checker).collect()
+    run.violations.iter().map(|found| &*found.checker).collect()
 }
 
 #[test]
-fn a_workload_of_a_user_judges_their_nodes() {
+fn a_custom_workload_checks_custom_nodes() {
     assert!(violated(&run("rate-limit", 0, "cluster.nodes=1")).is_empty());
     assert_eq!(violated(&run("rate-limit", 0, "cluster.nodes=2")), ["admissions"]);
 }
@@ -103,6 +103,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
         });
         common::schema::parse(&scenario.to_string())
     };
+
     for (system, workload) in [
         ("raft-kv", "lin-kv"),
         ("txn-kv", "bank"),
@@ -113,6 +114,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
         assert!(violated(&run).is_empty());
         assert_eq!(run.overview.unchecked_property().is_some(), workload == "bank");
     }
+
     // It has functions of these names, with other meanings.
     let error = with("quorum-kv", "set").unwrap_err();
     assert!(error.contains("quorum-kv has no function `add` of the workload set"), "{error}");
@@ -133,7 +135,7 @@ mod of_servers {
             elara_run::programs::programs().into_iter().map(System::description).collect();
         let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
         let scenario = Scenario::parse_with(&known, "s", text.as_bytes(), &changes);
-        scenario.inspect(|it| it.validate().unwrap()).map_err(|error| error.to_string())
+        scenario.inspect(|scenario| scenario.validate().unwrap()).map_err(|error| error.to_string())
     }
 
     #[test]

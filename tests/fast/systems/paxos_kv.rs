@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use elara_base::claim::Claim;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SystemConfig;
+use elara_base::trace::{Event, Fact};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{Fault, Target};
 use elara_systems::paxos_kv::PaxosKv;
@@ -12,10 +14,10 @@ use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
 
 use crate::common::builder::SimulationBuilder;
 
-/// An acceptor that does not know what it promised must not answer: it would be a majority's
-/// missing node, and say yes twice.
+/// An acceptor that has lost its promises must not answer. It could join a second majority, and
+/// accept a conflicting value.
 #[test]
-fn a_node_whose_disk_was_replaced_stops_and_says_why_and_the_others_go_on() {
+fn a_node_with_a_wiped_disk_stops_with_a_reason_and_the_others_continue() {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
     let restart = Some(Distribution::Constant(Duration::from_millis(100)));
     let outcome = SimulationBuilder::new(move |_| PaxosKv::new(settings.clone()))
@@ -26,17 +28,14 @@ fn a_node_whose_disk_was_replaced_stops_and_says_why_and_the_others_go_on() {
         .duration(Duration::from_secs(4))
         .recording(RecordingLevel::Trace)
         .simulate();
-    let says = |event: &elara_base::trace::Event| {
+
+    let is_stop_reason = |event: &&Event| {
         event.node == Some(NodeId(2))
             && format!("{:?}", event.fact).contains("its disk lost what it had promised")
     };
-    let stopped = outcome.trace.iter().find(|event| says(event)).expect("it says why it stops");
-    let later = |event: &&elara_base::trace::Event| event.at > stopped.at;
-    let applied = outcome.trace.iter().filter(later).filter(|event| {
-        matches!(
-            event.fact,
-            elara_base::trace::Fact::Claimed(elara_base::claim::Claim::Apply { .. })
-        )
-    });
+    let stopped = outcome.trace.iter().find(is_stop_reason).expect("it says why it stops");
+
+    let later = outcome.trace.iter().filter(|event| event.at > stopped.at);
+    let applied = later.filter(|event| matches!(event.fact, Fact::Claimed(Claim::Apply { .. })));
     assert!(applied.count() > 100, "two of three are a majority");
 }

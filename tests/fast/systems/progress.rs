@@ -1,6 +1,6 @@
-//! In the recovery phase clients repeat an operation until it is answered. So the checker
-//! `progress` blames a service for a request that it never answers, and blames nobody for lost
-//! messages and changes of leaders.
+//! In the recovery phase, clients repeat an operation until it is answered. So the checker
+//! `progress` fails a service that never answers a request, but tolerates lost messages and changes
+//! of leaders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,8 +51,7 @@ struct Counters {
     drops: Drops,
 }
 
-/// Which requests are never answered: given how many have arrived, and how long the node has been
-/// running.
+/// Decides whether to ignore a request, given how many have arrived and the uptime of the node.
 type Drops = fn(&Request, u64, Duration) -> bool;
 
 impl Node for Counters {
@@ -66,6 +65,7 @@ impl Node for Counters {
         if (self.drops)(&request, self.requests, ctx.now().since(LocalTime::default())) {
             return;
         }
+
         let Operation { function, key, .. } = request.operation;
         if function == functions::INCREMENT {
             *self.counts.entry(key.clone()).or_default() += 1;
@@ -85,16 +85,17 @@ fn counting(drops: Drops) -> SimulationBuilder {
 
 #[test]
 fn a_service_that_drops_one_request_for_good_makes_no_progress() {
-    let judged = |drops: SimulationBuilder| {
-        drops.checkers(&[entry("progress").unwrap()], CheckerOptions::new(1))
+    let with_progress = |builder: SimulationBuilder| {
+        builder.checkers(&[entry("progress").unwrap()], CheckerOptions::new(1))
     };
-    let sound = judged(counting(|_, _, _| false)).simulate();
+
+    let sound = with_progress(counting(|_, _, _| false)).simulate();
     assert!(matches!(sound.verdicts[..], [(_, Verdict::Ok)]));
 
     // Each new request would be answered, and so would the probes.
     let first: Drops = |request, _, _| request.id.session == 1 && request.id.sequence == 1;
     let outcome =
-        judged(counting(first).sessions().duration(Duration::from_millis(900))).simulate();
+        with_progress(counting(first).sessions().duration(Duration::from_millis(900))).simulate();
     assert_eq!(outcome.violations.len(), 1, "{:?}", outcome.verdicts);
 }
 
@@ -110,6 +111,7 @@ fn a_service_is_blamed_neither_for_lost_messages_nor_for_repeated_requests() {
                 CheckerOptions::new(1),
             )
             .simulate();
+
         assert!(
             matches!(outcome.verdicts[..], [(_, Verdict::Ok), (_, Verdict::Ok)]),
             "{:?}",
@@ -121,14 +123,15 @@ fn a_service_is_blamed_neither_for_lost_messages_nor_for_repeated_requests() {
 #[test]
 fn final_reads_are_repeated_until_they_are_answered() {
     // The recovery phase begins after 10 s.
-    let drops: Drops = |_, _, up| (10_000..18_000).contains(&up.as_millis());
+    let drops: Drops = |_, _, uptime| (10_000..18_000).contains(&uptime.as_millis());
     assert_eq!(counting(drops).simulate().unfinished_reads, 0);
-    let drops: Drops = |_, _, up| up.as_millis() >= 10_000;
+
+    let drops: Drops = |_, _, uptime| uptime.as_millis() >= 10_000;
     assert!(counting(drops).simulate().unfinished_reads > 0);
 }
 
 #[test]
-fn an_unanswered_request_of_an_administrator_is_no_final_read() {
+fn an_unanswered_reconfiguration_does_not_count_as_an_unfinished_read() {
     let drops: Drops = |request, _, _| request.operation.function == functions::RECONFIGURE;
     let change = Fault::Reconfigure { members: Target::All };
     let outcome = counting(drops).fault(Duration::from_secs(1), change).simulate();

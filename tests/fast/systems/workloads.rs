@@ -20,8 +20,8 @@ use elara_simulation::world::cluster::Cluster;
 static LISTS: Description =
     Description { promises: Some(&["strict-serializable"]), ..Description::new("lists") };
 
-/// A database of lists on one node. A careless one does not read what the transaction before has
-/// written.
+/// A database of lists on one node. A careless one does not see the writes of the previous
+/// transaction.
 #[derive(Default)]
 struct Database {
     is_careless: bool,
@@ -39,9 +39,10 @@ impl Node for Database {
         let Value::List(operations) = request.operation.value else {
             unreachable!("a transaction")
         };
-        let shown = if self.is_careless { self.before.clone() } else { self.lists.clone() };
+
+        let mut seen = if self.is_careless { self.before.clone() } else { self.lists.clone() };
         self.before.clone_from(&self.lists);
-        let mut seen = shown;
+
         let done = operations.iter().map(|operation| {
             let Value::List(parts) = operation else { unreachable!("three parts") };
             let [function, key, value] = &**parts else { unreachable!("three parts") };
@@ -79,9 +80,10 @@ fn run(
 #[test]
 fn transactions_are_judged_at_the_level_that_the_system_promises() {
     for is_careless in [false, true] {
-        let node = move |_| Database { is_careless, ..Database::default() };
-        let system = Described::new(&LISTS, move |id, _| node(id));
+        let node = move |_, _: &_| Database { is_careless, ..Database::default() };
+        let system = Described::new(&LISTS, node);
         let report = run(&system, &LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
+
         let expected = if is_careless { RunVerdict::Violation } else { RunVerdict::Ok };
         assert_eq!(report.verdict, expected, "{report}");
         let found = report.violations.iter().all(|found| found.checker == "strict-serializable");
@@ -91,8 +93,8 @@ fn transactions_are_judged_at_the_level_that_the_system_promises() {
 
 #[test]
 fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
-    let node = |_| Database { is_careless: true, ..Database::default() };
-    let system = Described::new(&LISTS, move |id, _| node(id));
+    let system =
+        Described::new(&LISTS, |_, _| Database { is_careless: true, ..Database::default() });
     let scenario = scenario(&LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
     let options = ShrinkOptions {
         checker: None,
@@ -102,10 +104,11 @@ fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
         stop: &|| false,
         watch: &|_| {},
     };
-    let shrunk = shrink(&system, &scenario, &options);
-    let shrunk = shrunk.expect("it fails");
+
+    let shrunk = shrink(&system, &scenario, &options).expect("it fails");
     let script = shrunk.scenario.workload.script.as_ref().expect("the operations are listed");
     assert!(script.len() <= 3, "{script:#?}");
+
     let text = shrunk.scenario.to_json();
     let again = Scenario::parse_with(&[&LISTS], "again", text.as_bytes(), &[]);
     assert_eq!(again.expect(&text).workload.script.as_ref(), Some(script));
@@ -123,12 +126,21 @@ impl Node for Silent {
     fn on_request(&mut self, _: Request, _: &mut Context<'_, Self>) {}
 }
 
+/// Whether clients invoke an update again if its outcome is unknown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Retries {
+    On,
+    Off,
+}
+
 /// The values with which clients have called a function of a system that never answers.
-fn asked(function: &str, once: bool) -> Vec<i64> {
+fn invoked_values(function: &str, retries: Retries) -> Vec<i64> {
     let system = opaque("own", |_| Silent);
     let arguments = vec![("withdraw".to_owned(), (-5, 5))];
+    let once = retries == Retries::Off;
     let workload = WorkloadOptions { arguments, once, ..WorkloadOptions::of(2, &[(function, 1)]) };
     let report = run(&system, system.description(), workload);
+
     let calls = |event: &&HistoryEvent| {
         event.phase == Phase::Invoke && event.operation.function == function
     };
@@ -138,18 +150,18 @@ fn asked(function: &str, once: bool) -> Vec<i64> {
 
 #[test]
 fn arguments_are_drawn_between_their_limits() {
-    let values = asked("withdraw", false);
+    let values = invoked_values("withdraw", Retries::On);
     assert!(values.iter().all(|value| (-5..=5).contains(value)) && values.len() > 4, "{values:?}");
 }
 
 #[test]
-fn an_update_in_doubt_can_be_left_alone() {
+fn with_once_an_update_of_unknown_outcome_is_not_retried() {
     let repeated = |values: Vec<i64>| values.len() - BTreeSet::from_iter(values).len();
     assert!(
-        repeated(asked("write", false)) > 0,
+        repeated(invoked_values("write", Retries::On)) > 0,
         "each write is invoked again in the recovery phase"
     );
-    assert_eq!(repeated(asked("write", true)), 0);
+    assert_eq!(repeated(invoked_values("write", Retries::Off)), 0);
 }
 
 #[test]
@@ -159,6 +171,7 @@ fn no_update_is_repeated_if_a_checker_needs_unique_values() {
     for (description, function) in [(&LISTS, "txn"), (&LISTS, "txn-rw"), (&CAUSAL, "write")] {
         let system = Described::new(description, |_, _| Silent);
         let report = run(&system, description, WorkloadOptions::of(8, &[(function, 1)]));
+
         let mut updates = report.recording.history;
         updates.retain(|event| event.phase == Phase::Invoke && !event.operation.is_read());
         let values: BTreeSet<_> = updates.iter().map(|event| &event.operation.value).collect();
@@ -168,7 +181,7 @@ fn no_update_is_repeated_if_a_checker_needs_unique_values() {
 
 /// A minute of final reads is more than the usual limit.
 #[test]
-fn final_reads_go_on_as_long_as_clients_get_them_done() {
+fn final_reads_continue_as_long_as_they_make_progress() {
     let text = r#"{ "elara": 1, "name": "slow", "cluster": { "nodes": 1 }, "duration": "5s",
         "system": { "kind": "raft-kv" },
         "workload": { "keys": 60, "think": "1s", "clients": [{ "count": 1 }] } }"#;
