@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::differences::{Comparison, announce, hold_to_list, selected};
+use crate::differences::{Comparison, announce, assert_differences_are_listed, selected};
 use crate::lab::{Lab, Run, in_parallel, sources};
 
 /// The system's own Python. Another one on the `PATH` may be a script, or have other tests.
@@ -49,7 +49,7 @@ const LIMIT: Duration = Duration::from_secs(90);
 const PROCESSOR_LIMIT: Duration = Duration::from_secs(15);
 
 /// The number of batches that run at a time. Many tests sleep.
-const WIDTH: usize = 8;
+const THREADS: usize = 8;
 
 /// The number of lines of a test's output that a message shows.
 const SHOWN_MAX: usize = 30;
@@ -65,7 +65,7 @@ impl Outcome {
         self.verdict == "passed"
     }
 
-    fn shown(&self) -> Vec<String> {
+    fn tail_of_output(&self) -> Vec<String> {
         let last = &self.output[self.output.len().saturating_sub(SHOWN_MAX)..];
         last.iter().cloned().chain([format!("({})", self.verdict)]).collect()
     }
@@ -76,38 +76,45 @@ fn the_tests_pass_as_on_linux() {
     let mut lab = Lab::new();
     lab.processor_limit = PROCESSOR_LIMIT;
     lab.install(&sources().join("cpython.py"), "cpython.py");
+
     let all = list(&lab);
     let mut names: Vec<&str> = all.iter().map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
     let chosen = selected(names.iter().copied());
+
     let modules = chosen.chunk_by(|one, other| module_of(one) == module_of(other));
     let batches: Vec<&[&str]> = modules.flat_map(|tests| tests.chunks(BATCH)).collect();
-    let compared = in_parallel(&batches, WIDTH, |batch| compare(&lab, batch));
+    let compared = in_parallel(&batches, THREADS, |batch| compare(&lab, batch));
     let comparisons: Vec<Comparison> = compared.into_iter().flatten().collect();
 
     for name in &chosen {
         let module = module_of(name);
-        let is_compared = comparisons.iter().any(|it| module_of(&it.name) == module);
+        let is_compared = comparisons.iter().any(|test| module_of(&test.name) == module);
         assert!(is_compared, "no test of {module} passes on Linux itself");
     }
-    let (count, all) = (comparisons.len(), chosen.len());
+
+    let count = comparisons.len();
+    let all = chosen.len();
     assert!(
         count * 100 >= all * COMPARED_PERCENT_MIN,
         "only {count} of {all} pass on Linux itself"
     );
-    hold_to_list("cpython", &names, &comparisons);
+    assert_differences_are_listed("cpython", &names, &comparisons);
 }
 
 /// The names of all tests of [`MODULES`].
 fn list(lab: &Lab) -> Vec<String> {
     let script = lab.path("cpython.py");
     let run = lab.natively(&[&[PYTHON, &script, "list"], &MODULES[..]].concat(), LIMIT);
+
     let names = run.lines.iter().filter_map(|line| line.strip_prefix("@test "));
-    let is_optional = |name: &str| OPTIONAL_PROTOCOLS.split(' ').any(|it| name.contains(it));
+    let is_optional =
+        |name: &str| OPTIONAL_PROTOCOLS.split(' ').any(|protocol| name.contains(protocol));
     // A module that skips itself, such as one for Windows, is listed as a test of `unittest`.
     let names = names.filter(|name| MODULES.contains(&module_of(name)));
-    let names: Vec<String> = names.filter(|it| !is_optional(it)).map(str::to_owned).collect();
+    let names: Vec<String> = names.filter(|name| !is_optional(name)).map(str::to_owned).collect();
+
     assert!(
         MODULES.iter().all(|module| names.iter().any(|name| module_of(name) == *module)),
         "install the packages python3 and libpython3.11-testsuite of Debian 12:\n{}",
@@ -127,6 +134,7 @@ fn compare(lab: &Lab, names: &[&str]) -> Vec<Comparison> {
     let native = outcomes(names, |names| {
         lab.natively(&[&[PYTHON, &script, "native"], names].concat(), LIMIT)
     });
+
     let mut passed = Vec::new();
     for (&name, outcome) in names.iter().zip(native) {
         if outcome.has_passed() {
@@ -138,23 +146,27 @@ fn compare(lab: &Lab, names: &[&str]) -> Vec<Comparison> {
             ));
         }
     }
+
     let names: Vec<&str> = passed.iter().map(|(name, _)| *name).collect();
     let simulated = outcomes(&names, |names| {
         lab.under_elara(&[&[PYTHON, &script, "node"], names].concat(), 1, LIMIT)
     });
+
     let comparison = |((name, native), simulated): ((&str, Outcome), Outcome)| Comparison {
         name: name.to_owned(),
         is_same: simulated.has_passed(),
-        native: native.shown(),
-        simulated: simulated.shown(),
+        native: native.tail_of_output(),
+        simulated: simulated.tail_of_output(),
     };
     passed.into_iter().zip(simulated).map(comparison).collect()
 }
 
-/// The outcome of each test. `start` runs Python for some of them; it starts again after a test
-/// that has ended it.
+/// The outcome of each test. `start` runs Python for some of them. It is called again if a test
+/// has killed Python.
 fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
-    let (mut outcomes, mut batch) = (Vec::new(), names.len());
+    let mut outcomes = Vec::new();
+    let mut batch = names.len();
+
     while outcomes.len() < names.len() {
         let before = outcomes.len();
         let Run { lines, ending, .. } = start(&names[before..names.len().min(before + batch)]);
@@ -163,6 +175,7 @@ fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
             batch = 1;
             continue;
         }
+
         let mut output = Vec::new();
         for line in lines.into_iter().filter(|line| !line.trim().is_empty()) {
             if let Some(name) = line.strip_prefix("@begin ") {
@@ -174,6 +187,7 @@ fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
                 output.push(line);
             }
         }
+
         // Only the first test has had all the time. A later one that was cut off is the first of
         // the next start.
         if outcomes.len() == before {

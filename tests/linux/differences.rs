@@ -36,18 +36,22 @@ pub fn announce(line: &str) {
 /// Prints the score, and fails unless the differences are exactly the listed ones. `suite` is the
 /// module of the test, and its section in the list. `names` has all that the section may list, even
 /// those that were not compared on this machine.
-pub fn hold_to_list(suite: &str, names: &[&str], comparisons: &[Comparison]) {
+pub fn assert_differences_are_listed(suite: &str, names: &[&str], comparisons: &[Comparison]) {
     let text = fs::read_to_string(sources().join("differences.txt")).expect("the list");
     let listed = section(&text, suite);
+
     let unknown = listed.keys().filter(|name| !names.contains(name));
     let mut problems: Vec<String> = unknown
         .map(|name| format!("{name} is not in the suite: remove it from the list"))
         .collect();
+
     // A probe counts once, however many ways it runs in.
     let mut score: BTreeMap<&str, bool> = BTreeMap::new();
     for Comparison { name, is_same, native, simulated } in comparisons {
-        let (subject, entry) = (name.split('/').next().unwrap_or(name), listed.get(&**name));
+        let subject = name.split('/').next().unwrap_or(name);
+        let entry = listed.get(&**name);
         *score.entry(subject).or_insert(true) &= *is_same && entry != Some(&Entry::Varies);
+
         let outputs = format!(
             "  on Linux:\n    {}\n  under elara:\n    {}\n  repeat: {ONLY}={subject} {COMMAND} \
              {suite}::",
@@ -64,6 +68,7 @@ pub fn hold_to_list(suite: &str, names: &[&str], comparisons: &[Comparison]) {
             _ => {}
         }
     }
+
     let same = score.values().filter(|is_same| **is_same).count();
     announce(&format!("{suite}: {same} of {} as on Linux", score.len()));
     assert!(
@@ -85,14 +90,19 @@ enum Entry {
 fn section<'a>(text: &'a str, suite: &str) -> BTreeMap<&'a str, Entry> {
     let heading = format!("[{suite}]");
     let lines = text.lines().skip_while(|line| *line != heading).skip(1);
-    let (mut entries, mut has_reason) = (BTreeMap::new(), false);
+
+    let mut entries = BTreeMap::new();
+    let mut has_reason = false;
     for line in lines.take_while(|line| !line.starts_with('[')) {
         let Some(line) = line.strip_prefix("    ") else {
             has_reason = !line.is_empty();
             continue;
         };
-        let varying = line.strip_suffix(" (varies)");
-        let (name, entry) = varying.map_or((line, Entry::Differs), |name| (name, Entry::Varies));
+
+        let (name, entry) = match line.strip_suffix(" (varies)") {
+            Some(name) => (name, Entry::Varies),
+            None => (line, Entry::Differs),
+        };
         assert!(has_reason, "differences.txt gives no reason for {name}");
         assert!(entries.insert(name, entry).is_none(), "differences.txt lists {name} twice");
     }

@@ -1,4 +1,4 @@
-//! Holds the disk's model `ext4` to real ext4: each state that ext4 leaves must be one that the
+//! Compares the disk model `ext4` with real ext4: each state that ext4 leaves must be one that the
 //! model can leave.
 //!
 //! `ext4/real.py` performs sequences of operations on a loop device, and cuts the file system off
@@ -39,11 +39,12 @@ fn real_ext4_leaves_only_states_of_the_model() {
     };
     let lines: Vec<String> = sequences.iter().zip(states.lines()).map(line).collect();
     assert_eq!(lines.len(), sequences.len(), "each sequence has left a state");
+
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         let recorded = lines[..operations::sequences(RECORDED).len()].join("\n") + "\n";
         fs::write(sources().join("ext4/recorded.txt"), recorded).expect("the sources are writable");
     }
-    judge(&lines);
+    assert_model_can_leave(&lines);
 }
 
 #[test]
@@ -56,23 +57,31 @@ fn real_full_ext4_refuses_the_same_calls_but_for_the_documented_ones() {
         assert!(output.status.success(), "this test needs root and loop devices: {output:?}");
         String::from_utf8(output.stdout).expect("a text")
     };
+
     let fill = "mkdir root && /usr/sbin/mkfs.ext4 -q -T default -b 4096 image 16M >&2 && \
                 mount -o loop image root && cd root && /usr/bin/python3 ../full.py fill";
     let real = output("unshare", &["--mount", "sh", "-c", fill]);
+
     let test = ["crash-test", "--run=/usr/bin/python3 -B full.py", "--fail=6:ENOSPC", "--steps"];
     let steps = output(env!("CARGO_BIN_EXE_elara"), &test);
-    let mut own: Vec<_> = steps.lines().filter_map(|step| step.split('`').nth(1)).collect();
-    assert_eq!(own.len(), real.lines().count(), "{steps}");
-    own.retain(|line| !real.lines().any(|it| it == *line));
-    assert_eq!(own, ["append in a block: ENOSPC", "hole: ENOSPC", "freed block: ENOSPC"], "{real}");
+
+    let mut simulated: Vec<_> = steps.lines().filter_map(|step| step.split('`').nth(1)).collect();
+    assert_eq!(simulated.len(), real.lines().count(), "{steps}");
+    simulated.retain(|line| !real.lines().any(|real_line| real_line == *line));
+    assert_eq!(
+        simulated,
+        ["append in a block: ENOSPC", "hole: ENOSPC", "freed block: ENOSPC"],
+        "{real}"
+    );
 }
 
 #[test]
 fn recorded_states_are_states_of_the_model() {
     let lines = recorded();
-    let sequences: Vec<&str> = lines.iter().map(|line| split(line).0).collect();
+    let sequences: Vec<&str> =
+        lines.iter().map(|line| split(line)).map(|(sequence, _)| sequence).collect();
     assert!(sequences == operations::sequences(RECORDED), "run `ext4::real` with UPDATE_EXPECT=1");
-    judge(&lines);
+    assert_model_can_leave(&lines);
 }
 
 #[test]
@@ -89,8 +98,9 @@ fn recorded_states_refute_each_wrong_rule() {
 }
 
 /// Fails unless the model can leave each state. Prints how many states have each shape.
-fn judge(lines: &[String]) {
-    let (mut counts, mut impossible) = (BTreeMap::new(), Vec::new());
+fn assert_model_can_leave(lines: &[String]) {
+    let mut counts = BTreeMap::new();
+    let mut impossible = Vec::new();
     for line in lines {
         let (sequence, state) = split(line);
         let Some(shapes) = shapes_of(&mut Model::after(sequence, None), &state) else {
@@ -101,6 +111,7 @@ fn judge(lines: &[String]) {
             *counts.entry(shape).or_insert(0) += 1;
         }
     }
+
     announce(&format!("{} states of real ext4: {counts:?}", lines.len()));
     impossible.sort_by_key(|line| line.len());
     assert!(
@@ -109,6 +120,7 @@ fn judge(lines: &[String]) {
         impossible.len(),
         impossible.join("\n")
     );
+
     let excused = counts.get(&Shape::VersionBetween).copied().unwrap_or(0);
     assert!(
         excused * 100 <= lines.len() * EXCUSED_PERCENT_MAX,

@@ -11,14 +11,16 @@ use crate::lab::Lab;
 fn seen<const N: usize>(client: &str, faults: [Value; N]) -> (Vec<String>, [Vec<String>; N]) {
     let lab = Lab::new();
     lab.install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/linux/peers.py"), "peers.py");
+
     let run = |line: String| {
         let run = lab
             .natively(&["sh", "-c", &format!("cp ../peers.py .; {line}")], Duration::from_secs(60));
-        let seen = run.lines.iter().filter_map(|it| Some(it.split_once("saw ")?.1.to_owned()));
-        let seen: Vec<String> = seen.collect();
+        let observations = run.lines.iter().filter_map(|line| line.split_once("saw "));
+        let seen: Vec<String> = observations.map(|(_, text)| text.to_owned()).collect();
         assert!(seen.len() >= 3, "{}: {:#?}", run.ending, run.lines);
         seen
     };
+
     let under_elara = faults.map(|fault| {
         let scenario = json!({
             "elara": 1, "name": "peers", "duration": "9s", "faults": [fault],

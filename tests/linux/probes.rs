@@ -8,7 +8,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::differences::{Comparison, hold_to_list, selected};
+use crate::differences::{Comparison, assert_differences_are_listed, selected};
 use crate::lab::{Lab, Run, in_parallel, sources};
 
 /// On Linux a probe takes a second at most. This is more than its own timeouts, so that it can say
@@ -19,7 +19,7 @@ const NATIVE_LIMIT: Duration = Duration::from_secs(60);
 const SIMULATED_LIMIT: Duration = Duration::from_secs(15);
 
 /// Probes mostly sleep, so more of them run at a time than there are processors.
-const WIDTH: usize = 8;
+const THREADS: usize = 8;
 
 /// The ending of the name of a pair whose server and client run on two nodes.
 const TWO_NODES: &str = "/two-nodes";
@@ -31,28 +31,37 @@ fn probes_print_the_same_as_on_linux() {
     let rows = lab.natively(&[&program], NATIVE_LIMIT).lines;
     let probes: Vec<(&str, &str)> = rows.iter().filter_map(|row| row.split_once(' ')).collect();
     assert!(!probes.is_empty(), "the program lists no probes");
+
     let is_pair = |name: &str| probes.contains(&(name, "pair"));
     let names = || probes.iter().map(|(name, _)| *name);
 
-    let results = in_parallel(&selected(names()), WIDTH, |name| {
+    let results = in_parallel(&selected(names()), THREADS, |name| {
         let native = output(lab.natively(&[&program, name, "native"], NATIVE_LIMIT));
-        let is_complete = has_ended(&native) && !native.iter().any(|it| it.starts_with("cannot "));
+        let is_complete =
+            has_ended(&native) && !native.iter().any(|line| line.starts_with("cannot "));
         assert!(is_complete, "the probe {name} does not work on Linux itself: {native:#?}");
-        let compare = |suffix: &str, place: &str, nodes: usize| {
+
+        let compare = |suffix: &str, mode: &str, nodes: usize| {
             let simulated =
-                output(lab.under_elara(&[&program, name, place], nodes, SIMULATED_LIMIT));
-            let (name, native) = (format!("{name}{suffix}"), native.clone());
-            Comparison { name, is_same: simulated == native, native, simulated }
+                output(lab.under_elara(&[&program, name, mode], nodes, SIMULATED_LIMIT));
+            let name = format!("{name}{suffix}");
+            Comparison { name, is_same: simulated == native, native: native.clone(), simulated }
         };
         let mut comparisons = vec![compare("", "one-node", 1)];
-        comparisons.extend(is_pair(name).then(|| compare(TWO_NODES, "two-nodes", 2)));
+        if is_pair(name) {
+            comparisons.push(compare(TWO_NODES, "two-nodes", 2));
+        }
         comparisons
     });
 
     let pairs: Vec<String> =
         names().filter(|name| is_pair(name)).map(|name| format!("{name}{TWO_NODES}")).collect();
     let all: Vec<&str> = names().chain(pairs.iter().map(String::as_str)).collect();
-    hold_to_list("probes", &all, &results.into_iter().flatten().collect::<Vec<_>>());
+    assert_differences_are_listed(
+        "probes",
+        &all,
+        &results.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 /// Compiles the probes. Returns the path of the program.
@@ -60,11 +69,13 @@ pub fn build(lab: &Lab) -> String {
     let files = fs::read_dir(sources().join("probes")).expect("the folder of the probes");
     let files = files.map(|entry| entry.expect("an entry").path());
     let files: Vec<_> = files.filter(|path| path.extension() == Some("c".as_ref())).collect();
-    let objects = in_parallel(&files, WIDTH, |file| {
+
+    let objects = in_parallel(&files, THREADS, |file| {
         let object = lab.path(&format!("{}.o", file.file_stem().expect("a name").display()));
         compile(&[OsStr::new("-c"), file.as_os_str()], &object);
         object
     });
+
     compile(&objects, &lab.path("built"));
     lab.install(lab.path("built").as_ref(), "probes");
     lab.path("probes")

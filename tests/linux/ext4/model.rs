@@ -28,7 +28,7 @@ const ATTRIBUTES: [(&str, AttributeKind); 3] = [
 /// Longer than a tick of the clock for the times of files.
 const TICK: Duration = Duration::from_millis(20);
 
-/// A belief about ext4 that is common, and wrong. The judge must reject a model that has it.
+/// A common but wrong belief about ext4. The recorded states must refute a model that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WrongRule {
     EverySyncCommitsTheJournal,
@@ -70,6 +70,7 @@ impl Model {
         let stream = |purpose| Stream::new(1, purpose, 0, 0);
         let disk = SimulatedDisk::new(options, stream(Purpose::Disk), stream(Purpose::Power));
         let mut model = Self { disk, now: Instant::ZERO, wrong, versions: BTreeMap::new() };
+
         for (number, operation) in (1..).zip(parse(sequence)) {
             model.perform(number, &operation);
             model.remember_versions();
@@ -90,14 +91,19 @@ impl Model {
 
     pub fn state(&mut self) -> State {
         let paths = self.paths("");
-        let content = |path: &str| if path.ends_with('/') { Vec::new() } else { self.read(path) };
-        let mut state: State =
-            paths.iter().cloned().zip(paths.iter().map(String::as_str).map(content)).collect();
+
+        let mut state = State::new();
+        for path in &paths {
+            let content = if path.ends_with('/') { Vec::new() } else { self.read(path) };
+            state.insert(path.clone(), content);
+        }
+
         for path in paths.iter().map(|path| path.trim_end_matches('/')) {
-            let all @ [mode, time, extended] = self.attributes(path);
-            state.extend(
-                (all != [0; 3]).then(|| (format!("{path}@{mode},{time},{extended}"), Vec::new())),
-            );
+            let attributes = self.attributes(path);
+            if attributes != [0; 3] {
+                let [mode, time, extended] = attributes;
+                state.insert(format!("{path}@{mode},{time},{extended}"), Vec::new());
+            }
         }
         state
     }
@@ -107,7 +113,7 @@ impl Model {
         metadata.attributes.try_into().unwrap_or_default()
     }
 
-    /// The kernel stores new times.
+    /// Stores new file times, as the kernel does after a change.
     fn touch(&mut self, path: &str) {
         if self.wrong == Some(WrongRule::EveryWriteChangesTheTime) {
             self.now = self.now + TICK;
@@ -117,13 +123,16 @@ impl Model {
     }
 
     fn set_attribute(&mut self, number: u8, name: &str, path: &str) {
-        let index = ATTRIBUTES.iter().position(|it| it.0 == name).expect("it sets one");
-        let (target, mut attributes) = (DiskTarget::Path(path), self.attributes(path));
+        let index = ATTRIBUTES.iter().position(|(other, _)| *other == name).expect("it sets one");
+        let (_, kind) = ATTRIBUTES[index];
+        let mut attributes = self.attributes(path);
         attributes[index] = number;
-        let result = if (self.wrong, name) == (Some(WrongRule::ModeIsDurableAtOnce), "chmod") {
+
+        let target = DiskTarget::Path(path);
+        let result = if self.wrong == Some(WrongRule::ModeIsDurableAtOnce) && name == "chmod" {
             self.disk.set_attributes(self.now, target, &attributes)
         } else {
-            self.disk.change_attribute(self.now, target, ATTRIBUTES[index].1, &attributes)
+            self.disk.change_attribute(self.now, target, kind, &attributes)
         };
         result.expect("it exists");
     }
@@ -158,6 +167,7 @@ impl Model {
         self.paths("").into_iter().filter(|path| !path.ends_with('/')).collect()
     }
 
+    /// Makes a call that must succeed, and advances the clock by its duration.
     fn call<T>(&mut self, act: impl FnOnce(&mut SimulatedDisk, Instant) -> TimedResult<T>) -> T {
         let TimedResult { result, took } = act(&mut self.disk, self.now);
         self.now = self.now + took;
@@ -189,6 +199,8 @@ impl Model {
             "write-back" | "commit" | "fail" | "commit-and-fail" => {}
             _ => self.perform_on_file(number, name, paths, sizes),
         }
+
+        // A wrong rule makes more durable than the operation promises.
         match (self.wrong, *name) {
             (Some(WrongRule::EverySyncCommitsTheJournal), "fsync" | "fdatasync")
             | (Some(WrongRule::JournalCommitsEverySecond), "wait") => {
@@ -211,6 +223,7 @@ impl Model {
             self.call(|disk, now| disk.write(now, file, offset, &vec![number; length as usize]));
             self.touch(paths[0]);
         }
+
         match name {
             "create" | "write" | "rewrite" => {}
             "truncate" | "allocate" => self.call(|disk, now| disk.set_len(now, file, sizes[0])),
@@ -223,6 +236,7 @@ impl Model {
             }
             _ => panic!("`{name}` is no operation"),
         }
+
         if matches!(name, "create" | "truncate" | "allocate" | "link") {
             self.touch(paths[0]);
         }
@@ -244,11 +258,16 @@ impl Model {
     fn remember_versions(&mut self) {
         let unsynced = self.unsynced();
         for path in self.files() {
-            let (inode, content) = (self.inode(&path), self.read(&path));
-            let is_resized =
-                unsynced.changes.iter().any(|it| it.inode == inode && it.lengths.is_some());
+            let inode = self.inode(&path);
+            let content = self.read(&path);
+            let is_resized = unsynced
+                .changes
+                .iter()
+                .any(|change| change.inode == inode && change.lengths.is_some());
+            let is_dirty = unsynced.files.iter().any(|file| file.inode == inode);
+
             let versions = self.versions.entry(inode).or_default();
-            if !is_resized && unsynced.files.iter().all(|file| file.inode != inode) {
+            if !is_resized && !is_dirty {
                 versions.clear();
             }
             versions.push(content);

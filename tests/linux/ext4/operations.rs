@@ -62,20 +62,23 @@ fn random_sequence(seed: u64) -> String {
         directories: vec![""],
         operations: Vec::new(),
     };
+
     for _ in 0..=generator.stream.below(2) {
         generator.create();
     }
     if generator.stream.below(4) > 0 {
         generator.operations.push("syncfs".to_owned());
     }
+
     for _ in 0..2 + generator.stream.below(9) {
         generator.step();
     }
+
     let end = generator.pick(&["fail", "commit; fail", "commit-and-fail"]);
     format!("{}; {end}", generator.operations.join("; "))
 }
 
-/// It knows the names and the lengths, so that every operation succeeds.
+/// Draws operations. It tracks the names and lengths of files, so that every operation succeeds.
 struct Generator {
     stream: Stream,
     /// The index in `lengths` of each name's file.
@@ -102,7 +105,8 @@ impl Generator {
     }
 
     fn create(&mut self) {
-        let (path, size) = (self.path(), self.pick(&SIZES));
+        let path = self.path();
+        let size = self.pick(&SIZES);
         if !self.names.contains_key(path) {
             self.names.insert(path, self.lengths.len());
             self.lengths.push(size);
@@ -113,6 +117,7 @@ impl Generator {
     fn step(&mut self) {
         let names: Vec<&str> = self.names.keys().copied().collect();
         let Some(&path) = self.stream.pick(&names) else { return self.create() };
+
         let operation = match self.stream.below(25) {
             0..2 => return self.create(),
             2..9 => self.edit(path),
@@ -135,10 +140,12 @@ impl Generator {
     }
 
     fn edit(&mut self, path: &str) -> String {
-        let (file, size) = (self.names[path], self.pick(&SIZES));
+        let file = self.names[path];
+        let size = self.pick(&SIZES);
         let old = self.lengths[file];
         let within = self.stream.below(old / 100 + 1) * 100;
         let offset = self.pick(&[old, old, old, 0, within, within, old + 5000]);
+
         let (operation, length) = match self.stream.below(12) {
             0 => (format!("truncate {path} {within}"), within),
             1 => (format!("truncate {path} {}", old + size), old + size),
@@ -153,7 +160,9 @@ impl Generator {
     }
 
     fn change_name(&mut self, path: &str) -> String {
-        let (file, target) = (self.names[path], self.path());
+        let file = self.names[path];
+        let target = self.path();
+
         match (self.names.get(target).copied(), self.stream.below(4)) {
             (None, 0) => {
                 self.names.insert(target, file);

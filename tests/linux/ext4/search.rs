@@ -31,8 +31,8 @@ pub fn shapes_of(model: &mut Model, real: &State) -> Option<BTreeSet<Shape>> {
     found.flatten().min_by_key(|shapes| shapes.contains(&Shape::VersionBetween))
 }
 
-/// The same, if exactly this many of the changes survive. Then each file is independent of the
-/// others.
+/// The shapes of the state if exactly the first `kept` changes survive. Then each file is
+/// independent of the others.
 fn with_changes(
     model: &Model,
     unsynced: &Unsynced,
@@ -45,32 +45,41 @@ fn with_changes(
     if !crashed.state().keys().eq(real.keys()) {
         return None;
     }
+
     let mut shapes = BTreeSet::from_iter(match kept {
         _ if unsynced.changes.is_empty() => None,
         0 => Some(Shape::NoChange),
         _ if journal.is_empty() => Some(Shape::AllChanges),
         _ => Some(Shape::SomeChanges),
     });
-    let (mut losses, mut expected, mut by_inode) = (journal.clone(), real.clone(), BTreeMap::new());
-    for (path, content) in
-        real.iter().filter(|(path, _)| !path.ends_with('/') && !path.contains('@'))
-    {
+
+    // Find the losses of each file.
+    let mut losses = journal.clone();
+    let mut expected = real.clone();
+    let mut by_inode = BTreeMap::new();
+    let is_file = |path: &str| !path.ends_with('/') && !path.contains('@');
+    for (path, content) in real.iter().filter(|(path, _)| is_file(path)) {
+        // Hard links must have the same content.
         let inode = crashed.inode(path);
         if by_inode.insert(inode, content).is_some_and(|other| other != content) {
             return None;
         }
-        let file = unsynced.files.iter().find(|file| file.inode == inode);
-        let search =
-            |file| FileSearch { model, unsynced, journal: &journal, file, path }.parts(content);
-        if let Some((file, parts)) = file.and_then(|file| Some((file, search(file)?))) {
+
+        if let Some(file) = unsynced.files.iter().find(|file| file.inode == inode)
+            && let Some(parts) =
+                (FileSearch { model, unsynced, journal: &journal, file, path }).parts(content)
+        {
             shapes.insert(shape(file, &parts, content));
             losses.extend(parts.into_iter().map(|part| file.loss(part)));
         } else if crashed.read(path) != *content {
-            is_mixed_from(&model.versions[&inode], content).then_some(())?;
+            if !is_mixed_from(&model.versions[&inode], content) {
+                return None;
+            }
             shapes.insert(Shape::VersionBetween);
             expected.remove(path);
         }
     }
+
     let mut left = model.losing(&losses).state();
     left.retain(|path, _| expected.contains_key(path));
     assert!(left == expected, "the losses of files are independent of each other");
@@ -91,26 +100,37 @@ impl FileSearch<'_> {
     /// do.
     fn parts(&self, real: &[u8]) -> Option<Vec<LostPart>> {
         let sectors = self.file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));
-        let mut cuts: Vec<u64> = sectors.map(|it| self.unsynced.boundary(self.file, it)).collect();
+        let mut cuts: Vec<u64> =
+            sectors.map(|offset| self.unsynced.boundary(self.file, offset)).collect();
         cuts.push(self.file.len);
         cuts.sort_unstable();
         cuts.dedup();
-        let ends = cuts.iter().chain(&self.file.lengths).chain([&self.file.durable_len]).copied();
-        let ends = [0].into_iter().chain(ends.filter(|&end| end == real.len() as u64));
-        let tails = [None].into_iter().chain(ends.map(|end| Some(LostPart::Tail(end))));
-        let candidates = tails.map(|tail| {
+
+        // The file loses no tail, or all that is unsynced, or the tail after its real length.
+        let mut tails = vec![None, Some(LostPart::Tail(0))];
+        let real_len = real.len() as u64;
+        let is_possible_end = cuts.contains(&real_len)
+            || self.file.lengths.contains(&real_len)
+            || self.file.durable_len == real_len;
+        if is_possible_end {
+            tails.push(Some(LostPart::Tail(real_len)));
+        }
+
+        // Holes must explain the differences that remain.
+        let candidates = tails.into_iter().map(|tail| {
             let left = self.content(tail.as_slice());
             let holes = differing(&cuts, &left, real).into_iter().map(LostPart::Bytes);
             holes.chain(tail).collect::<Vec<_>>()
         });
-        let holes = |parts: &Vec<LostPart>| {
-            parts.iter().filter(|it| matches!(it, LostPart::Bytes(_))).count()
+        let hole_count = |parts: &[LostPart]| {
+            parts.iter().filter(|part| matches!(part, LostPart::Bytes(_))).count()
         };
         candidates
             .filter(|parts| self.content(parts) == real)
-            .min_by_key(|it| (holes(it), it.len()))
+            .min_by_key(|parts| (hole_count(parts), parts.len()))
     }
 
+    /// The content of the file after a power failure that loses these parts.
     fn content(&self, parts: &[LostPart]) -> Vec<u8> {
         let data = parts.iter().map(|part| self.file.loss(part.clone()));
         let losses: Vec<Loss> = self.journal.iter().cloned().chain(data).collect();
@@ -140,6 +160,7 @@ fn shape(file: &PendingFile, parts: &[LostPart], content: &[u8]) -> Shape {
         _ => None,
     };
     let holes: Vec<_> = parts.iter().filter_map(lost).collect();
+
     match (parts, &holes[..]) {
         ([], _) => Shape::AllData,
         ([LostPart::Tail(end)], _) if !file.loses(&LostPart::Bytes(0..*end)) => Shape::NoData,
@@ -161,6 +182,7 @@ fn is_mixed_from(versions: &[Vec<u8>], content: &[u8]) -> bool {
                 .all(|(byte, offset)| byte == version.get(offset).unwrap_or(&0))
         })
     };
+
     let mut sectors = content.chunks(SECTOR as usize).zip((0..).step_by(SECTOR as usize));
     versions.iter().any(|version| version.len() <= content.len())
         && versions.iter().any(|version| version.len() >= content.len())
