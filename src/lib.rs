@@ -173,7 +173,7 @@ pub mod history {
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
     pub use elara_base::system::OwnWorkload;
-    pub use elara_checkers::{ClientCall, ClientCalls, Patience};
+    pub use elara_checkers::{ClientCall, ClientCalls, VisibilityDeadline};
     pub use elara_workloads::Workload;
     pub use elara_workloads::generator::{Choices, OperationGenerator, RunPlan};
     pub use elara_workloads::ids::UNIQUE_IDS;

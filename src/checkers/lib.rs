@@ -25,7 +25,7 @@ pub mod metrics;
 pub mod models;
 pub mod options;
 pub mod ownership;
-mod patience;
+mod visibility;
 mod property;
 mod recovery_phase;
 mod recent;
@@ -44,10 +44,10 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 pub use evidence::{Actor, DamagedNode, Evidence, Observation, Violation, ViolationKind};
 pub use options::{CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
-pub use patience::Patience;
 pub use property::{Category, Property, Severity, When};
 pub use recovery_phase::{Awaited, RecoveryPhase, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
+pub use visibility::VisibilityDeadline;
 
 /// The verdict of a checker. In a run, `V` is a [`Violation`]. Checkers of recorded histories have
 /// their own type for it.

@@ -44,7 +44,7 @@ pub(crate) fn check_machine() -> Result<(), String> {
 
 /// The place in the source of the disk call with this number, in the command that `rerun` executes.
 pub(crate) fn place_of_call(call: u64, rerun: impl FnOnce()) -> Option<String> {
-    elara_process::source::place_of_disk_call(NodeId(0), call, rerun)
+    elara_process::source::source_location_of_disk_call(NodeId(0), call, rerun)
 }
 
 pub(crate) fn execute(

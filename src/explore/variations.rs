@@ -80,7 +80,7 @@ pub fn search(
 
     found.report.recorded = failure.variations;
     if !is_checked(replay, &failure.id.checker) {
-        found.report.replay_doubt = replay.unknown_because.first().cloned();
+        found.report.replay_unknown_reason = replay.unknown_because.first().cloned();
     }
     found.report.skipped_steps = replay.overview.played.skipped_steps;
     Ok(found)

@@ -4,7 +4,7 @@ use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_checkers::recorded::Settling;
-use elara_checkers::{Patience, When};
+use elara_checkers::{VisibilityDeadline, When};
 use elara_workloads::level::{Level, Method};
 
 use crate::{Origin, Recording, logs};
@@ -18,15 +18,15 @@ impl Recording {
     /// Decides which reads must show all updates. The history of a run states its own rule. Other
     /// tools mark their final reads. Without marks, only the successful read that began last is
     /// final, as in Jepsen's `set-full`: any other may come from a node that is still catching up.
-    pub(crate) fn patience(&self, history: &[HistoryEvent], level: &Level) -> Patience {
+    pub(crate) fn visibility(&self, history: &[HistoryEvent], level: &Level) -> VisibilityDeadline {
         if let Some(settling) = &self.remarks.settling {
-            return Patience::stated(settling.clone());
+            return VisibilityDeadline::stated(settling.clone());
         }
 
         let mut finals = SortedSet::new();
         // A run that states no rule had no recovery phase, or no time limit.
         if self.remarks.is_from_a_run || level.property.when != When::Eventually {
-            return Patience::stated(Settling::FinalReads(finals));
+            return VisibilityDeadline::stated(Settling::FinalReads(finals));
         }
 
         if matches!(level.method, Method::Offsets) {
@@ -42,16 +42,16 @@ impl Recording {
                 finals.extend(successful.map(|(event, _)| event.request).max());
             }
         }
-        Patience::stated(Settling::FinalReads(finals))
+        VisibilityDeadline::stated(Settling::FinalReads(finals))
     }
 }
 
 /// Counts the acknowledged updates that came so late that no read has to show them.
-pub(crate) fn late_updates(history: &[HistoryEvent], patience: &Patience) -> u64 {
+pub(crate) fn late_updates(history: &[HistoryEvent], visibility: &VisibilityDeadline) -> u64 {
     let completions = history.iter().filter(|event| event.phase == Phase::Ok);
     let (reads, updates): (Vec<_>, Vec<_>) = completions.partition(|event| observes_state(event));
     let should_show = |acknowledged_at, read: &HistoryEvent| {
-        patience.should_show(acknowledged_at, read, history[Origin::invocation(read)].at)
+        visibility.should_show(acknowledged_at, read, history[Origin::invocation(read)].at)
     };
 
     let final_reads = reads.into_iter().filter(|read| should_show(Instant::ZERO, read));

@@ -42,7 +42,7 @@ impl Recording {
         }
 
         let conditions = Conditions {
-            patience: self.patience(&history, level),
+            visibility: self.visibility(&history, level),
             initial: initial.cloned(),
             bound: level.bound,
             search: SearchOptions { steps },
@@ -147,7 +147,7 @@ impl Recording {
             let unpolled = logs::unpolled_events(&history);
             note_unchecked(unpolled, "acknowledged event", "that no poll returned");
         } else if level.property.when == When::Eventually && self.model.reads_every_node {
-            let late = late_updates(&history, &conditions.patience);
+            let late = late_updates(&history, &conditions.visibility);
             note_unchecked(late, "update", "too late for the final reads");
         }
 
@@ -191,7 +191,7 @@ impl Recording {
         let mut observations = history
             .iter()
             .filter(|event| event.phase == Phase::Ok && is_checked(event) && observes_state(event));
-        let needed = if self.model.compares_answers && initial.is_none() { 2 } else { 1 };
+        let needed = if self.model.needs_two_answers && initial.is_none() { 2 } else { 1 };
         if observations.nth(needed - 1).is_some() {
             return verdicts;
         }

@@ -106,7 +106,11 @@ const STARTERS: [&str; 5] =
 ///
 /// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no
 /// system call has caused it.
-pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Option<String> {
+pub fn source_location_of_disk_call(
+    node: NodeId,
+    call: u64,
+    rerun: impl FnOnce(),
+) -> Option<String> {
     let watched = Rc::new(WatchedCall { number: call, backtrace: RefCell::default() });
     let before = WATCHED.replace(Some((node, Rc::clone(&watched))));
     rerun();

@@ -225,7 +225,7 @@ fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
         extends_window: may_change_duration,
         // If clients must not be killed, their timeout depends on the duration.
         allows_overtime: may_change_duration && !forbids_client_kills(scenario),
-        allows_leader_churn: !keeps_settings,
+        allows_partitions_at_elections: !keeps_settings,
         allows_bad_network: !keeps_settings && !search::has_fixed_links(scenario),
     }
 }

@@ -35,7 +35,7 @@ pub fn name_frames(_: Vec<&mut StackFrame>) {}
 
 /// The place in a program that has called its disk: none on this platform.
 #[must_use]
-pub fn place_of_disk_call(_: NodeId, _: u64, _: impl FnOnce()) -> Option<String> {
+pub fn source_location_of_disk_call(_: NodeId, _: u64, _: impl FnOnce()) -> Option<String> {
     None
 }
 

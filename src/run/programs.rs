@@ -11,7 +11,7 @@ use elara_process::hosts::{self, MAELSTROM, ProgramHost, SERVERS, SERVICE};
 pub(crate) use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};
 pub use elara_process::source::name_frames;
-pub use elara_process::source::place_of_disk_call;
+pub use elara_process::source::source_location_of_disk_call;
 pub(crate) use elara_process::{catch_host_error, has_host_error, uncontrolled_sources};
 
 pub(crate) use crate::programs::first_disks::first_disks;

@@ -94,7 +94,7 @@ pub struct VariationReport {
     pub interrupted: bool,
     /// Why the recorded run itself is unknown now, if it is.
     #[serde(skip)]
-    pub replay_doubt: Option<String>,
+    pub replay_unknown_reason: Option<String>,
     /// The number of recorded steps that can no longer happen.
     #[serde(skip)]
     pub skipped_steps: u64,
@@ -115,7 +115,7 @@ impl VariationReport {
     /// checked runs.
     #[must_use]
     pub const fn verdict(&self) -> RunVerdict {
-        let is_incomplete = self.interrupted || self.replay_doubt.is_some();
+        let is_incomplete = self.interrupted || self.replay_unknown_reason.is_some();
         if self.failed > 0 {
             RunVerdict::Violation
         } else if is_incomplete || self.runs - self.unknown < CHECKED_MIN {
@@ -131,7 +131,7 @@ impl VariationReport {
         let all = count_of(self.runs, "variation");
         let reason = if self.interrupted {
             format!("it was interrupted after {all}")
-        } else if let Some(doubt) = &self.replay_doubt {
+        } else if let Some(doubt) = &self.replay_unknown_reason {
             format!("the recorded run no longer fails, but it was not checked: {doubt}")
         } else {
             format!("the recorded property was checked in {} of {all}", self.runs - self.unknown)

@@ -57,7 +57,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     report.unknown_because.extend(early_end.clone());
 
     for (position, violation) in violations.into_iter().enumerate() {
-        let is_found_at_end = position >= outcome.found_under_way;
+        let is_found_at_end = position >= outcome.violations_before_end;
         add_violation(&mut report, run, violation, is_found_at_end);
     }
     report.violations.sort_by_key(|violation| violation.at_ns);

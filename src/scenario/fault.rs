@@ -170,7 +170,7 @@ pub(super) fn duration_key<T>(
     } else {
         "how long it lasts; until it is healed if left out"
     };
-    keys.key("for", about).synonyms(&["duration", "lasts", "patience"]).optional(lasts, codec);
+    keys.key("for", about).synonyms(&["duration", "lasts"]).optional(lasts, codec);
 }
 
 fn restart_key(restart: &mut Option<Distribution>, keys: &mut Keys<'_>) {

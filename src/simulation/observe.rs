@@ -352,7 +352,7 @@ impl Observer {
         let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
         let has_stopped_early = self.outcome.ended_by.is_some_and(is_at_stop);
         self.outcome.violations.extend(self.checkers.take_early_violations());
-        self.outcome.found_under_way = self.outcome.violations.len();
+        self.outcome.violations_before_end = self.outcome.violations.len();
         let verdicts = if has_stopped_early { Vec::new() } else { self.checkers.finish(end) };
         for (property, verdict) in verdicts {
             match verdict {

@@ -32,7 +32,7 @@ pub struct Outcome {
     pub violations: Vec<(Property, Violation)>,
     /// How many of them were found while the run was under way. The checkers found the others at
     /// its end.
-    pub found_under_way: usize,
+    pub violations_before_end: usize,
     /// Why the run was stopped before its end, if it was.
     pub cutoff: Option<Cutoff>,
     /// When the set-up of real servers ended.

@@ -26,9 +26,9 @@ pub static BANK: Workload = Workload {
     keys: 8,
     generators: |plan| plan.each(&BankClient),
     levels: || [&Level::searches(&Bank)[..], &[constant_total(), no_overdraft()]].concat(),
-    level_of_runs: Some(TOTAL),
+    default_run_level: Some(TOTAL),
     has_many_objects: false,
-    compares_answers: true,
+    needs_two_answers: true,
     ..Workload::new(
         "bank",
         "Accounts between which money is moved; the first read shows their balances.",

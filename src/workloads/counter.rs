@@ -70,7 +70,8 @@ static READ: Function = Function {
 fn eventual() -> Level {
     let about = "The final reads return the sum of all acknowledged additions and of some whose \
         outcome is unknown.";
-    let level =
-        Level::new("eventual", about, |conditions| Box::new(Sum::new(conditions.patience.clone())));
+    let level = Level::new("eventual", about, |conditions| {
+        Box::new(Sum::new(conditions.visibility.clone()))
+    });
     Level { functions: &["add", "read"], ..level }
 }

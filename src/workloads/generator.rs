@@ -78,7 +78,7 @@ pub trait OperationGenerator {
     /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
     /// the pause before the next one. The bound falls while they make progress.
     #[doc(hidden)]
-    fn final_left(&self) -> (usize, Duration) {
+    fn final_operations_left(&self) -> (usize, Duration) {
         (0, Duration::ZERO)
     }
 }

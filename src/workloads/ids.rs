@@ -17,7 +17,7 @@ pub static UNIQUE_IDS: Workload = Workload {
     levels: || {
         vec![Level::new("unique", "No id is generated twice.", |_| Box::<Unique>::default())]
     },
-    compares_answers: true,
+    needs_two_answers: true,
     ..Workload::new("unique-ids", "Ids that are generated once.")
 };
 

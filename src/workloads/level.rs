@@ -16,7 +16,9 @@ use elara_checkers::recorded::{
 };
 use elara_checkers::transactions::txn::simplest_anomaly;
 use elara_checkers::transactions::{Anomaly, Consistency, DataType};
-use elara_checkers::{Check, Checker, Patience, Property, Verdict, Violation, When, registry};
+use elara_checkers::{
+    Check, Checker, Property, Verdict, Violation, VisibilityDeadline, When, registry,
+};
 
 /// The steps of a short search, besides two for each line of its history.
 const SHORT_SEARCH_STEPS: u64 = 2_000;
@@ -32,7 +34,7 @@ pub struct Level {
     /// The promise, in a sentence.
     pub about: &'static str,
     /// The property of its checker. An eventual one gives the system time after the faults: see
-    /// [`Conditions::patience`].
+    /// [`Conditions::visibility`].
     pub property: Property,
     /// The only functions that it can check. If empty, it checks all functions of its workload.
     pub functions: &'static [&'static str],
@@ -71,7 +73,7 @@ pub enum Method {
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
     /// Decides from when on a read must show an update.
-    pub patience: Patience,
+    pub visibility: VisibilityDeadline,
     /// The initial value of each object, if it is not the model's.
     #[doc(hidden)]
     pub initial: Option<Value>,
@@ -234,7 +236,7 @@ impl Level {
             Method::Sequential => sequential_consistency::check(history, &object(), search),
             Method::Causal(strength) => causal_consistency::check(history, strength),
             Method::Session(only) => return check_session(history, only),
-            Method::Offsets => consistent_offsets::check(history, conditions.patience.clone()),
+            Method::Offsets => consistent_offsets::check(history, conditions.visibility.clone()),
             Method::Isolation(..) => unreachable!("transactions have events of their own"),
         };
         vec![(self.property.name, verdict)]

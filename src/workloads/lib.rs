@@ -96,7 +96,7 @@ pub struct Workload {
     pub levels: fn() -> Vec<Level>,
     /// The default level of runs, if most real systems would fail the first, or it is too slow.
     #[doc(hidden)]
-    pub level_of_runs: Option<&'static str>,
+    pub default_run_level: Option<&'static str>,
     /// Its name in Maelstrom, if that is another one.
     #[doc(hidden)]
     pub alias: Option<&'static str>,
@@ -108,7 +108,7 @@ pub struct Workload {
     pub has_many_objects: bool,
     /// Whether an answer can be found wrong only by comparing it with another one.
     #[doc(hidden)]
-    pub compares_answers: bool,
+    pub needs_two_answers: bool,
 }
 
 impl Workload {
@@ -126,11 +126,11 @@ impl Workload {
             generators: |plan| plan.each(&generator::call),
             reads_every_node: false,
             levels: Vec::new,
-            level_of_runs: None,
+            default_run_level: None,
             alias: None,
             writes_per_key: None,
             has_many_objects: true,
-            compares_answers: false,
+            needs_two_answers: false,
         }
     }
 
@@ -158,7 +158,7 @@ impl Workload {
     #[doc(hidden)]
     pub fn default_level(&self) -> Option<Level> {
         let mut levels = (self.levels)().into_iter();
-        match self.level_of_runs {
+        match self.default_run_level {
             Some(name) => levels.find(|level| level.name == name),
             None => levels.next(),
         }

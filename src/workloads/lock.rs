@@ -23,8 +23,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 use elara_base::words::format_duration;
 use elara_checkers::{
-    Awaited, Checker, ClientCall, ClientCalls, Patience, Property, Verdict, Violation,
-    ViolationKind, When,
+    Awaited, Checker, ClientCall, ClientCalls, Property, Verdict, Violation, ViolationKind,
+    VisibilityDeadline, When,
 };
 use serde_json::json;
 
@@ -39,7 +39,7 @@ pub(crate) static LOCK: Workload = Workload {
     generators: |plan| plan.each(&LockClient::default()),
     levels,
     has_many_objects: false,
-    compares_answers: true,
+    needs_two_answers: true,
     ..Workload::new(
         "lock",
         "A lock with a lease. Each holder reads a resource, writes it, and releases the lock.",
@@ -194,7 +194,7 @@ const LEASES: &str = "exclusive-leases";
 struct CriticalSections {
     name: &'static str,
     lease: Duration,
-    patience: Patience,
+    visibility: VisibilityDeadline,
     calls: ClientCalls,
     /// The successful acquisitions, in order.
     acquisitions: Vec<ClientCall>,
@@ -220,8 +220,8 @@ struct CriticalSections {
 impl CriticalSections {
     fn boxed(name: &'static str, conditions: &Conditions) -> Box<dyn Checker> {
         let lease = conditions.bound.unwrap_or_default();
-        let patience = conditions.patience.clone();
-        Box::new(Self { name, lease, patience, ..Self::default() })
+        let visibility = conditions.visibility.clone();
+        Box::new(Self { name, lease, visibility, ..Self::default() })
     }
 
     fn on_acquired(&mut self, owner: &Value, call: ClientCall) -> Result<(), Violation> {
@@ -340,11 +340,11 @@ impl CriticalSections {
     fn stuck(&self) -> Option<Violation> {
         let refusal = self.refusal.as_ref()?;
         let last = self.acquisitions.last()?;
-        if !self.patience.must_show(last.end.at, &refusal.ended, refusal.invoked.at) {
+        if !self.visibility.must_show(last.end.at, &refusal.ended, refusal.invoked.at) {
             return None;
         }
 
-        let when = self.patience.limit_in_words();
+        let when = self.visibility.limit_in_words();
         let text = format!("nobody holds the lock, but it cannot be acquired {when}");
         let violation = refusal.violation(text).about(last.ended.request);
         Some(violation.with_signature("stuck").with_kind(ViolationKind::Liveness))
@@ -361,7 +361,7 @@ impl Checker for CriticalSections {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.patience.observe(event);
+        self.visibility.observe(event);
         let Some(call) = self.calls.observe(event) else { return Ok(()) };
         let Some(owner) = call.argument.elements().first().cloned() else { return Ok(()) };
         if self.is_ambiguous {

@@ -18,7 +18,7 @@ pub(crate) static MUTEX: Workload = Workload {
     further_functions: &[&RELEASE],
     generators: |plan| plan.each(&MutexClient),
     levels: || Level::searches(&Mutex).into(),
-    compares_answers: true,
+    needs_two_answers: true,
     ..Workload::new("mutex", "A lock without a lease, held by at most one owner; free at first.")
 };
 

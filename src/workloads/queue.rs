@@ -23,8 +23,8 @@ use elara_base::trace::{Event, Interest, Moment};
 use elara_base::words::count_of;
 use elara_checkers::models::Queue;
 use elara_checkers::{
-    Awaited, Checker, ClientCall, ClientCalls, Figure, FigureValue, Patience, Property, Verdict,
-    Violation, ViolationKind, When,
+    Awaited, Checker, ClientCall, ClientCalls, Figure, FigureValue, Property, Verdict, Violation,
+    ViolationKind, VisibilityDeadline, When,
 };
 
 use crate::Workload;
@@ -43,7 +43,7 @@ pub(crate) static QUEUE: Workload = Workload {
         let strict = |level| Level { functions: &["enqueue", "dequeue", "ack"], ..level };
         [&Level::searches(&Queue).map(strict)[..], &delivery_levels()].concat()
     },
-    level_of_runs: Some("at-least-once"),
+    default_run_level: Some("at-least-once"),
     ..Workload::new("queue", "A message queue, empty at first. In the end the clients drain it.")
 };
 
@@ -162,7 +162,7 @@ impl OperationGenerator for Consumer {
         self.is_draining.then(|| Operation::new(&DEQUEUE, Value::Nil, Value::Nil))
     }
 
-    fn final_left(&self) -> (usize, Duration) {
+    fn final_operations_left(&self) -> (usize, Duration) {
         // The last dequeue finds the queue empty.
         let dequeues = if self.is_draining { self.backlog.get() + 1 } else { 0 };
         (dequeues, Duration::ZERO)
@@ -203,7 +203,7 @@ enum DeliveryGuarantee {
 /// Counts the enqueues and the deliveries of each message.
 struct DeliveryChecker {
     guarantee: DeliveryGuarantee,
-    patience: Patience,
+    visibility: VisibilityDeadline,
     calls: ClientCalls,
     messages: SortedMap<Value, MessageHistory>,
     /// The invocations of the dequeues that may have taken a message which nobody saw.
@@ -219,7 +219,7 @@ impl DeliveryChecker {
     fn boxed(guarantee: DeliveryGuarantee, conditions: &Conditions) -> Box<dyn Checker> {
         Box::new(Self {
             guarantee,
-            patience: conditions.patience.clone(),
+            visibility: conditions.visibility.clone(),
             calls: ClientCalls::default(),
             messages: SortedMap::new(),
             unanswered: Vec::new(),
@@ -249,7 +249,7 @@ impl DeliveryChecker {
             }
         }
 
-        if !is_single && self.patience.must_show(Instant::ZERO, &call.ended, call.invoked.at) {
+        if !is_single && self.visibility.must_show(Instant::ZERO, &call.ended, call.invoked.at) {
             self.exhausted = Some(call.clone());
         }
     }
@@ -280,13 +280,13 @@ impl DeliveryChecker {
         let last = self.exhausted.as_ref()?;
         let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
         let visible_since = first.end.at.max(self.last_unknown);
-        if !self.patience.must_show(visible_since, &last.ended, last.invoked.at) {
+        if !self.visibility.must_show(visible_since, &last.ended, last.invoked.at) {
             return None;
         }
 
         let (noun, verb) = delivery_words(last);
         let message = &first.argument;
-        let when = self.patience.limit_in_words();
+        let when = self.visibility.limit_in_words();
         let is_later = |enqueue: &&ClientCall| enqueue.invoked.event > first.end.event;
         let later =
             self.messages.values().flat_map(MessageHistory::enqueued).filter(is_later).count();
@@ -390,7 +390,7 @@ impl Checker for DeliveryChecker {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.patience.observe(event);
+        self.visibility.observe(event);
         let Some(call) = self.calls.observe(event) else { return Ok(()) };
 
         let function = call.ended.operation.function;
@@ -452,7 +452,7 @@ impl Checker for DeliveryChecker {
 
         if self.guarantee != DeliveryGuarantee::AtMostOnce && self.missing().next().is_some() {
             let missing = count_of(self.missing().count() as u64, "message");
-            let when = self.patience.limit_in_words();
+            let when = self.visibility.limit_in_words();
             return Verdict::Unknown(format!(
                 "{missing} did not arrive, but no answer shows a loss {when}; if the system is \
                  slow, raise `recovery`"

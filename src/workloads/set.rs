@@ -5,7 +5,7 @@
 use elara_base::history::{
     Function, FunctionName, Operation, Phrases, Value, ValueShape, functions,
 };
-use elara_checkers::Patience;
+use elara_checkers::VisibilityDeadline;
 use elara_checkers::histories::eventual::Union;
 use elara_checkers::models::Set;
 use elara_checkers::recorded::Settling;
@@ -19,7 +19,7 @@ pub(crate) static SET: Workload = Workload {
     generators: |plan| plan.each(&SetClient::default()),
     reads_every_node: true,
     levels: || [&Level::searches(&Set)[..], &[every_read(), eventual()]].concat(),
-    level_of_runs: Some("every-read"),
+    default_run_level: Some("every-read"),
     ..Workload::new("set", "A set, empty at first, whose reads show each change at once.")
 };
 
@@ -28,7 +28,7 @@ pub(crate) static G_SET: Workload = Workload {
     about: "A set that only grows, and whose elements reach all nodes in the end.",
     functions: &[(&ADD, 1), (&READ, 1)],
     levels: || [&[eventual(), every_read()], &Level::searches(&Set)[..]].concat(),
-    level_of_runs: None,
+    default_run_level: None,
     ..SET
 };
 
@@ -42,7 +42,7 @@ pub static BROADCAST: Workload = Workload {
             Box::new(Union::new(
                 "all-messages-arrive",
                 BROADCAST_MESSAGE.name,
-                conditions.patience.clone(),
+                conditions.visibility.clone(),
             ))
         });
         vec![level]
@@ -113,7 +113,7 @@ const EVENTUAL: &str =
 
 fn eventual() -> Level {
     let level = Level::new("eventual", EVENTUAL, |conditions| {
-        Box::new(Union::new("all-elements-stay", ADD.name, conditions.patience.clone()))
+        Box::new(Union::new("all-elements-stay", ADD.name, conditions.visibility.clone()))
     });
     Level { functions: &["add", "read"], ..level }
 }
@@ -124,7 +124,11 @@ fn every_read() -> Level {
     let about = "Each read returns only elements that were added, and all that were acknowledged \
         or read before it began.";
     let level = Level::new("every-read", about, |_| {
-        Box::new(Union::new("complete-reads", ADD.name, Patience::stated(Settling::AtOnce)))
+        Box::new(Union::new(
+            "complete-reads",
+            ADD.name,
+            VisibilityDeadline::stated(Settling::AtOnce),
+        ))
     });
     Level { functions: &["add", "read"], ..level }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_checkers::recorded::Settling;
 use elara_checkers::transactions::txn::simplest_anomaly;
-use elara_checkers::{Patience, Verdict};
+use elara_checkers::{Verdict, VisibilityDeadline};
 use elara_explanation::Explanation;
 use elara_run::report::{Fact, RunReport};
 use elara_scenario::Scenario;
@@ -67,8 +67,8 @@ pub fn problem(scenario: &Scenario, run: &RunReport, explanation: &Explanation) 
     let fails = if let Method::Isolation(_, consistency) = level.method {
         matches!(simplest_anomaly(&history, consistency, &|_| 0), Verdict::Violation(_))
     } else {
-        let patience = Patience::stated(Settling::AtOnce);
-        let conditions = Conditions { patience, bound: level.bound, ..Conditions::default() };
+        let visibility = VisibilityDeadline::stated(Settling::AtOnce);
+        let conditions = Conditions { visibility, bound: level.bound, ..Conditions::default() };
         matches!(level.check(&history, &conditions)[0], (_, Verdict::Violation(_)))
     };
 

@@ -83,7 +83,7 @@ mod tests {
     static SYSTEM: Description = Description {
         options: &[
             OptionSchema {
-                name: "patience",
+                name: "timeout",
                 kind: OptionKind::DurationRange(millis(30), millis(60)),
                 about: "how long a node waits",
                 exceeds: &[
@@ -112,8 +112,8 @@ mod tests {
         };
 
         assert_eq!(found(29, 14), []);
-        assert_eq!(found(30, 14), [("patience", millis(30), millis(30))]);
-        assert_eq!(found(29, 15), [("patience", millis(30), millis(30))]);
+        assert_eq!(found(30, 14), [("timeout", millis(30), millis(30))]);
+        assert_eq!(found(29, 15), [("timeout", millis(30), millis(30))]);
         assert_eq!(found(40, 20).len(), 2);
     }
 }

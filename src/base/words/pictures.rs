@@ -21,7 +21,11 @@ impl Words<'_> {
 /// Says whether a message was lost, late or duplicated, in a remark to follow the clause of its
 /// sending: ` (the link is cut)`. Empty if it arrived once and in time.
 #[must_use]
-pub fn fate(loss: Option<LossReason>, late_by: Option<Duration>, arrives_twice: bool) -> String {
+pub fn delivery_remark(
+    loss: Option<LossReason>,
+    late_by: Option<Duration>,
+    arrives_twice: bool,
+) -> String {
     let mut remarks = Vec::new();
     if let Some(reason) = loss {
         remarks.push(loss_reason(reason).unwrap_or("lost").to_owned());

@@ -35,7 +35,7 @@ use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, h
 use crate::recorded::{HistoryVerdict, replay};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Awaited, Patience, Property, Severity, Verdict, Violation, When};
+use crate::{Awaited, Property, Severity, Verdict, Violation, VisibilityDeadline, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -57,14 +57,14 @@ pub const NAME: &str = "consistent-offsets";
 
 /// Checks a recorded history of operations on logs.
 #[must_use]
-pub fn check(history: &[HistoryEvent], patience: Patience) -> HistoryVerdict {
-    replay(&mut RecordedOffsets { offsets: ConsistentOffsets::default(), patience }, history)
+pub fn check(history: &[HistoryEvent], visibility: VisibilityDeadline) -> HistoryVerdict {
+    replay(&mut RecordedOffsets { offsets: ConsistentOffsets::default(), visibility }, history)
 }
 
 /// The checker for a recorded history.
 struct RecordedOffsets {
     offsets: ConsistentOffsets,
-    patience: Patience,
+    visibility: VisibilityDeadline,
 }
 
 impl crate::Checker for RecordedOffsets {
@@ -78,7 +78,7 @@ impl crate::Checker for RecordedOffsets {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.offsets
-            .add(event, &|known, poll, invoked| self.patience.must_show(known, poll, invoked))
+            .add(event, &|known, poll, invoked| self.visibility.must_show(known, poll, invoked))
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

@@ -2,7 +2,7 @@
 //! time to spread, every node returns all of them.
 //!
 //! An update is *known* from its acknowledgement on, or from the first read that returns it.
-//! [`Patience`] decides when a read must show it. A run is *ok* only if every node has answered a
+//! [`VisibilityDeadline`] decides when a read must show it. A run is *ok* only if every node has answered a
 //! read in the recovery phase that shows all. While one lacks something, the final reads are
 //! repeated.
 //!
@@ -21,7 +21,9 @@ use elara_base::words::{count_of, join_list};
 
 pub use self::sum::Sum;
 use crate::recorded::Settling;
-use crate::{Awaited, Checker, Figure, FigureValue, Patience, Property, Verdict, Violation, When};
+use crate::{
+    Awaited, Checker, Figure, FigureValue, Property, Verdict, Violation, VisibilityDeadline, When,
+};
 
 /// The checkers need the history, the phases and the nodes' starts, and the arrival of requests.
 const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
@@ -60,7 +62,7 @@ enum ClientEvent<'a> {
 /// Pairs the events of operations, and decides which updates a read must show.
 #[derive(Debug, Default)]
 struct Reads {
-    patience: Patience,
+    visibility: VisibilityDeadline,
     pending: SortedMap<RequestId, Pending>,
     /// The nodes that have answered a late read, and whether their last one was complete. `None` is
     /// a node that is not known.
@@ -84,7 +86,7 @@ impl Reads {
                 return None;
             }
             _ => {
-                self.patience.observe(event);
+                self.visibility.observe(event);
                 return None;
             }
         };
@@ -110,12 +112,12 @@ impl Reads {
 
     /// Whether a read must show what has been known since this time.
     fn must_show(&self, known: Instant, read: &Read<'_>) -> bool {
-        self.patience.must_show(known, read.answer, read.invoked)
+        self.visibility.must_show(known, read.answer, read.invoked)
     }
 
     /// Whether a read is incomplete without an update that has been known since this time.
     fn should_show(&self, known: Instant, read: &Read<'_>) -> bool {
-        self.patience.should_show(known, read.answer, read.invoked)
+        self.visibility.should_show(known, read.answer, read.invoked)
     }
 
     fn is_behind(&self) -> bool {
@@ -127,13 +129,13 @@ impl Reads {
             return Verdict::Vacuous("no update was acknowledged".into());
         }
 
-        let late_enough = match self.patience.stated {
+        let late_enough = match self.visibility.stated {
             Some(Settling::AtOnce) => "after an update".to_owned(),
             _ => "in the recovery phase, with all nodes up".to_owned(),
         };
         let serves = |node: &NodeId| self.addressed.is_empty() || self.addressed.contains(node);
         let unchecked = self
-            .patience
+            .visibility
             .recovery
             .nodes()
             .filter(serves)
@@ -141,14 +143,14 @@ impl Reads {
         let unchecked: Vec<String> = unchecked.map(|node| node.to_string()).collect();
 
         if self.checked.is_empty() {
-            Verdict::Vacuous(match self.patience.stated {
+            Verdict::Vacuous(match self.visibility.stated {
                 Some(Settling::FinalReads(_)) => {
                     "no update was acknowledged in time for a final read that was answered".into()
                 }
                 _ => format!("no read was answered {late_enough}"),
             })
         } else if self.is_behind() {
-            let when = self.patience.limit_in_words();
+            let when = self.visibility.limit_in_words();
             Verdict::Unknown(format!(
                 "a final read lacks updates, and no read shows that it still does {when}"
             ))
@@ -236,8 +238,8 @@ pub struct Union {
 impl Union {
     /// A checker named `name`, for elements that `function` adds.
     #[must_use]
-    pub fn new(name: &'static str, function: &'static str, patience: Patience) -> Self {
-        let reads = Reads { patience, ..Reads::default() };
+    pub fn new(name: &'static str, function: &'static str, visibility: VisibilityDeadline) -> Self {
+        let reads = Reads { visibility, ..Reads::default() };
         Self { name, function, reads, elements: SortedMap::new(), duplicates: 0 }
     }
 
@@ -313,7 +315,7 @@ impl Union {
 
 impl Checker for Union {
     fn property(&self) -> Property {
-        let is_at_once = self.reads.patience.stated == Some(Settling::AtOnce);
+        let is_at_once = self.reads.visibility.stated == Some(Settling::AtOnce);
         Property::of_answers(self.name, if is_at_once { When::Always } else { When::Eventually })
     }
 

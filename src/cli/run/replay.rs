@@ -140,7 +140,7 @@ fn report_variations(
     let Some((variation, failing)) = failing else {
         run.verdict = report.verdict();
         run.as_expected = run.verdict == RunVerdict::Ok;
-        if report.replay_doubt.is_none() {
+        if report.replay_unknown_reason.is_none() {
             run.unknown_because = Vec::from_iter(report.doubt());
         }
         run.variations = Some(report);

@@ -8,7 +8,7 @@ use elara_base::primitives::time::Instant;
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::options::RunOptions;
-use elara_run::programs::place_of_disk_call;
+use elara_run::programs::source_location_of_disk_call;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
 
@@ -166,7 +166,7 @@ impl Subject for ScenarioSubject<'_> {
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
         }
 
-        place_of_disk_call(node, self.steps[step].call, || {
+        source_location_of_disk_call(node, self.steps[step].call, || {
             _ = self.trials.report(&self.scenario, RunOptions::default());
         })
     }

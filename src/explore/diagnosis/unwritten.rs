@@ -21,7 +21,7 @@ use crate::shrink::explicit::fix_stream_ids;
 
 /// The further run is longer by this time. Servers that sync in the background do so about once a
 /// second.
-const PATIENCE: Duration = Duration::from_secs(2);
+const EXTRA_TIME: Duration = Duration::from_secs(2);
 
 /// The sentence about the next file that the server makes durable. `None` unless a single
 /// server has acknowledged the missed update, and has lost power before it wrote anything.
@@ -50,7 +50,7 @@ pub(super) fn next_durable_file(
         return None;
     }
 
-    let mut powered = Scenario { duration: scenario.duration + PATIENCE, ..scenario.clone() };
+    let mut powered = Scenario { duration: scenario.duration + EXTRA_TIME, ..scenario.clone() };
     fix_stream_ids(&mut powered);
     powered.faults.remove(outage.index as usize);
     let other =

@@ -139,7 +139,7 @@ fn follow_messages(events: &mut [SceneEvent]) {
     for (index, it) in events.iter_mut().enumerate() {
         if matches!(it.event.fact, Fact::Sent { .. }) {
             it.sentence.clause +=
-                &pictures::fate(losses[index], late_by[index], arrivals[index] > 1);
+                &pictures::delivery_remark(losses[index], late_by[index], arrivals[index] > 1);
         }
     }
 }

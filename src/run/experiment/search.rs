@@ -136,7 +136,7 @@ fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str,
         }
     }
 
-    if allowed.allows_leader_churn() {
+    if allowed.allows_partitions_at_elections() {
         searches.push(("partitions at each election", timing_reason));
     }
     if allowed.allows_bad_network() {

@@ -68,7 +68,7 @@ fn judged(property: Property, kind: ViolationKind, is_found_at_end: bool, case: 
         scenario: &Scenario { known: Vec::from_iter(known), ..scenario() },
         outcome: &Outcome {
             violations: vec![(property, found.clone())],
-            found_under_way: usize::from(!is_found_at_end),
+            violations_before_end: usize::from(!is_found_at_end),
             verdicts: vec![(Property::new("other", When::Always), Verdict::Ok)],
             cutoff: (case == Case::Stopped).then_some(cutoff),
             ..Outcome::default()

@@ -119,7 +119,7 @@ impl Client {
         let Some(RecoveryWork { task: Some(Task::Reads(reads)), .. }) = &self.recovery else {
             return 0;
         };
-        let (generated_left, _) = self.generator.final_left();
+        let (generated_left, _) = self.generator.final_operations_left();
         reads.len() + generated_left.min(1)
     }
 
@@ -146,7 +146,7 @@ impl Client {
     pub(super) fn task_pause(&self, now: Instant) -> Duration {
         let has_just_failed = self.recovery.as_ref().is_some_and(|work| work.has_just_failed);
         let pause = if has_just_failed { self.backoff(now) } else { Duration::ZERO };
-        let (_, generator_pause) = self.generator.final_left();
+        let (_, generator_pause) = self.generator.final_operations_left();
         pause.max(PAUSE) + generator_pause
     }
 
@@ -219,7 +219,7 @@ impl Client {
         // A success alone is no progress: a queue may deliver the same message for ever.
         let left_in_task = match &work.task {
             Some(Task::Reads(reads)) => {
-                let (generated_left, _) = self.generator.final_left();
+                let (generated_left, _) = self.generator.final_operations_left();
                 reads.len().saturating_add(generated_left)
             }
             Some(Task::Probe(_)) => 1,

@@ -201,7 +201,11 @@ impl Mix {
     /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
     /// the pause before the next one.
     #[must_use]
-    pub fn final_left(&self) -> (usize, Duration) {
-        self.generators.iter().map(|generator| generator.final_left()).max().unwrap_or_default()
+    pub fn final_operations_left(&self) -> (usize, Duration) {
+        self.generators
+            .iter()
+            .map(|generator| generator.final_operations_left())
+            .max()
+            .unwrap_or_default()
     }
 }

@@ -254,7 +254,7 @@ impl OperationGenerator for LogPositions {
         Some(Operation::new(&POLL, Value::Nil, offsets))
     }
 
-    fn final_left(&self) -> (usize, Duration) {
+    fn final_operations_left(&self) -> (usize, Duration) {
         let stalls = self.final_polls.as_ref().map_or(0, |polls| polls.stalls);
         (self.final_polls_left(), stalls * PAUSE_PER_STALL)
     }

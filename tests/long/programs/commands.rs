@@ -15,7 +15,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::{Instant, LinearClock};
 use elara_crash_test::export::export;
-use elara_process::source::place_of_disk_call;
+use elara_process::source::source_location_of_disk_call;
 use elara_process::{Kernel, command};
 use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::options::DiskOptions;
@@ -302,7 +302,8 @@ fn source_locations(build: &str, line: &str) -> Vec<String> {
     let effects = sandbox.run(line).effects.into_iter();
     let location = |(_, call)| {
         sandbox.disk = disk.clone();
-        place_of_disk_call(NodeId(0), call, || drop(sandbox.run(line))).unwrap_or_default()
+        source_location_of_disk_call(NodeId(0), call, || drop(sandbox.run(line)))
+            .unwrap_or_default()
     };
     effects.map(location).collect()
 }

@@ -7,7 +7,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 
 use super::{ClientEvent, INTEREST, Read, Reads};
-use crate::{Awaited, Checker, Patience, Property, Verdict, Violation, When};
+use crate::{Awaited, Checker, Property, Verdict, Violation, VisibilityDeadline, When};
 
 /// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose
 /// outcome is unknown.
@@ -45,8 +45,8 @@ fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
 impl Sum {
     /// A checker that waits this long.
     #[must_use]
-    pub fn new(patience: Patience) -> Self {
-        Self { reads: Reads { patience, ..Reads::default() }, ..Self::default() }
+    pub fn new(visibility: VisibilityDeadline) -> Self {
+        Self { reads: Reads { visibility, ..Reads::default() }, ..Self::default() }
     }
 
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {

@@ -15,7 +15,7 @@ fn check(mut checker: impl Checker, script: &Script) -> (Verdict, Vec<Figure>) {
 }
 
 fn union(script: &Script) -> Verdict {
-    let (verdict, _) = check(Union::new("union", "add", Patience::default()), script);
+    let (verdict, _) = check(Union::new("union", "add", VisibilityDeadline::default()), script);
     verdict
 }
 
@@ -91,7 +91,7 @@ fn the_stable_latency_ends_with_the_last_read_that_lacks_the_element() {
     let script = script.at(200).reads_at(0, list(&[1])).at(350).reads_at(1, list(&[]));
 
     let (_, figures) = check(
-        Union::new("union", "add", Patience::default()),
+        Union::new("union", "add", VisibilityDeadline::default()),
         &script.at(900).reads_at(1, list(&[1])),
     );
     assert_eq!(figures[1].value, FigureValue::Time(Duration::from_millis(250)));
@@ -111,7 +111,7 @@ fn an_addition_in_doubt_counts_wholly_or_not_at_all() {
 #[test]
 fn final_reads_are_repeated_while_they_lack_an_update() {
     let script = three_additions().at(1_000).recovery_phase();
-    let mut checker = Union::new("union", "add", Patience::default());
+    let mut checker = Union::new("union", "add", VisibilityDeadline::default());
 
     for event in script.reads_at(0, list(&[])).events() {
         checker.observe(event).unwrap();

@@ -149,7 +149,7 @@ pub struct SwarmOptions {
     /// Whether the run may outlast its window, to wait for a failover.
     pub allows_overtime: bool,
     /// Whether the seed may have a new partition for each new leader, in place of its rounds.
-    pub allows_leader_churn: bool,
+    pub allows_partitions_at_elections: bool,
     /// Whether the seed may add loss, duplication and delay to all links between nodes.
     pub allows_bad_network: bool,
 }
@@ -332,12 +332,15 @@ impl Swarm {
         let mut rounds = round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds"));
 
         let mut bad_network = None;
-        if options.allows_leader_churn
-            && let Some(churn) =
-                round::leader_churn(&scope, &usable, &mut stream_of(seed, "timed reigns"))
+        if options.allows_partitions_at_elections
+            && let Some(round) = round::partitions_at_elections(
+                &scope,
+                &usable,
+                &mut stream_of(seed, "timed reigns"),
+            )
         {
             // This round heals all faults at each new leader, which would end a bad network too.
-            rounds = vec![churn];
+            rounds = vec![round];
         } else if options.allows_bad_network {
             bad_network = BadNetwork::draw(&usable, &mut stream_of(seed, "the network"));
         }

@@ -11,7 +11,7 @@ use std::cell::Cell;
 use elara_base::history::HistoryEvent;
 use elara_checkers::histories::linearizability::Linearizability;
 use elara_checkers::recorded::Settling;
-use elara_checkers::{Patience, Verdict};
+use elara_checkers::{Verdict, VisibilityDeadline};
 use elara_workloads::WORKLOADS;
 use elara_workloads::key_value::KEY_VALUE;
 use elara_workloads::level::{Conditions, Level, Method};
@@ -81,8 +81,11 @@ fn compare(
     let bound = level.bound.map(|_| time_of(BOUND).since(time_of(0)));
     let since = time_of(history.recovery);
     let recovery = Settling::Recovery { since, limit_passed: Some(since) };
-    let conditions =
-        Conditions { patience: Patience::stated(recovery), bound, ..Conditions::default() };
+    let conditions = Conditions {
+        visibility: VisibilityDeadline::stated(recovery),
+        bound,
+        ..Conditions::default()
+    };
 
     let lines = history.lines();
     let (_, verdict) = Level { bound, ..level }.check(&lines, &conditions).remove(0);

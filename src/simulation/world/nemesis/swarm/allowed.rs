@@ -71,7 +71,7 @@ impl AllowedFaults {
 
     /// Whether the nodes and the kinds of faults allow a new partition for each new leader.
     #[must_use]
-    pub fn allows_leader_churn(&self) -> bool {
+    pub fn allows_partitions_at_elections(&self) -> bool {
         self.has(SwarmKind::Sides) && self.scope.can_isolate_leaders()
     }
 

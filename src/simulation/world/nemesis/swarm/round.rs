@@ -18,8 +18,8 @@ use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
-/// One seed in this many plays [`leader_churn`].
-const CHURN_ONE_IN: u64 = 4;
+/// One seed in this many plays [`partitions_at_elections`].
+const AT_ELECTIONS_ONE_IN: u64 = 4;
 /// The cluster may recover after this many terms.
 const TERMS_PER_ROUND: usize = 16;
 
@@ -77,7 +77,7 @@ pub enum Victims {
     /// The node on which the trigger fires.
     TriggerNode,
     Minority,
-    /// A minority that takes the place of the previous victims: see [`leader_churn`].
+    /// A minority that takes the place of the previous victims: see [`partitions_at_elections`].
     NextMinority,
     Majority,
     All,
@@ -177,13 +177,13 @@ pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> 
 /// `None` for most seeds, and if the scenario rules it out.
 ///
 /// Runs in which a scheduler orders all messages have the same idea, but need nodes in Rust.
-pub fn leader_churn(
+pub fn partitions_at_elections(
     scope: &SwarmScope,
     choices: &[FaultChoice],
     stream: &mut Stream,
 ) -> Option<RoundPlan> {
     let cut = choices.iter().find(|choice| choice.kind == SwarmKind::Sides)?;
-    if !scope.can_isolate_leaders() || !stream.one_in(CHURN_ONE_IN) {
+    if !scope.can_isolate_leaders() || !stream.one_in(AT_ELECTIONS_ONE_IN) {
         return None;
     }
 

@@ -12,13 +12,13 @@ use crate::recorded::Settling;
 /// Decides from when on a read must show an update. It must [`observe`](Self::observe) the events
 /// of the class `Interest::FAULTS`.
 #[derive(Clone, Debug, Default)]
-pub struct Patience {
+pub struct VisibilityDeadline {
     pub(crate) recovery: RecoveryPhase,
     /// The rule that replaces `recovery`, as in a recorded history, which has no events for it.
     pub(crate) stated: Option<Settling>,
 }
 
-impl Patience {
+impl VisibilityDeadline {
     /// Uses this rule instead of the events of a recovery phase.
     #[must_use]
     #[doc(hidden)]
