@@ -15,7 +15,7 @@ fn save(count: usize) -> io::Result<()> {
 }
 
 /// The same lines can be the body of a `#[test]`.
-pub fn main() {
+fn main() {
     let run = || -> io::Result<()> {
         for count in 1..=3 {
             save(count)?;
@@ -29,4 +29,10 @@ pub fn main() {
         assert!(count >= acknowledged.len(), "the count is {count} after {acknowledged:?}");
     };
     CrashTest::new(run, check).setup(|| save(0)).expect_ok();
+}
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[test]
+fn the_counter_survives_every_power_failure() {
+    main();
 }

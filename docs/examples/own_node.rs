@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
 
-/// The file with the count, and the count.
+/// A node that counts its requests.
 #[derive(Debug, Default)]
-pub struct Counter(Option<FileId>, u64);
+pub struct Counter {
+    file: Option<FileId>,
+    count: u64,
+}
 
 impl Node for Counter {
     type Message = ();
@@ -18,18 +21,18 @@ impl Node for Counter {
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let bytes = ctx.disk().read_all("count").unwrap_or_default();
-        self.1 = bytes.try_into().map_or(0, u64::from_le_bytes);
-        self.0 = ctx.disk().open("count", OpenMode::Any).ok();
+        self.count = bytes.try_into().map_or(0, u64::from_le_bytes);
+        self.file = ctx.disk().open("count", OpenMode::Any).ok();
         ctx.disk().sync_directory("").expect("the disk has no faults");
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let file = self.0.expect("opened at the start");
-        self.1 += 1;
-        ctx.disk().write(file, 0, &self.1.to_le_bytes()).expect("the disk has no faults");
+        let file = self.file.expect("opened at the start");
+        self.count += 1;
+        ctx.disk().write(file, 0, &self.count.to_le_bytes()).expect("the disk has no faults");
         // The bug: `ctx.disk().sync(file)` is missing here.
-        ctx.claim(("counted", self.1));
-        ctx.reply(request.token, Reply::ok(self.1 as i64));
+        ctx.claim(("counted", self.count));
+        ctx.reply(request.token, Reply::ok(self.count as i64));
     }
 }
 
@@ -82,9 +85,14 @@ const SCENARIO: &str = r#"{
 }"#;
 
 /// Makes one run, which shows the bug.
-pub fn main() {
+fn main() {
     let scenario = elara::scenario::parse(&counters(), SCENARIO).expect("it is valid");
     let run = run_on(&counters(), &scenario, &RunOptions::default()).expect("it can be run");
     assert_eq!(run.violations[0].checker, "never-twice", "elara finds the planted bug");
     println!("{run}");
+}
+
+#[test]
+fn one_run_finds_the_planted_bug() {
+    main();
 }

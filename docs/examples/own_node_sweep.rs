@@ -14,13 +14,11 @@ use elara::scenario::{Scenario, parse};
 use own_node::counters;
 
 #[allow(dead_code, reason = "its `main` makes one run; this example makes many")]
-#[path = "own_node.rs"]
-pub mod own_node;
+mod own_node;
 
 /// Two clients use three nodes. About every three seconds a node loses power, and about as often a
 /// node is paused.
-#[must_use]
-pub fn scenario() -> Scenario {
+fn scenario() -> Scenario {
     let json = r#"{
       "elara": 1, "name": "counters",
       "workload": {
@@ -36,7 +34,7 @@ pub fn scenario() -> Scenario {
 }
 
 /// Runs seeds until one shows the bug, then shrinks, saves and replays this run.
-pub fn main() {
+fn main() {
     let (system, scenario) = (counters(), scenario());
     let options = SweepOptions {
         seeds: Seeds { from: 1, to: 100 },
@@ -57,4 +55,9 @@ pub fn main() {
     let replayed = run_on(&system, &kept, &RunOptions::default()).expect("it can be run");
     assert_eq!(replayed.digest, shrunk.report.digest, "the same run again");
     println!("written down and run again: the same digest {}\n{text}", replayed.digest);
+}
+
+#[test]
+fn a_sweep_finds_the_planted_bug_and_its_record_reproduces_it() {
+    main();
 }

@@ -60,3 +60,47 @@ fn main() -> ExitCode {
     static OWN: [&dyn elara::workload::OwnWorkload; 1] = [&RATE_LIMIT];
     elara::cli::main(&elara::system::programs_with(&OWN))
 }
+
+#[cfg(test)]
+mod tests {
+    use elara::run::{RunOptions, run_on};
+
+    use super::*;
+
+    /// Admits fewer than ten requests in a second, but knows nothing of other nodes.
+    #[derive(Debug, Default)]
+    struct Limiter {
+        next_admission: LocalTime,
+    }
+
+    impl Node for Limiter {
+        type Message = ();
+        type Timer = ();
+
+        fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+            if ctx.now() < self.next_admission {
+                return ctx.reply(request.token, Reply::Fail("the limit is reached"));
+            }
+            self.next_admission = ctx.now() + Duration::from_millis(110);
+            ctx.reply(request.token, Reply::ok(Value::Nil));
+        }
+    }
+
+    /// The checkers that find a violation in a run of this many limiters.
+    fn violated_with(nodes: usize) -> Vec<String> {
+        let cluster = Cluster::of(nodes, |_| Limiter::default()).clients(&RATE_LIMIT);
+        let json = r#"{
+          "elara": 1, "workload": { "kind": "rate-limit", "routing": "fixed" }, "duration": "2s"
+        }"#;
+        let scenario = elara::scenario::parse(&cluster, json).expect("it is valid");
+
+        let run = run_on(&cluster, &scenario, &RunOptions::default()).expect("it can be run");
+        run.violations.into_iter().map(|violation| violation.checker).collect()
+    }
+
+    #[test]
+    fn one_limiter_keeps_the_limit_and_two_do_not() {
+        assert_eq!(violated_with(1), [""; 0]);
+        assert_eq!(violated_with(2), ["admissions"]);
+    }
+}

@@ -107,3 +107,22 @@ fn the_commit_is_atomic() {
     let cluster = Cluster::of(3, |config| protocol::Peer::new(config.id().0));
     cluster.always("agree", |peers| protocol::agree(peers.iter())).expect_ok(1..=256);
 }
+
+#[test]
+fn a_broken_promise_fails_as_the_guide_shows() {
+    let cluster = Cluster::of(3, |config| {
+        let mut peer = protocol::Peer::new(config.id().0);
+        peer.breaks_promise = true;
+        peer
+    });
+    let cluster = cluster.always("agree", |peers| protocol::agree(peers.iter()));
+
+    let test = std::panic::AssertUnwindSafe(|| cluster.expect_ok(1..=256));
+    let panic = std::panic::catch_unwind(test).expect_err("the test fails");
+    let message = panic.downcast::<String>().expect("a formatted message");
+
+    let guide = include_str!("../guides/rust-nodes.md");
+    let (_, sample) = guide.split_once("```text\n").expect("it shows a failure");
+    let (sample, _) = sample.split_once("```").expect("the block ends");
+    assert!(sample.split("...\n").all(|quote| message.contains(quote)), "{message}");
+}

@@ -51,7 +51,7 @@ impl CrashFolder {
 
     /// A shell command line, in which `elara` is the program under test.
     pub fn command(&self, line: &str) -> Command {
-        let bin = Path::new(env!("CARGO_BIN_EXE_elara")).parent().expect("it is in a folder");
+        let bin = Path::new(crate::elara_path()).parent().expect("it is in a folder");
         let path = format!("{}:{}", bin.display(), env::var("PATH").expect("there is a PATH"));
 
         let mut shell = Command::new("sh");

@@ -17,7 +17,7 @@ pub fn elara(arguments: &[&str]) -> Output {
 
 /// Runs the program with this text as its standard input.
 pub fn elara_reading(arguments: &[&str], input: &str) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_elara"))
+    let mut child = Command::new(crate::elara_path())
         .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

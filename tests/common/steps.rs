@@ -13,7 +13,7 @@ use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, Target};
 use elara_simulation::world::options::DiskOptions;
 
-use crate::common::builder::SimulationBuilder;
+use crate::builder::SimulationBuilder;
 
 pub const MILLI: Duration = Duration::from_millis(1);
 

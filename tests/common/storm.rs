@@ -1,6 +1,6 @@
 //! Nodes that never come to rest, for the tests of the limits of a run.
 
-use crate::common::clusters::opaque;
+use crate::clusters::opaque;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, run_on};
 use elara_base::system::DEFAULT_DESCRIPTION;

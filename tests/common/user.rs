@@ -14,7 +14,6 @@ use temp_dir::TempDir;
 
 use super::{needs, stderr};
 
-pub const ELARA: &str = env!("CARGO_BIN_EXE_elara");
 pub const FOREIGN: &str = "sh -c 'chmod 600 $0; cat $0 >&2' canary/f";
 pub const OWN: &str = "sh -c 'exit 3'";
 pub const SET_OWN: &str = "system.options.command=sh -c 'exit 3'";
@@ -77,7 +76,7 @@ impl User {
     }
 
     pub fn elara(&self, arguments: &[&str]) -> Command {
-        self.command(ELARA, arguments)
+        self.command(crate::elara_path(), arguments)
     }
 
     /// Runs a line of the shell on a pseudo-terminal, and types an answer. Returns the exit code
@@ -86,7 +85,11 @@ impl User {
         needs::tool("script");
         let mut script =
             self.command("script", &["--quiet", "--return", "--command", line, "/dev/null"]);
-        script.env("SHELL", "/bin/sh").env("E", ELARA).stdin(Stdio::piped()).stdout(Stdio::piped());
+        script
+            .env("SHELL", "/bin/sh")
+            .env("E", crate::elara_path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         let mut script = script.spawn().expect("it starts");
 
         script.stdin.take().expect("it is piped").write_all(answer.as_bytes()).expect("it reads");

@@ -3,10 +3,6 @@
 //! `cargo test --test elara` runs them all, `cargo test --test elara faults::` those of one file or
 //! folder. Slower tests are in `tests/long/`.
 
-#[allow(dead_code, reason = "the long tests use the rest")]
-#[path = "../common/mod.rs"]
-mod common;
-
 mod command_line;
 mod exploring;
 mod project;

@@ -4,10 +4,6 @@
 //! `cargo test --profile quick --test long` runs them; a plain `cargo test` leaves them out,
 //! because they take minutes without optimisation.
 
-#[allow(dead_code, reason = "the quick tests use the rest")]
-#[path = "../common/mod.rs"]
-mod common;
-
 mod checkers;
 mod command_line;
 mod exploring;
@@ -18,6 +14,4 @@ mod project;
 mod sample;
 mod scenario_files;
 mod simulation;
-#[path = "../common/stuck.rs"]
-mod stuck;
 mod systems;

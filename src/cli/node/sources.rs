@@ -9,10 +9,17 @@ use std::{fs, io};
 /// The folder of the copy in the new crate.
 pub const VENDOR: &str = "vendor/elara";
 
-/// All that a dependent crate needs of a clone, besides the manifest. `tests/effort` is never built
-/// there, but `cargo fmt --all` reads the manifests of dev-dependencies too.
-const PARTS: [&str; 6] =
-    ["LICENSE-APACHE", "LICENSE-MIT", "README.md", "scenarios", "src", "tests/effort"];
+/// All that a dependent crate needs of a clone, besides the manifest. The two crates of tests are
+/// never built there, but `cargo fmt --all` reads the manifests of dev-dependencies too.
+const PARTS: [&str; 7] = [
+    "LICENSE-APACHE",
+    "LICENSE-MIT",
+    "README.md",
+    "scenarios",
+    "src",
+    "tests/common",
+    "tests/effort",
+];
 
 /// The clone of elara from which this program was built, if it is still there.
 pub fn clone_root() -> Option<&'static Path> {

@@ -15,9 +15,6 @@ mod common;
 mod every_fault;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
-#[allow(dead_code, reason = "the tests of programs use the rest")]
-#[path = "../../../tests/common/stuck.rs"]
-mod stuck;
 mod stuck_services;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod traced;

@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::future::pending;
 
 use elara_tokio::{AtMost, Cluster, service};
+use support::stuck::{Store, assert_none_passes};
 use tokio::time::Instant;
 
 use crate::common::run;
-use crate::stuck::{Store, assert_none_passes};
 
 #[test]
 fn no_stuck_service_passes() {

@@ -7,16 +7,9 @@
 //!
 //! Run two sizes and divide the difference in instructions by the difference in units.
 
-#[path = "workloads.rs"]
 mod workloads;
-
-#[path = "histories.rs"]
 mod histories;
-
-#[path = "stories.rs"]
 mod stories;
-
-#[path = "recorded_transactions.rs"]
 mod recorded;
 
 use elara_checkers::transactions::DataType::{self, ListAppend, RwRegister};

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::common::stderr;
+use support::stderr;
 
 const SMALL: &str = r#"{ "elara": 1, "name": "NAME", "duration": "100ms",
     "system": { "kind": "raft-kv" }, "cluster": { "nodes": 1 } }"#;

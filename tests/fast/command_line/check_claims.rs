@@ -2,9 +2,9 @@
 
 use expect_test::expect;
 use serde_json::{Value, json};
+use support::program::{elara_reading, out};
 
 use super::check_cli::{json_report, sequential, verdicts};
-use crate::common::program::{elara_reading, out};
 
 pub fn verdict(arguments: &str, history: &str) -> Value {
     json_report(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()

@@ -5,10 +5,9 @@ use std::fs;
 
 use expect_test::expect_file;
 use serde_json::Value;
-
-use crate::common::place::Place;
-use crate::common::program::{elara_reading, out};
-use crate::common::stderr;
+use support::folder::TestFolder;
+use support::program::{elara_reading, out};
+use support::stderr;
 
 /// Checks a history, and returns the JSON report. Asserts that the exit code fits the verdict.
 pub fn json_report(arguments: &[&str], input: &str) -> Value {
@@ -27,7 +26,7 @@ pub fn json_report(arguments: &[&str], input: &str) -> Value {
 
 /// The verdicts on several histories, from one start of the program.
 pub fn verdicts(arguments: &str, histories: &[String]) -> Vec<String> {
-    let place = Place::new();
+    let place = TestFolder::new();
     let mut words = vec![format!("check --format json {arguments}").trim().to_owned()];
     for (index, history) in histories.iter().enumerate() {
         let file = format!("{index}.edn");

@@ -1,10 +1,10 @@
 //! Edge cases of the checkers of queues and locks, on handwritten histories.
 
 use expect_test::expect;
+use support::program::{elara, out};
 
 use super::check_claims::{verdict, violation};
 use super::check_cli::verdicts;
-use crate::common::program::{elara, out};
 
 /// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event
 /// takes a second.

@@ -4,15 +4,25 @@
 use std::fs;
 use std::process::Output;
 
-use crate::common::program::{SMALL, elara, elara_reading, out, refused};
-use crate::common::stderr;
+use support::program::{SMALL, elara, elara_reading, out, refused};
+use support::stderr;
 
 #[test]
-fn without_arguments_and_with_help_the_examples_come_first() {
+fn the_help_begins_with_what_elara_is() {
+    for arguments in [&[][..], &["-h"], &["--help"]] {
+        let output = elara(arguments);
+        assert_eq!(output.status.code(), Some(0));
+
+        let help = out(&output);
+        let (about, _) = help.split_once("\nExamples:\n  elara").expect("examples follow");
+        assert!(about.to_lowercase().contains("deterministic simulation testing"), "{help}");
+    }
+}
+
+#[test]
+fn the_help_of_a_command_begins_with_examples() {
     for arguments in [
-        &[][..],
-        &["--help"],
-        &["run", "--help"],
+        &["run", "--help"][..],
         &["replay", "--help"],
         &["new", "--help"],
         &["ablate", "--help"],
@@ -53,7 +63,7 @@ fn a_long_help_begins_with_a_few_common_options_and_groups_the_others() {
 
 #[test]
 fn each_short_help_fits_one_screen_and_each_command_has_a_man_page() {
-    let place = crate::common::place::Place::new();
+    let place = support::folder::TestFolder::new();
     assert!(place.elara("man pages").status.success());
     assert!(place.read("pages/elara-sweep.1").contains("failures"));
 

@@ -1,7 +1,7 @@
 //! `elara crash-test`, with scripts of the shell as programs.
 //! `tests/long/command_line/crash_test.rs` has the tests that try many states.
 
-use crate::common::crash_test::{CrashFolder, EXAMPLE, field};
+use support::crash_test::{CrashFolder, EXAMPLE, field};
 
 #[test]
 fn every_format_escapes_the_markup_that_a_program_prints() {

@@ -1,15 +1,14 @@
 //! The `files` and the `init` of a kind of server make its first disk.
 
 use serde_json::{Value, json};
-
-use crate::common::needs;
-use crate::common::place::Place;
+use support::folder::TestFolder;
+use support::needs;
 
 /// A folder with the scenario `first.json`. At each start, its servers log the file that `init`
 /// made, and whether they have used the disk before.
-fn place(init: &str, faults: &Value) -> Place {
+fn place(init: &str, faults: &Value) -> TestFolder {
     needs::ptrace();
-    let place = Place::new();
+    let place = TestFolder::new();
 
     let scenario = json!({
         "elara": 1, "name": "first", "faults": faults, "duration": "2s",

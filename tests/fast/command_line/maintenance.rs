@@ -2,13 +2,12 @@
 //! of real servers and programs.
 
 use serde_json::{Value, json};
-
-use crate::common::place::Place;
-use crate::common::program::out;
+use support::folder::TestFolder;
+use support::program::out;
 
 #[test]
 fn saved_random_faults_repeat_the_run() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let nemesis = json!([
         {
             "every": "700ms", "stop": "there", "restart": "50ms",
@@ -38,7 +37,7 @@ fn saved_random_faults_repeat_the_run() {
 
 #[test]
 fn a_reconfiguration_that_times_out_has_an_unknown_outcome_and_is_not_retried() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let faults = json!([
         { "at": "1s", "pause": "all", "for": "2s" },
         { "at": "1100ms", "reconfigure": "all", "for": "500ms" },
@@ -59,7 +58,7 @@ fn a_reconfiguration_that_times_out_has_an_unknown_outcome_and_is_not_retried() 
 fn a_restored_disk_breaks_an_assumption_of_raft_but_one_damaged_disk_does_not() {
     let run = |fault: Value| {
         let command = format!("run calm.json --set faults=[{fault}] --format json");
-        let (report, _) = Place::new().document(&command);
+        let (report, _) = TestFolder::new().document(&command);
         report
     };
     let damage =

@@ -3,13 +3,12 @@
 use std::path::MAIN_SEPARATOR;
 
 use serde_json::Value;
-
-use crate::common::place::{Place, SPLIT};
-use crate::common::program::out;
+use support::folder::{SPLIT, TestFolder};
+use support::program::out;
 
 #[test]
 fn a_saved_failure_replays_in_another_folder() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("calm.json", &place.read("calm.json").replace("20ms", "100ms"));
 
     let sweep = "sweep calm.json --seeds 2 --without majority-quorum --keep found --format json";
@@ -26,7 +25,7 @@ fn a_saved_failure_replays_in_another_folder() {
 
     // The first failure is the example, so its file has the shrunk run.
     let failure = &document["failures"][1];
-    let elsewhere = Place::new();
+    let elsewhere = TestFolder::new();
     let record = place.read(failure["file"].as_str().expect("a name"));
     elsewhere.write("moved.json", &record);
 
@@ -38,7 +37,7 @@ fn a_saved_failure_replays_in_another_folder() {
 
 #[test]
 fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let shows_metrics = |options: &str| {
         let sweep = format!("sweep calm.json --seeds 1 --set duration=1s {options}");
         out(&place.elara(sweep.trim_end())).contains("\nMetrics ")
@@ -51,7 +50,7 @@ fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {
 
 #[test]
 fn bad_usage_is_reported_before_anything_runs() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.refused("sweep calm.json --seeds 9..3", "the range is empty");
     place.refused("sweep calm.json --shard 5/4", "1/4 to 4/4");
     place.refused("sweep calm.json --shard auto", "write --shard I/N");
@@ -70,7 +69,7 @@ fn bad_usage_is_reported_before_anything_runs() {
 
 #[test]
 fn a_scenario_that_cannot_run_is_refused_before_the_first_sweep() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let watched = r#"{ "kind": "raft-kv" }, "checks": { "only": ["stability"] }"#;
     place.write("blind.json", &SPLIT.replace(r#"{ "kind": "raft-kv" }"#, watched));
 

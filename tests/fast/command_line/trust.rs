@@ -4,11 +4,9 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use serde_json::json;
-
-use crate::common::stderr;
-use crate::common::user::{
-    ELARA, FOREIGN, OWN, SET_OWN, User, assert_refused, assert_runs, failure_file,
-};
+use support::elara_path;
+use support::stderr;
+use support::user::{FOREIGN, OWN, SET_OWN, User, assert_refused, assert_runs, failure_file};
 
 #[test]
 fn no_command_runs_a_foreign_file_without_a_terminal() {
@@ -76,7 +74,7 @@ fn the_name_of_a_file_is_not_an_option() {
         let user = User::new();
         user.write(name, &"");
 
-        let output = user.command("sh", &["-c", "\"$0\" run [-f]*", ELARA]).output();
+        let output = user.command("sh", &["-c", "\"$0\" run [-f]*", elara_path()]).output();
         let output = output.expect("a shell starts");
         assert_eq!(output.status.code(), Some(2));
         assert!(stderr(&output).contains("an option and also a file"), "{}", stderr(&output));

@@ -13,9 +13,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_scenario::Scenario;
-
-use crate::common::clusters::opaque;
-use crate::common::judge;
+use support::clusters::opaque;
+use support::judge;
 
 /// One write, then all three machines lose power. A snapshot after each entry syncs the disk, but
 /// not the log.

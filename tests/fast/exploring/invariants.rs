@@ -6,10 +6,9 @@ use elara::testing::expect_ok_on;
 use elara_proptest::{Cases, cases_of};
 use proptest::proptest;
 use proptest::test_runner::Config;
+use support::clusters::with_state;
+use support::failure_of;
 use temp_dir::TempDir;
-
-use crate::common::clusters::with_state;
-use crate::common::failure_of;
 
 /// Counts the seconds since its start, from 1. It gives up if its disk fails.
 #[derive(Debug, Default)]

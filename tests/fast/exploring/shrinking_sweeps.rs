@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::clusters::with_state;
 use elara::prelude::*;
 use elara_base::primitives::time::LocalTime;
 use elara_explore::merge::{ShardReport, merge};
 use elara_explore::seeds::{Seeds, Shard};
 use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};
+use support::clusters::with_state;
 
 /// Has two bugs that break one invariant: it survives neither a restart nor a pause.
 #[derive(Debug, Default)]

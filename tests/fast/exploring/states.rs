@@ -8,9 +8,8 @@ use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
 use elara::testing::expect_ok_on;
 use elara_report::scene::Scene;
-
-use crate::common::clusters::with_state;
-use crate::common::failure_of;
+use support::clusters::with_state;
+use support::failure_of;
 
 /// Appends a number to its log every 10 ms. The second node appends a wrong one at index 40.
 #[derive(Debug, Default)]

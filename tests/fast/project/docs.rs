@@ -242,7 +242,7 @@ fn every_scenario_snippet_parses() {
                 Scenario::parse("block", &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
                 count += 1;
                 continue;
-            } else if crate::common::FAULTS_OF_SERVERS.into_iter().any(has) {
+            } else if support::FAULTS_OF_SERVERS.into_iter().any(has) {
                 continue; // it needs real servers
             } else if has("at") && !has("do") {
                 whole.insert("faults".into(), json!([piece]));

@@ -1,5 +1,4 @@
 //! The rules of the project: its architecture, and documentation that is true.
 
 mod docs;
-mod examples;
 mod tidy;

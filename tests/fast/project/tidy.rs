@@ -9,8 +9,6 @@ use elara_base::trace::{Absence, Stage, Stop};
 use elara_patterns::PATTERNS;
 use elara_scenario::fault::FAULTS;
 
-use crate::common;
-
 /// The parts of elara-base and elara-simulation that a module or a crate may import. Cargo keeps
 /// whole crates apart, but not their parts. A module may always import itself.
 const IMPORTS: &[(&str, &str)] = &[
@@ -444,7 +442,7 @@ fn public_types_have_unique_names() {
 /// A paired run must show why each pattern is needed.
 #[test]
 fn every_pattern_with_a_file_is_switched_off_in_a_shipped_scenario() {
-    let scenarios: Vec<_> = common::shipped().iter().map(|file| common::load(file)).collect();
+    let scenarios: Vec<_> = support::shipped().iter().map(|file| support::load(file)).collect();
     let mut problems = Vec::new();
     for pattern in PATTERNS.iter().filter(|pattern| !pattern.source.is_empty()) {
         let name = pattern.name;

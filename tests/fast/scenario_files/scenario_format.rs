@@ -8,8 +8,7 @@ use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
-
-use crate::common::schema::{self, complaint, objects, parse, schema};
+use support::schema::{self, complaint, objects, parse, schema};
 
 #[test]
 fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments() {
@@ -50,7 +49,7 @@ fn the_fault_examples_of_the_reference_parse() {
         );
 
         // It needs real servers; the tests of the command line run it.
-        if crate::common::FAULTS_OF_SERVERS.contains(&form.name) {
+        if support::FAULTS_OF_SERVERS.contains(&form.name) {
             continue;
         }
 

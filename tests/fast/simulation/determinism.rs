@@ -9,9 +9,7 @@ use elara_base::node::Node;
 use elara_base::node::context::Context;
 use elara_base::primitives::ids::NodeId;
 use elara_run::repeat::{Repeater, Repetition};
-
-use crate::common;
-use crate::common::clusters::opaque;
+use support::clusters::opaque;
 
 /// Sends a counter that outlives the run, and so behaves differently each time.
 struct Leaky;
@@ -60,8 +58,8 @@ fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
 fn another_process_gives_the_same_digest() {
     let file = "scenarios/patterns/09-generation-clock.json";
     let light = "workload.think=200ms";
-    let scenario = common::load(file).set(light).expect("it is valid");
-    let [here, other] = [3, 4].map(|seed| common::run(&scenario, seed, &[]).digest);
+    let scenario = support::load(file).set(light).expect("it is valid");
+    let [here, other] = [3, 4].map(|seed| support::run(&scenario, seed, &[]).digest);
     assert_ne!(here, other, "another seed is another run");
 
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))
@@ -76,5 +74,5 @@ fn another_process_gives_the_same_digest() {
 
 #[test]
 fn each_kind_of_fault_gives_its_pinned_digest() {
-    common::pinned::assert_digests_of_faults();
+    support::pinned::assert_digests_of_faults();
 }

@@ -15,9 +15,8 @@ use elara_base::trace::{Fact, Stop};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, PowerFailure, Target};
 use elara_simulation::world::options::DiskOptions;
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{
+use support::builder::SimulationBuilder;
+use support::steps::{
     MILLI, Reached, Steps, crash, heard, millis, node_target, steps, timed_notes,
 };
 

@@ -20,9 +20,8 @@ use elara_simulation::world::fault::{
     ClockFault, DiskFault, Fault, MachineFault, PowerFailure, Target,
 };
 use elara_simulation::world::options::DiskOptions;
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
+use support::builder::SimulationBuilder;
+use support::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
 
 /// A disk on which whatever is not synced is lost with the power, and syncs take `sync`.
 fn loses_unsynced(sync: Duration) -> DiskOptions {

@@ -8,8 +8,6 @@ use elara_explanation::faults::describe;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 
-use crate::common;
-
 /// Runs `west-coast-partition` with slower clients and a partition from 3 s to 21 s. Returns the
 /// exit code and the report.
 fn west_coast(arguments: &[&str]) -> (Option<i32>, String) {
@@ -80,7 +78,7 @@ fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
                     {{ "at": "55s", "wipe": "n2", "restart": "100ms" }}] }}"#
         );
         let scenario = Scenario::parse("repair", json.as_bytes(), &[]);
-        common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[]).verdict
+        support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[]).verdict
     };
 
     assert_eq!(verdict(r#", "flapping": "30s""#), RunVerdict::Ok);
@@ -95,7 +93,7 @@ fn run(faults: &str) -> RunReport {
             "duration": "5s", "faults": [{faults}] }}"#
     );
     let scenario = Scenario::parse("faults", json.as_bytes(), &[]);
-    common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
+    support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
 }
 
 #[test]

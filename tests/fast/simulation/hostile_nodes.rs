@@ -29,10 +29,9 @@ use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::clusters::opaque;
-use crate::common::steps::{MILLI, millis};
+use support::builder::SimulationBuilder;
+use support::clusters::opaque;
+use support::steps::{MILLI, millis};
 
 /// The method of a message that panics.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -14,10 +14,9 @@ use elara_simulation::world::fault::{DiskFault, MachineFault, Trigger};
 use elara_simulation::world::fault::{Fault, PowerFailure};
 use elara_simulation::world::options::DiskOptions;
 use serde_json::json;
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::clusters::opaque;
-use crate::common::steps::{MILLI, millis, node_target};
+use support::builder::SimulationBuilder;
+use support::clusters::opaque;
+use support::steps::{MILLI, millis, node_target};
 
 /// The interface that a foreign crate wants from its host.
 trait Storage {

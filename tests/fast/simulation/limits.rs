@@ -13,11 +13,9 @@ use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observ
 use elara_run::options::RunOptions;
 use elara_run::report::{BusyAction, RunReport, RunVerdict, StopCause};
 use elara_run::{run_on, run_until, systems};
+use support::clusters::opaque;
+use support::storm::{self, Storm, storm};
 use temp_dir::TempDir;
-
-use crate::common;
-use crate::common::clusters::opaque;
-use crate::common::storm::{self, Storm, storm};
 
 const LITTLE_MEMORY: &str = "limits.memory=1MiB";
 
@@ -119,10 +117,10 @@ fn a_run_that_is_cut_short_reports_no_false_violation() {
     for file in
         ["patterns/31-request-batch", "partition-log/isolated-leader", "patterns/36-lease-check"]
     {
-        let mut scenario = common::load(&format!("scenarios/{file}.json"));
+        let mut scenario = support::load(&format!("scenarios/{file}.json"));
         for events in [100, 500, 1_500, 4_000] {
             scenario.limits.events = Some(events);
-            let run = common::run(&scenario, 1, &[]);
+            let run = support::run(&scenario, 1, &[]);
             assert_eq!((run.verdict, run.events), (RunVerdict::Unknown, events), "{run}");
             assert!(run.held.is_empty() && run.unknown_because.len() == 1, "{run}");
         }
@@ -151,7 +149,7 @@ fn an_interrupted_failure_is_replayed_up_to_the_same_event() {
 
 #[test]
 fn the_end_of_a_sweep_or_of_shrinking_stops_the_run_that_is_under_way() {
-    let mut scenario = common::load("scenarios/west-coast-partition.json");
+    let mut scenario = support::load("scenarios/west-coast-partition.json");
     scenario.duration = Duration::from_secs(36_000);
     let system = systems::shipped(&scenario.system).expect("it is shipped");
 
@@ -173,8 +171,8 @@ fn the_end_of_a_sweep_or_of_shrinking_stops_the_run_that_is_under_way() {
 #[test]
 fn the_text_of_a_violation_says_that_the_run_was_stopped() {
     let file = "scenarios/without/previous-entry-check.json";
-    let scenario = common::load(file);
-    let limit = format!("limits.events={}", common::run(&scenario, scenario.seed, &[]).events - 1);
+    let scenario = support::load(file);
+    let limit = format!("limits.events={}", support::run(&scenario, scenario.seed, &[]).events - 1);
     let folder = TempDir::new().expect("there is room");
 
     for command in [&["run"][..], &["sweep", "--seeds", &format!("{0}..={0}", scenario.seed)]] {
@@ -215,8 +213,8 @@ fn ctrl_c_ends_a_run_that_is_under_way() {
             std::thread::yield_now();
         }
 
-        common::interrupt(&child);
+        support::interrupt(&child);
         let output = child.wait_with_output().expect("it ends");
-        assert_eq!(output.status.code(), Some(code), "{command}: {}", common::stderr(&output));
+        assert_eq!(output.status.code(), Some(code), "{command}: {}", support::stderr(&output));
     }
 }

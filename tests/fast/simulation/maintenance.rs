@@ -16,9 +16,8 @@ use elara_simulation::world::fault::{
     DamageKind, EventFilter, Fault, FileDamage, MachineFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::options::DiskOptions;
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, crash, heard, millis, node_target, steps};
+use support::builder::SimulationBuilder;
+use support::steps::{MILLI, crash, heard, millis, node_target, steps};
 
 /// Every 10 ms it appends a digit to `data/wal` and syncs it. Then it reports that with a coverage
 /// point, a log line and a message. It logs the file at each start.

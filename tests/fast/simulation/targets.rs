@@ -1,11 +1,11 @@
 //! Random targets choose nodes that their fault can hit, and a sweep tolerates a rare miss.
 
-use crate::common::clusters::with_state;
 use elara::prelude::*;
 use elara_explore::sweep::{SweepOptions, sweep};
 use elara_run::options::RunOptions;
 use elara_run::run_on;
 use serde_json::{Value as Json, json};
+use support::clusters::with_state;
 
 #[derive(Debug)]
 struct Idle;

@@ -12,9 +12,8 @@ use elara_base::trace::{Fact, Stop};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
+use support::builder::SimulationBuilder;
+use support::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
 
 const fn crash_at_trigger() -> Fault {
     Fault::Crash { target: Target::TriggerNode, restart: None }

@@ -1,8 +1,7 @@
 //! A record that a `Journal` calls durable survives, also if it was synced in the background.
 
 use elara::prelude::*;
-
-use crate::common::failure_of;
+use support::failure_of;
 
 /// Appends a record every few milliseconds, so that its syncs overlap.
 #[derive(Debug, Default)]

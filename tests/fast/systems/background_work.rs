@@ -6,8 +6,7 @@ use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara::testing::expect_ok_on;
 use elara_run::expand;
 use proptest::prelude::*;
-
-use crate::common::failure_of;
+use support::failure_of;
 
 #[derive(Debug)]
 enum Order {

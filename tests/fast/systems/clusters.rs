@@ -8,8 +8,7 @@ use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara::testing::replay_on;
 use proptest::prelude::*;
-
-use crate::common::{failure_of, saved_file};
+use support::{failure_of, saved_file};
 
 /// A message of another crate: it has no `Hash`, and a field names its kind.
 #[derive(Clone, Debug)]

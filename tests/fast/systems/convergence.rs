@@ -1,8 +1,7 @@
 //! Replicas must converge before the final reads and the probes can repair them.
 
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
-
-use crate::common::replicas::{Observer, Repair, scenario, system};
+use support::replicas::{Observer, Repair, scenario, system};
 
 const OBSERVERS: [Observer; 2] = [Observer::Invariant, Observer::Claims];
 

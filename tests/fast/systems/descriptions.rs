@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use crate::common::clusters::{Described, opaque};
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
 use elara_base::history::{Value, functions};
@@ -25,6 +24,7 @@ use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
+use support::clusters::{Described, opaque};
 
 fn scenario(system: &'static Description) -> Scenario {
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];

@@ -77,14 +77,14 @@ fn impossible_timings_excuse_no_wrong_answer() {
 
 #[test]
 fn a_minority_may_take_as_long_to_refuse_as_its_clients_wait() {
-    let mut scenario = crate::common::load("scenarios/west-coast-partition.json");
+    let mut scenario = support::load("scenarios/west-coast-partition.json");
     let seconds = std::time::Duration::from_secs;
     scenario.workload.timeout = seconds(10);
     scenario.workload.backoff = seconds(2);
     scenario.workload.think =
         elara_base::primitives::distribution::Distribution::Constant(seconds(1));
 
-    let run = crate::common::run(&scenario, 1, &[]);
+    let run = support::run(&scenario, 1, &[]);
     assert!(run.held.contains(&"quiet-minority".to_owned()), "{run}");
 }
 
@@ -244,7 +244,7 @@ fn a_coordinator_may_abort_when_a_vote_is_late() {
 #[test]
 fn txn_kv_does_not_abort_when_all_votes_are_in_time() {
     for name in ["prepare-just-before-the-deadline", "votes-wait-behind-a-timer"] {
-        let scenario = crate::common::load(&format!("scenarios/regressions/{name}.json"));
+        let scenario = support::load(&format!("scenarios/regressions/{name}.json"));
         assert_eq!(aborts_despite_all_votes(&scenario), 0, "{name}");
     }
 }

@@ -2,13 +2,11 @@
 
 use elara_run::report::RunVerdict;
 
-use crate::common;
-
 #[track_caller]
 fn assert_ok_as_shipped(file: &str) {
-    let scenario = common::load(file);
-    let report = common::run(&scenario, scenario.seed, &[]);
-    assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
+    let scenario = support::load(file);
+    let report = support::run(&scenario, scenario.seed, &[]);
+    assert!(report.verdict == RunVerdict::Ok, "{}", support::shown(file, &report));
 }
 
 #[test]
@@ -18,13 +16,13 @@ fn the_partition_is_ok_as_it_is_shipped() {
 
 #[test]
 fn the_power_failure_is_ok_as_it_is_shipped() {
-    assert_ok_as_shipped(common::POWER_FAILURE);
+    assert_ok_as_shipped(support::POWER_FAILURE);
 }
 
 #[test]
 fn without_a_majority_quorum_the_cut_loses_acknowledged_writes() {
-    let scenario = common::load("scenarios/west-coast-partition.json");
-    let report = common::run(&scenario, scenario.seed, &["majority-quorum".to_owned()]);
+    let scenario = support::load("scenarios/west-coast-partition.json");
+    let report = support::run(&scenario, scenario.seed, &["majority-quorum".to_owned()]);
     let violated: Vec<&str> = report.violations.iter().map(|found| &*found.checker).collect();
     for checker in ["quiet-minority", "durability"] {
         assert!(violated.contains(&checker), "{violated:?}");

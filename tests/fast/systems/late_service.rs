@@ -1,9 +1,9 @@
 //! A service that comes back late after a restart, or not for every client, cannot hide that.
 
-use crate::common::clusters::Described;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_base::system::Description;
+use support::clusters::Described;
 
 static REGISTER: Description = Description {
     standard_functions: &["read", "write"],

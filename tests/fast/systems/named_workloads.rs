@@ -1,16 +1,11 @@
 //! Named workloads in scenarios, and on nodes in Rust. `tests/long/programs/workloads.rs` has the
 //! matrix.
 
-#[path = "../../../docs/examples/own_workload.rs"]
-#[allow(dead_code, reason = "it is also a program")]
-mod own_workload;
-
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use serde_json::json;
+use support::clusters::Described;
 
-use crate::common;
-use crate::common::clusters::Described;
 use elara_base::node::Message;
 use elara_base::system::Description;
 
@@ -50,8 +45,7 @@ impl Node for Store {
     }
 }
 
-static STORE: Description =
-    Description { workloads: &[&own_workload::RATE_LIMIT], ..Description::new("store") };
+static STORE: Description = Description::new("store");
 
 fn run(workload: &str, delay_secs: u64, change: &str) -> RunReport {
     let delay = Duration::from_secs(delay_secs);
@@ -68,12 +62,6 @@ fn run(workload: &str, delay_secs: u64, change: &str) -> RunReport {
 fn violated(run: &RunReport) -> Vec<&str> {
     assert_ne!(run.verdict, RunVerdict::Unknown, "{run}");
     run.violations.iter().map(|found| &*found.checker).collect()
-}
-
-#[test]
-fn a_custom_workload_checks_custom_nodes() {
-    assert!(violated(&run("rate-limit", 0, "cluster.nodes=1")).is_empty());
-    assert_eq!(violated(&run("rate-limit", 0, "cluster.nodes=2")), ["admissions"]);
 }
 
 #[test]
@@ -101,7 +89,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
             "elara": 1, "name": "s", "system": { "kind": system }, "cluster": { "nodes": 3 },
             "workload": workload, "duration": "1s",
         });
-        common::schema::parse(&scenario.to_string())
+        support::schema::parse(&scenario.to_string())
     };
 
     for (system, workload) in [
@@ -110,7 +98,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
         ("txn-kv", "rw-register"),
         ("partition-log", "kafka"),
     ] {
-        let run = common::run(&with(system, workload).unwrap(), 1, &[]);
+        let run = support::run(&with(system, workload).unwrap(), 1, &[]);
         assert!(violated(&run).is_empty());
         assert_eq!(run.overview.unchecked_property().is_some(), workload == "bank");
     }

@@ -11,8 +11,7 @@ use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{Fault, Target};
 use elara_systems::paxos_kv::PaxosKv;
 use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
-
-use crate::common::builder::SimulationBuilder;
+use support::builder::SimulationBuilder;
 
 /// An acceptor that has lost its promises must not answer. It could join a second majority, and
 /// accept a conflicting value.

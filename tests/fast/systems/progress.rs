@@ -15,9 +15,7 @@ use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, Target};
-
-use crate::common;
-use crate::common::builder::SimulationBuilder;
+use support::builder::SimulationBuilder;
 
 /// Members change all the time, and leaders are cut off. The changes that are still to be made when
 /// the recovery phase begins go on for seconds, and depose one leader after the other.
@@ -38,7 +36,7 @@ fn a_change_of_leaders_only_delays_the_answer() {
     let scenario =
         Scenario::parse("many-leaders", MANY_LEADERS.as_bytes(), &[]).expect("it is sound");
     for seed in [128, 212, 303] {
-        let report = common::run(&scenario, seed, &[]);
+        let report = support::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     }
 }

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::common::clusters::{Described, opaque};
 use elara::prelude::*;
 use elara_base::history::{HistoryEvent, Phase, Value};
 use elara_base::system::Description;
@@ -16,6 +15,7 @@ use elara_run::run_on;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
+use support::clusters::{Described, opaque};
 
 static LISTS: Description =
     Description { promises: Some(&["strict-serializable"]), ..Description::new("lists") };

@@ -9,8 +9,6 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 
-use crate::common;
-
 /// A format of history files.
 #[derive(Clone, Copy, Debug)]
 enum Format {
@@ -61,7 +59,7 @@ fn run(scenario: &Scenario, without: &[String], seed: u64) -> RunReport {
 fn the_history_of_each_system_has_the_verdict_of_its_run() {
     let models = elara_systems::SYSTEMS.iter().map(|system| {
         let name = system.description.name;
-        let mut scenario = common::load(&format!("scenarios/{name}/swarm.json"));
+        let mut scenario = support::load(&format!("scenarios/{name}/swarm.json"));
         scenario.duration = scenario.duration.min(Duration::from_secs(8));
         scenario.coverage.clear();
         let run = run(&scenario, &[], 1);
@@ -94,11 +92,11 @@ fn violated_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<
     // Parsing takes most of the time, so by default the formats take turns.
     let reads_both_formats = effort::sample_size(false, true);
     let files =
-        common::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
+        support::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
 
     let mut violated = Vec::new();
     for (file, &format) in files.zip(FORMATS.iter().cycle()) {
-        let scenario = common::load(&file);
+        let scenario = support::load(&file);
         for without in patterns_off(&scenario) {
             let run = run(&scenario, &without, scenario.seed);
             let report = if reads_both_formats { checked(&run) } else { checked_as(format, &run) };

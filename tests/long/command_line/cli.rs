@@ -3,8 +3,8 @@
 
 use std::fs;
 
-use crate::common::program::{SMALL, elara, elara_reading, out, refused};
-use crate::common::stderr;
+use support::program::{SMALL, elara, elara_reading, out, refused};
+use support::stderr;
 
 #[test]
 fn commands_accept_common_synonyms() {

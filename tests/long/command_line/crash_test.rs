@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::common::crash_test::{CrashFolder, EXAMPLE, REPAIRED, field};
-use crate::common::program::refused;
+use support::crash_test::{CrashFolder, EXAMPLE, REPAIRED, field};
+use support::program::refused;
 
 /// The example, but its scripts save only these counts.
 fn example_with_counts(counts: &str) -> CrashFolder {

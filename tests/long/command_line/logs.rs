@@ -3,8 +3,7 @@
 
 use expect_test::expect;
 use serde_json::{Value, json};
-
-use crate::common::crash_test::CrashFolder;
+use support::crash_test::CrashFolder;
 
 /// A folder with a scenario `s.json` of two servers that run this script, and then sleep.
 fn servers(script: &str, logs: &Value, faults: &Value) -> CrashFolder {

@@ -2,15 +2,14 @@
 //! failures.
 
 use serde_json::{Value, json};
-
-use crate::common::place::Place;
-use crate::common::program::out;
-use crate::common::{needs, stderr};
+use support::folder::TestFolder;
+use support::program::out;
+use support::{needs, stderr};
 
 /// Two servers. Each logs its version, and takes 100 ms to end after SIGTERM.
-fn servers(faults: &Value) -> Place {
+fn servers(faults: &Value) -> TestFolder {
     needs::ptrace();
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write(
         "db.sh",
         "trap 'sleep 0.1; echo bye; exit 7' TERM\necho is $1; echo abc >> wal; \
@@ -30,7 +29,7 @@ fn servers(faults: &Value) -> Place {
 }
 
 /// Runs `s.json`, which must pass. Returns these fields of each event that has the first of them.
-fn trace(place: &Place, fields: &[&str]) -> Vec<String> {
+fn trace(place: &TestFolder, fields: &[&str]) -> Vec<String> {
     let output = place.elara("run s.json --trust --trace trace.jsonl");
     assert_eq!(output.status.code(), Some(0), "{}", out(&output));
 
@@ -43,7 +42,7 @@ fn trace(place: &Place, fields: &[&str]) -> Vec<String> {
     events.filter_map(shown).collect()
 }
 
-fn log_of(place: &Place, node: &str) -> Vec<String> {
+fn log_of(place: &TestFolder, node: &str) -> Vec<String> {
     let trace = trace(place, &["text", "on"]);
     let lines = trace.iter().filter_map(|line| line.strip_prefix("writes: ")?.strip_suffix(node));
     lines.map(|line| line.trim().to_owned()).collect()
@@ -79,7 +78,7 @@ fn servers_start_in_the_command_of_their_version() {
 #[test]
 fn a_program_gets_sigterm_and_learns_its_version() {
     needs::ptrace();
-    let place = Place::new();
+    let place = TestFolder::new();
     let swap = r#"s/"src"/"_"/; s/"dest"/"src"/; s/"_"/"dest"/"#;
     let answer = format!(
         r#"sed -u -E '{swap}; s/"type":"([a-z]+)"/"type":"\1_ok"/; s/msg_id/in_reply_to/'"#

@@ -3,10 +3,9 @@
 use std::process::Command;
 
 use serde_json::Value;
-
-use crate::common::place::Place;
-use crate::common::program::out;
-use crate::common::{needs, stderr};
+use support::folder::TestFolder;
+use support::program::out;
+use support::{needs, stderr};
 
 /// All nodes of `calm.json` are down for two seconds.
 const BLACKOUT: &str = r#"--set faults[0]={"at":"1s","crash":"all","restart":"2s"}"#;
@@ -31,7 +30,7 @@ fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
 
 #[test]
 fn an_outage_raises_the_p99_at_a_fixed_rate_and_other_percentiles_are_labelled() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let closed_loop = format!("run calm.json {BLACKOUT}");
     let fixed = format!("{closed_loop} --set workload.rate=100");
     let report = |command: &str| place.document(&format!("{command} --format json")).0;
@@ -50,7 +49,7 @@ fn an_outage_raises_the_p99_at_a_fixed_rate_and_other_percentiles_are_labelled()
 fn each_operation_of_a_fixed_rate_counts_even_if_the_clients_never_catch_up() {
     for rate in [50.0, 5_000.0] {
         let command = format!("run calm.json {BLACKOUT} --set workload.rate={rate} --format json");
-        let (report, _) = Place::new().document(&command);
+        let (report, _) = TestFolder::new().document(&command);
         let due = rate * number(&report["measured"]["length-ns"]) / 1e9;
         let counted = number(&report["latency-ns"]["count"]);
         assert!((0.98..1.02).contains(&(counted / due)), "{counted} of {due}");
@@ -63,7 +62,7 @@ fn a_constant_latency_is_reported_exactly() {
         "--set faults=[] --set network.delay=0.5ms --set disk.sync=5ms --set duration=20s";
     let writer = r#"--set workload={"clients":[{"count":1}],"operations":{"write":1}}"#;
     let (report, _) =
-        Place::new().document(&format!("run calm.json {settings} {writer} --format json"));
+        TestFolder::new().document(&format!("run calm.json {settings} {writer} --format json"));
 
     assert_eq!(report["latency-ns"]["p50"], 7_000_000, "four messages and one fsync");
     assert!((2.9..3.2).contains(&number(&report["fsyncs-per-operation"])), "{report}");
@@ -71,7 +70,7 @@ fn a_constant_latency_is_reported_exactly() {
 
 #[test]
 fn each_csv_row_matches_its_run_and_shards_merge_to_the_same_files() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let sweep = format!(
         "sweep calm.json {BLACKOUT} --seeds 3 --vary faults[0].restart=1s,2s --vary \
          cluster.nodes=3,5"
@@ -116,7 +115,7 @@ fn each_csv_row_matches_its_run_and_shards_merge_to_the_same_files() {
 
 #[test]
 fn a_swarm_keeps_a_size_from_the_command_line() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let has_fifth_node = |settings: &str, seed: u32| {
         let run = format!("run raft-kv/swarm --seed {seed} --set duration=2s{settings}");
         out(&place.elara(&run)).contains("· 5 nodes")
@@ -127,7 +126,7 @@ fn a_swarm_keeps_a_size_from_the_command_line() {
 
 #[test]
 fn a_range_has_a_row_for_each_number_and_any_count_can_be_a_column() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let columns = ["elections", "follower-lag", "lost-writes", "raft.joint-entered"];
     let sweep = "sweep calm.json --seeds 2 --set faults=[] --vary cluster.nodes=3..=5 --csv a.csv";
     let table = out(&place.elara(&format!("{sweep} --column {}", columns.join(" --column "))));
@@ -143,7 +142,7 @@ fn a_range_has_a_row_for_each_number_and_any_count_can_be_a_column() {
 
 #[test]
 fn the_replay_commands_of_a_failing_setting_fail_too() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let output = place.elara("sweep split.json --seeds 2 --vary faults[0].for=1ms,2500ms");
     let report = out(&output);
     assert_eq!(output.status.code(), Some(1), "{report}");
@@ -164,7 +163,7 @@ fn the_replay_commands_of_a_failing_setting_fail_too() {
 
 #[test]
 fn a_bad_setting_is_refused_before_anything_runs() {
-    let place = Place::new();
+    let place = TestFolder::new();
     for (vary, because) in [
         ("disk.sync=1ms,fast", "fast"),
         ("disk.snyc=1ms,2ms", "did you mean `sync`"),
@@ -188,7 +187,7 @@ fn a_bad_setting_is_refused_before_anything_runs() {
 /// The guide's figure assumes this. The scenario achieves it by the flow control of the leader.
 #[test]
 fn no_follower_with_a_short_log_wins_in_the_scenario_of_the_paper() {
-    let place = Place::new();
+    let place = TestFolder::new();
     for seed in 1..=20 {
         let report = out(&place.elara(&format!("run measurements/failover --seed {seed}")));
         let (before, _) = report.rsplit_once(" becomes leader").expect("an election");
@@ -199,7 +198,7 @@ fn no_follower_with_a_short_log_wins_in_the_scenario_of_the_paper() {
 
 #[test]
 fn a_failover_counts_from_any_fault_that_deposes_the_leader() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let failover = |faults: &str| {
         let settings = format!("--set system.options.first-leader=n1 --set faults=[{faults}]");
         place.document(&format!("run calm.json {settings} --format json")).0["failover"].take()
@@ -221,26 +220,27 @@ fn a_failover_counts_from_any_fault_that_deposes_the_leader() {
 
 #[test]
 fn a_rate_that_the_clients_cannot_reach_gets_a_warning() {
-    let warning =
-        |rate| stderr(&Place::new().elara(&format!("run calm.json --set workload.rate={rate}")));
+    let warning = |rate| {
+        stderr(&TestFolder::new().elara(&format!("run calm.json --set workload.rate={rate}")))
+    };
     assert!(warning(20_000).contains("add clients"));
     assert_eq!(warning(100), "");
 }
 
 /// The output of a command, without the breaks of its lines.
-fn unwrapped(place: &Place, command: &str) -> String {
+fn unwrapped(place: &TestFolder, command: &str) -> String {
     out(&place.elara(command)).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
 fn availability_is_explained_as_a_checker_and_as_a_metric() {
-    let text = unwrapped(&Place::new(), "explain availability");
+    let text = unwrapped(&TestFolder::new(), "explain availability");
     assert!(text.contains("share of all operations") && text.contains("their time"), "{text}");
 }
 
 #[test]
 fn a_slow_follower_shows_in_the_default_columns() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write(
         "far.json",
         r#"{ "elara": 1, "name": "far", "duration": "5s",

@@ -5,10 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
-
-use crate::common::program::{elara, out, refused};
-use crate::common::stderr;
-use crate::common::user::User;
+use support::program::{elara, out, refused};
+use support::stderr;
+use support::user::User;
 
 fn shipped_names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry"));

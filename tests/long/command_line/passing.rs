@@ -1,12 +1,11 @@
 //! Exit code 0 means "run and checked", in every command. A system that recovers has no violation.
 
 use serde_json::{Value, json};
-
-use crate::common::place::Place;
-use crate::common::stderr;
+use support::folder::TestFolder;
+use support::stderr;
 
 /// A folder whose `s.json` has three nodes of a system, and these keys.
-fn folder(kind: &str, keys: &Value) -> Place {
+fn folder(kind: &str, keys: &Value) -> TestFolder {
     let mut scenario = json!({
         "elara": 1, "name": "s", "system": { "kind": kind }, "cluster": { "nodes": 3 },
         "network": { "delay": "1ms" }, "workload": { "clients": [{ "count": 3 }] },
@@ -16,13 +15,13 @@ fn folder(kind: &str, keys: &Value) -> Place {
         scenario[key] = value.clone();
     }
 
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("s.json", &scenario.to_string());
     place
 }
 
 #[track_caller]
-fn expect(place: &Place, arguments: &str, code: i32, part: &str) {
+fn expect(place: &TestFolder, arguments: &str, code: i32, part: &str) {
     let output = place.elara(arguments);
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -30,13 +29,13 @@ fn expect(place: &Place, arguments: &str, code: i32, part: &str) {
 }
 
 #[track_caller]
-fn expect_ok(place: &Place, run: &str) {
+fn expect_ok(place: &TestFolder, run: &str) {
     let (report, code) = place.document(&format!("{run} --format json"));
     assert!(code == Some(0) && report["verdict"] == "ok", "{run}: {report}");
 }
 
 #[track_caller]
-fn expect_violation(place: &Place, run: &str, checker: &str) {
+fn expect_violation(place: &TestFolder, run: &str, checker: &str) {
     let (report, code) = place.document(&format!("{run} --format json"));
     assert!(code == Some(1) && report["violations"][0]["checker"] == checker, "{run}: {report}");
 }
@@ -62,7 +61,7 @@ fn a_run_in_which_every_update_times_out_is_unknown() {
 
 #[test]
 fn replay_does_not_approve_a_fix_that_breaks_the_system() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let record = std::fs::read_to_string("scenarios/without/read-index.json").unwrap();
     let mut record: Value = serde_json::from_str(&record).unwrap();
     record["expect"] = json!("ok");
@@ -90,7 +89,7 @@ fn a_service_level_counts_an_outage_before_the_first_answer() {
 
 #[test]
 fn a_service_level_is_never_ignored_silently() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let run = "run patterns/31-request-batch --without request-batch";
 
     expect_violation(&place, &format!("{run} --set budget=unlimited"), "service-level");
@@ -194,11 +193,11 @@ fn a_leader_that_receives_nothing_must_step_down() {
 
 #[test]
 fn a_long_client_timeout_needs_no_longer_recovery_limit() {
-    expect_ok(&Place::new(), "run gossip-membership/swarm --set workload.timeout=10s");
+    expect_ok(&TestFolder::new(), "run gossip-membership/swarm --set workload.timeout=10s");
 }
 
 #[test]
 fn too_many_partitions_are_refused() {
     let run = "run txn-kv/swarm --set system.options.partitions=4294967295";
-    expect(&Place::new(), run, 2, "partitions");
+    expect(&TestFolder::new(), run, 2, "partitions");
 }

@@ -3,9 +3,8 @@
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
-
-use crate::common::place::Place;
-use crate::common::playground::{Playground, expect_response};
+use support::folder::TestFolder;
+use support::playground::{Playground, expect_response};
 
 const SHORT: &str = "without/durable-vote";
 
@@ -15,7 +14,7 @@ fn short_run() -> Value {
 
 #[test]
 fn the_server_answers_with_the_pages_of_run_and_compare() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let playground = Playground::start(&mut place.command("playground"));
     for (want, command, run) in [("run", "run", ""), ("comparison", "compare", "/runs/1")] {
         place.elara(&format!("{command} {SHORT} --set seed=3 --report page.json"));
@@ -35,7 +34,7 @@ fn the_server_answers_with_the_pages_of_run_and_compare() {
 /// The page appends its fault to a list that these files do not have.
 #[test]
 fn a_power_failure_can_be_added_to_each_lesson_without_faults() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let playground = Playground::start(&mut place.command("playground"));
 
     let files =
@@ -57,7 +56,7 @@ fn a_power_failure_can_be_added_to_each_lesson_without_faults() {
 
 #[test]
 fn the_server_answers_only_its_own_page() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let playground = Playground::start(&mut place.command("playground"));
     let port = playground.host.strip_prefix("127.0.0.1:").expect("it is the loopback address");
     if cfg!(target_os = "linux") {
@@ -102,7 +101,7 @@ fn the_server_answers_only_its_own_page() {
 
 #[test]
 fn a_request_cannot_name_a_file() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("majority-quorum", "not the shipped one");
     let playground = Playground::start(&mut place.command("playground calm.json"));
 
@@ -123,7 +122,7 @@ fn a_request_cannot_name_a_file() {
 
 #[test]
 fn a_lesson_is_found_beside_a_folder_of_its_name_and_after_a_typo() {
-    let place = Place::new();
+    let place = TestFolder::new();
     std::fs::create_dir(place.path("paxos")).expect("a folder");
     Playground::start(&mut place.command("playground paxos"));
     place.refused("playground paxso", "did you mean `paxos`");
@@ -137,13 +136,13 @@ mod processes {
     use std::time::Duration;
 
     use super::*;
-    use crate::common::place::SPLIT;
-    use crate::common::user::failure_file;
+    use support::folder::SPLIT;
+    use support::user::failure_file;
 
     #[test]
     fn a_request_starts_no_program_even_with_trust() {
         const REFUSED: &str = "which the playground never starts";
-        let place = Place::new();
+        let place = TestFolder::new();
         let playground =
             Playground::start(place.command("playground --trust").env("ELARA_TRUST", "1"));
 
@@ -187,7 +186,7 @@ mod processes {
 
     /// Waits until this many processes besides the server run in its folder, and returns their ids.
     #[track_caller]
-    fn wait_for_workers(count: usize, playground: &Playground, place: &Place) -> Vec<u32> {
+    fn wait_for_workers(count: usize, playground: &Playground, place: &TestFolder) -> Vec<u32> {
         let folder = place.path("").canonicalize().expect("it exists");
         for _ in 0..3000 {
             let ids: Vec<u32> = (fs::read_dir("/proc").expect("it is Linux").flatten())
@@ -207,7 +206,7 @@ mod processes {
 
     #[test]
     fn an_endless_run_blocks_nothing_and_outlives_neither_its_page_nor_the_server() {
-        let place = Place::new();
+        let place = TestFolder::new();
         let mut playground = Playground::start(&mut place.command("playground"));
         let text = place.read("calm.json");
         let endless =
@@ -229,7 +228,7 @@ mod processes {
         wait_for_workers(0, &playground, &place);
 
         let _running = start(1);
-        crate::common::interrupt(&playground.process);
+        support::interrupt(&playground.process);
         assert_eq!(playground.process.wait().expect("it ends").code(), Some(0));
         wait_for_workers(0, &playground, &place);
     }

@@ -14,8 +14,6 @@ use elara_scenario::expectations::{Checks, Expectation, PairedRun};
 use expect_test::expect_file;
 use serde_json::Value;
 
-use crate::common;
-
 /// The files of the shortest failure without each pattern.
 fn records() -> Vec<String> {
     let entries = std::fs::read_dir("scenarios/without").expect("there is a folder");
@@ -135,13 +133,13 @@ fn no_report_of_a_search_or_a_test_has_an_id() {
     let mut problems = Vec::new();
     let mut messages_with_ids = 0;
     for file in records() {
-        let mut scenario = common::load(&file);
+        let mut scenario = support::load(&file);
         let checker = scenario.failure.take().expect("it records a failure").id.checker;
         scenario.expect = Expectation::Ok;
 
         // With all checkers on, the reports also name the first broken rule.
         let all = Scenario { checks: Checks::default(), ..scenario.clone() };
-        let run = common::run(&all, all.seed, &[]);
+        let run = support::run(&all, all.seed, &[]);
         messages_with_ids += run
             .violations
             .iter()

@@ -1,16 +1,15 @@
 //! The page cache of a program does not outlive the disk that it belongs to.
 
 use serde_json::json;
-
-use crate::common::needs;
-use crate::common::place::Place;
+use support::folder::TestFolder;
+use support::needs;
 
 #[test]
 fn stores_to_a_mapping_do_not_reach_a_restored_disk() {
     needs::ptrace();
     needs::tool("python3");
 
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("mapped.py", include_str!("../../programs/mapped.py"));
     let scenario = json!({
         "elara": 1, "name": "mapped", "duration": "3s",

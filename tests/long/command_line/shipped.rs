@@ -3,26 +3,25 @@
 use std::fs;
 
 use serde_json::Value;
-
-use crate::common::place::Place;
-use crate::common::program::{elara, out, refused};
-use crate::common::{self, schema, stderr};
+use support::folder::TestFolder;
+use support::program::{elara, out, refused};
+use support::{schema, stderr};
 
 /// The comments in the file promise it.
 #[test]
 fn a_new_scenario_passes_and_fails_without_each_pattern() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.elara("new first");
     let scenario = schema::parse(&place.read("first.json")).expect("it is valid");
     for seed in effort::seeds(2, 50) {
-        let report = common::run(&scenario, seed, &[]);
-        assert!(report.as_expected, "{}", common::shown("first.json", &report));
+        let report = support::run(&scenario, seed, &[]);
+        assert!(report.as_expected, "{}", support::shown("first.json", &report));
     }
 
     assert!(!scenario.ablations.is_empty());
     for ablation in &scenario.ablations {
         let is_caught = (1..=ablation.within_seeds).any(|seed| {
-            let report = common::run(&scenario, seed, &ablation.off);
+            let report = support::run(&scenario, seed, &ablation.off);
             report.violations.iter().any(|found| ablation.violates.contains(&found.checker))
         });
         assert!(is_caught, "no violation without {:?}", ablation.off);

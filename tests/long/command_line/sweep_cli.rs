@@ -6,10 +6,9 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 
 use serde_json::Value;
-
-use crate::common::place::Place;
-use crate::common::program::out;
-use crate::common::stderr;
+use support::folder::TestFolder;
+use support::program::out;
+use support::stderr;
 
 /// A document without the one field that differs from sweep to sweep.
 pub fn without_wall_time(text: &str) -> String {
@@ -18,7 +17,7 @@ pub fn without_wall_time(text: &str) -> String {
 
 #[test]
 fn threads_and_merged_shards_give_the_same_document() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let sweep = "sweep split.json calm.json --seeds 8 --no-remember -q";
     let code = place.elara(&format!("{sweep} --jobs 1 --out one.json")).status.code();
     assert_eq!(code, Some(1));
@@ -47,7 +46,7 @@ fn threads_and_merged_shards_give_the_same_document() {
 
 #[test]
 fn the_readme_sweep_fits_one_screen_and_its_replay_shows_the_same_failure() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("raft.json", include_str!("../../../docs/examples/raft.json"));
 
     let report = out(&place.elara("sweep raft.json --without read-index --seeds 20"));
@@ -66,7 +65,7 @@ fn the_readme_sweep_fits_one_screen_and_its_replay_shows_the_same_failure() {
 
 #[test]
 fn every_format_says_what_was_found_and_how_to_run_it_again() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let output = place.elara("sweep split.json --seeds 3 --no-remember --jobs 2");
     let report = out(&output);
     assert_eq!(output.status.code(), Some(1));
@@ -103,7 +102,7 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
 
 #[test]
 fn the_next_command_of_a_run_works_when_it_is_pasted() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let next = |command: &str| {
         let report = out(&place.elara(command));
         let last = report.lines().last().and_then(|line| line.strip_prefix("Next         elara "));
@@ -135,7 +134,7 @@ fn the_next_command_of_a_run_works_when_it_is_pasted() {
 
 #[test]
 fn failing_seeds_are_remembered_beside_the_scenario_and_run_first() {
-    let place = Place::new();
+    let place = TestFolder::new();
     place.elara("sweep split.json --seeds 3..=4 -q");
     let remembered = place.read("split.seeds.jsonl");
     let seeds: Vec<Value> =
@@ -165,7 +164,7 @@ fn failing_seeds_are_remembered_beside_the_scenario_and_run_first() {
 }
 
 /// Starts a sweep that would take days, and waits until it has written three files.
-fn start_endless_sweep(place: &Place, jobs: u32) -> Child {
+fn start_endless_sweep(place: &TestFolder, jobs: u32) -> Child {
     let mut command = place
         .command("sweep split.json --seeds 10000000 --keep found --out out.json --format json");
     command.arg(format!("--jobs={jobs}"));
@@ -191,7 +190,7 @@ fn assert_json_files_are_complete(folder: &Path) {
 
 #[test]
 fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let mut child = start_endless_sweep(&place, 2);
     child.kill().expect("it runs");
     child.wait().expect("it ends");
@@ -209,10 +208,10 @@ fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
 #[cfg(unix)]
 #[test]
 fn an_interrupted_sweep_exits_cleanly_and_reports_its_failures() {
-    let place = Place::new();
+    let place = TestFolder::new();
     // With more jobs, a failure may follow the run that is cut short: see `exploring::sweep`.
     let child = start_endless_sweep(&place, 1);
-    crate::common::interrupt(&child);
+    support::interrupt(&child);
     let output = child.wait_with_output().expect("it ends");
 
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
@@ -230,7 +229,7 @@ fn an_interrupted_sweep_exits_cleanly_and_reports_its_failures() {
 
 #[test]
 fn a_sweep_ends_when_its_time_is_up() {
-    let place = Place::new();
+    let place = TestFolder::new();
     // The runs are short, because one that is under way at the end does not count.
     let sweep = "sweep calm.json calm.json --set workload.think=1s --for 2s --format json";
     let (documents, code) = place.document(sweep);
@@ -243,7 +242,7 @@ fn a_sweep_ends_when_its_time_is_up() {
 
 #[test]
 fn the_first_line_says_if_nothing_has_failed_over() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let sweep =
         "sweep calm.json --seeds 20 --set system.options.first-leader=n1 --set faults=[] -q";
     let report = |nemesis: &str| out(&place.elara(&format!("{sweep} --set nemesis={nemesis}")));

@@ -5,10 +5,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Child, Stdio};
 
-use crate::common::stderr;
-use crate::common::user::{
-    FIX, FOREIGN, OWN, User, assert_refused, assert_runs, failure_file, mode,
-};
+use support::stderr;
+use support::user::{FIX, FOREIGN, OWN, User, assert_refused, assert_runs, failure_file, mode};
 
 #[test]
 fn a_terminal_asks_once_and_only_yes_accepts() {

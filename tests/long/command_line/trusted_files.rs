@@ -3,8 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-
-use crate::common::user::{OWN, SET_OWN, User, assert_refused, assert_runs, mode};
+use support::user::{OWN, SET_OWN, User, assert_refused, assert_runs, mode};
 
 #[test]
 fn files_that_elara_writes_from_a_typed_command_run_without_a_question() {

@@ -16,8 +16,6 @@ use elara_run::run;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
 
-use crate::common;
-
 /// The events up to a frame.
 struct TracePrefix<'a> {
     run: &'a RunReport,
@@ -296,7 +294,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
         .iter()
         .filter(|(name, _)| name.starts_with("without/") || name.contains("short-split-brain"));
     for (file, _) in lessons {
-        let off = common::load(&format!("scenarios/{file}.json"));
+        let off = support::load(&format!("scenarios/{file}.json"));
         let on = Scenario { without: Vec::new(), expect: Expectation::Ok, ..off.clone() };
         let options = RunOptions { keep_trace: true, ..RunOptions::default() };
         let runs = [&on, &off].map(|scenario| run(scenario, &options).expect("it runs"));
@@ -378,7 +376,7 @@ fn a_passing_run_has_no_red_though_two_nodes_own_a_key() {
 
 #[test]
 fn lost_writes_turn_red_after_the_partition_heals_and_are_counted() {
-    let scenario = common::load("scenarios/west-coast/9-short-split-brain.json");
+    let scenario = support::load("scenarios/west-coast/9-short-split-brain.json");
     let run =
         run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() }).expect("it runs");
     let scene = Scene::of(&run, elara_explanation::Explanation::of_first(&scenario, &run).as_ref());

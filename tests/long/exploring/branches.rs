@@ -12,15 +12,13 @@ use elara_run::options::RunOptions;
 use elara_run::report::{Downtime, Event, Fact, Phase, RunReport, RunVerdict};
 use elara_scenario::Scenario;
 
-use crate::common;
-
 const ACTIONS_MAX: u64 = 5;
 /// The number of variants of [`Action`].
 const KINDS: usize = 11;
 
 /// The files of all lessons.
 fn lessons() -> Vec<String> {
-    let mut lessons = common::shipped();
+    let mut lessons = support::shipped();
     lessons.retain(|file| file.contains("/lessons/"));
     lessons
 }
@@ -36,7 +34,7 @@ struct Visit {
 
 impl Visit {
     fn with_pattern(file: &str) -> Self {
-        let scenario = common::load(file).set("without=[]").expect("it is valid");
+        let scenario = support::load(file).set("without=[]").expect("it is valid");
         Self::of(scenario, file.to_owned())
     }
 
@@ -265,7 +263,7 @@ fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
 fn actions_keep_the_past_without_the_pattern_too() {
     let actions_max = effort::sample_size(1, ACTIONS_MAX);
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(&Visit::of(common::load(&file), file + " (off)"), seed, actions_max);
+        visit_at_random(&Visit::of(support::load(&file), file + " (off)"), seed, actions_max);
     });
 }
 
@@ -327,7 +325,7 @@ fn healing_one_link_of_a_partition_leaves_the_others_cut() {
 #[test]
 fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
     let file = "scenarios/lessons/version-vector.json";
-    let lesson = Visit::of(common::load(file), file.into());
+    let lesson = Visit::of(support::load(file), file.into());
     let end = lesson.time(lesson.animation.frames.len() - 1);
     let read = lesson.act(end, &Action::Read("n1".into()));
     assert_eq!(read.run.verdict, RunVerdict::Violation);

@@ -9,8 +9,6 @@ use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};
 use elara_run::systems::shipped;
 
-use crate::common;
-
 /// Scenarios with random faults, and patterns that break something in them.
 const BUGS: &[(&str, &[&str])] = &[
     ("quorum-kv", &["version-vector", "lamport-clock"]),
@@ -21,7 +19,7 @@ const BUGS: &[(&str, &[&str])] = &[
 ];
 
 fn sweep_without(system: &str, without: &[&str], failures_max: Option<NonZeroU64>) -> SweepReport {
-    let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
+    let scenario = support::load(&format!("scenarios/{system}/swarm.json"));
     let without = without.iter().map(|&off| off.to_owned()).collect();
 
     // Without versioned values, only one seed in 15 fails.

@@ -5,10 +5,9 @@ use elara_explanation::{Explanation, ExplanationStep};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-
-use crate::common::clusters::opaque;
-use crate::common::program::{elara, out};
-use crate::common::{self, judge};
+use support::clusters::opaque;
+use support::judge;
+use support::program::{elara, out};
 
 fn traced(without: &[&str]) -> RunOptions {
     let without = without.iter().map(|&pattern| pattern.to_owned()).collect();
@@ -111,7 +110,7 @@ fn harmless_faults_do_not_change_the_root_cause() {
 
 #[test]
 fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
-    let scenario = common::load(common::POWER_FAILURE);
+    let scenario = support::load(support::POWER_FAILURE);
     let run = elara_run::run(&scenario, &traced(&["write-ahead-log"])).expect("it runs");
 
     let command = ["run", "total-power-failure", "--without", "write-ahead-log", "-v"];

@@ -9,10 +9,8 @@ use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_sce
 use elara_run::report::RunVerdict;
 use elara_run::systems::shipped;
 
-use crate::common;
-
 fn crash_test_without(without: &[&str]) -> ScenarioCrashReport {
-    let mut scenario = common::load(common::POWER_FAILURE);
+    let mut scenario = support::load(support::POWER_FAILURE);
     scenario.workload.clients[0].count = 1;
     scenario.without = without.iter().map(ToString::to_string).collect();
     let options = CrashOptions {
@@ -48,7 +46,7 @@ fn without_the_write_ahead_log_its_sync_is_missing_and_each_record_replays() {
     );
 
     for (_, record) in records {
-        let run = common::run(&record, record.seed, &[]);
+        let run = support::run(&record, record.seed, &[]);
         assert_eq!(
             (run.verdict, Some(run.digest)),
             (RunVerdict::Violation, record.failure.map(|failure| failure.digest))

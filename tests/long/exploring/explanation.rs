@@ -19,9 +19,7 @@ use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
-
-use crate::common;
-use crate::common::clusters::opaque;
+use support::clusters::opaque;
 
 /// Systems whose rules few readers know. Their explanations have few steps.
 const SHORT_SYSTEMS: &[&str] = &["quorum-kv", "txn-kv", "consistent-core", "partition-log"];
@@ -193,7 +191,7 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
 
 /// The problem of the explanation of the failure without a pattern, if it has one.
 fn explanation_problem(pattern: &str, causes: &[&str]) -> Option<String> {
-    let scenario = common::load(&format!("scenarios/without/{pattern}.json"));
+    let scenario = support::load(&format!("scenarios/without/{pattern}.json"));
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
     let explanation = explain(system, &scenario, checker).expect("it fails").explanation;
@@ -231,7 +229,7 @@ fn an_explanation_is_the_same_with_and_without_a_trace() {
 /// Before the power fails, several clients get the acknowledgement of their writes too early.
 #[test]
 fn the_first_step_is_the_write_that_was_lost() {
-    let scenario = common::load(common::POWER_FAILURE);
+    let scenario = support::load(support::POWER_FAILURE);
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("it runs");
@@ -251,7 +249,7 @@ fn the_first_step_is_the_write_that_was_lost() {
 
 #[test]
 fn the_explanation_of_a_long_run_has_only_the_relevant_steps() {
-    let scenario = common::load("scenarios/west-coast-partition.json");
+    let scenario = support::load("scenarios/west-coast-partition.json");
     let without = vec!["majority-quorum".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
     let system = shipped(&scenario.system).expect("it comes with elara");
@@ -396,7 +394,7 @@ fn messages_have_the_names_of_their_protocol_also_inside_a_wrapper() {
         ("without/durable-vote", "RequestVote"),
         ("patterns/25-consistent-core", "AppendEntries"),
     ] {
-        let scenario = common::load(&format!("scenarios/{file}.json"));
+        let scenario = support::load(&format!("scenarios/{file}.json"));
         let options = RunOptions { keep_events: true, ..RunOptions::default() };
         let run = elara_run::run(&scenario, &options).expect("it runs");
 

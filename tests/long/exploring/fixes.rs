@@ -6,10 +6,9 @@ use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
 use elara::testing::{expect_fixed, expect_ok_on, load_for};
 use serde_json::{Value as Json, json};
-
-use crate::common::clusters::with_state;
-use crate::common::place::Place;
-use crate::common::{failure_of, saved_file};
+use support::clusters::with_state;
+use support::folder::TestFolder;
+use support::{failure_of, saved_file};
 
 /// Writes two records that must be atomic, after some steps of other work.
 #[derive(Debug, Default)]
@@ -143,7 +142,7 @@ for line in sys.stdin:
 #[cfg(target_os = "linux")]
 #[test]
 fn a_second_exception_of_a_program_is_not_reported_as_the_first() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let scenario = json!({
         "elara": 1, "name": "echo", "cluster": { "nodes": 1 }, "duration": "1s",
         "system": { "kind": "program", "options": { "command": "python3 -S echo.py" } },
@@ -178,7 +177,7 @@ fn a_second_exception_of_a_program_is_not_reported_as_the_first() {
 
 #[test]
 fn replay_has_one_exit_code_for_each_answer() {
-    let place = Place::new();
+    let place = TestFolder::new();
     fs::create_dir(place.path("suite")).expect("there is room");
     place.refused("replay suite", "it has no .json file");
 
@@ -249,7 +248,7 @@ fn a_record_that_fails_only_with_its_own_seed_is_found_again_from_its_origin() {
     record["seed"] = json!(1003);
     record["expect"] = json!("ok");
 
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("moved.json", &record.to_string());
     assert_eq!(place.elara("run moved.json").status.code(), Some(0));
     assert_eq!(place.elara("replay moved.json").status.code(), Some(1));
@@ -261,7 +260,7 @@ fn a_record_that_fails_only_with_its_own_seed_is_found_again_from_its_origin() {
 
 #[test]
 fn a_record_names_the_leader_by_its_role() {
-    let place = Place::new();
+    let place = TestFolder::new();
     // A role replaces a name only if more seeds fail that way, as they do for this run.
     let run = "patterns/09-generation-clock --without generation-clock --seed 2";
     place.elara(&format!("shrink {run} -o record.json"));

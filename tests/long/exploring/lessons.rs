@@ -7,13 +7,11 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
 
-use crate::common;
-
 /// A longer caption has more than one idea.
 const CAPTION_MAX: usize = 200;
 
 fn lesson(name: &str) -> Scenario {
-    common::load(&format!("scenarios/lessons/{name}.json"))
+    support::load(&format!("scenarios/lessons/{name}.json"))
 }
 
 fn animation(scenario: &Scenario, options: RunOptions) -> Animation {
@@ -31,8 +29,8 @@ fn each_pattern_of_the_book_has_a_lesson() {
 
 #[test]
 fn the_captions_of_each_lesson_fit_both_runs() {
-    for name in common::shipped().iter().filter(|file| file.starts_with("scenarios/lessons/")) {
-        let off = common::load(name);
+    for name in support::shipped().iter().filter(|file| file.starts_with("scenarios/lessons/")) {
+        let off = support::load(name);
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
             let animation = animation(&scenario, RunOptions::default());
@@ -125,7 +123,7 @@ fn a_step_without_its_event_is_named() {
 
 #[test]
 fn files_of_changed_runs_do_not_have_the_captions() {
-    let place = common::place::Place::new();
+    let place = support::folder::TestFolder::new();
     let caption = "Now nobody watches the heartbeats";
     for (command, has_captions) in [
         ("run lessons/heartbeat --drawn", true),
@@ -141,7 +139,7 @@ fn files_of_changed_runs_do_not_have_the_captions() {
 
 #[test]
 fn a_replay_with_another_seed_has_the_animation_of_its_run() {
-    let place = common::place::Place::new();
+    let place = support::folder::TestFolder::new();
     let [run, replay] = ["run", "replay"].map(|command| {
         place.elara(&format!("{command} lessons/heartbeat --seed 5 --report {command}.json"));
         let page = place.read(&format!("{command}.json")).parse::<serde_json::Value>();

@@ -3,15 +3,14 @@
 use std::fs;
 
 use serde_json::{Value, json};
-
-use crate::common::place::Place;
-use crate::common::program::out;
+use support::folder::TestFolder;
+use support::program::out;
 
 const MISSING: &str = "Missing fsync of";
 
 /// One node that stores writes, and loses power under load.
-fn folder_with(faults: &Value, without: &[&str]) -> Place {
-    let place = Place::new();
+fn folder_with(faults: &Value, without: &[&str]) -> TestFolder {
+    let place = TestFolder::new();
     let scenario = json!({
         "elara": 1, "name": "power", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
         "disk": { "survival": 0 },
@@ -30,7 +29,7 @@ fn power_failure() -> Value {
 }
 
 /// The text that a command prints, in one line.
-fn text(place: &Place, arguments: &str) -> String {
+fn text(place: &TestFolder, arguments: &str) -> String {
     let printed = String::from_utf8(place.elara(arguments).stdout).expect("it is text");
     printed.split_whitespace().collect::<Vec<_>>().join(" ")
 }

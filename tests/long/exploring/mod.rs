@@ -7,7 +7,6 @@ mod crash_points;
 mod crash_states;
 mod fixes;
 mod proofs;
-mod properties;
 mod random_shrinks;
 mod shrink;
 mod shrink_causes;

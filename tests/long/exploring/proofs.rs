@@ -6,8 +6,7 @@ use elara_explore::diagnosis::{Effort, add_diagnosis};
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunReport};
 use elara_scenario::Scenario;
-
-use crate::common::proof;
+use support::proof;
 
 /// A failing run of the swarm of a system, and its explanation.
 fn failure(

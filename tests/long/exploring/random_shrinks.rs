@@ -7,11 +7,10 @@ use elara_scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-use crate::common;
 use crate::sample::{SYSTEMS, command, sample, swarm};
 
 fn violated(scenario: &Scenario) -> Vec<String> {
-    let run = common::run(scenario, scenario.seed, &[]);
+    let run = support::run(scenario, scenario.seed, &[]);
     run.conclusive_violations().map(|found| found.checker.clone()).collect()
 }
 

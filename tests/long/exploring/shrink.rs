@@ -28,10 +28,8 @@ use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
-
-use crate::common;
-use crate::common::clusters::opaque;
-use crate::common::rule::Rule;
+use support::clusters::opaque;
+use support::rule::Rule;
 
 /// Acknowledges every request.
 struct Yes;
@@ -315,7 +313,7 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
 fn operations_that_only_make_one_late_message_likely_are_left_out() {
     // A follower that lags when the leader is paused is enough, but it lags in few of many moments.
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
-    let mut scenario = common::paused_leader();
+    let mut scenario = support::paused_leader();
     scenario.seed = 59;
     scenario.without = vec!["election-restriction".into()];
 
@@ -327,7 +325,7 @@ fn operations_that_only_make_one_late_message_likely_are_left_out() {
 #[test]
 fn every_remaining_fault_and_operation_is_needed() {
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
-    let mut scenario = common::paused_leader();
+    let mut scenario = support::paused_leader();
     scenario.without = vec!["generation-clock".into()];
     let shrunk = shrunk(system, &scenario);
 
@@ -422,7 +420,7 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
 
 fn assert_shrinks_to_a_few_faults_and_operations(file: &str, off: &str) {
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
-    let mut scenario = common::load(file);
+    let mut scenario = support::load(file);
     scenario.without.push(off.into());
     let shrunk = shrunk(system, &scenario);
 
@@ -455,10 +453,10 @@ fn a_jump_to_new_members_shrinks_to_a_few_faults_and_operations() {
 #[test]
 fn an_explanation_shows_versions_if_only_they_contradict_each_other() {
     let checker = "session-guarantees";
-    let mut scenario = common::load("docs/examples/raft.json");
+    let mut scenario = support::load("docs/examples/raft.json");
     scenario.without = vec!["read-index".into()];
     scenario.checks = Checks::Only(vec![checker.into()]);
-    scenario.seed = (1..=20).find(|seed| common::run(&scenario, *seed, &[]).fails()).unwrap();
+    scenario.seed = (1..=20).find(|seed| support::run(&scenario, *seed, &[]).fails()).unwrap();
     let shrunk = shrunk(shipped(&scenario.system).expect("it is shipped"), &scenario);
 
     let text = shrunk.explanation().join("\n");

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::common::clusters::Described;
 use elara::prelude::*;
 use elara_base::history::Value;
 use elara_base::node::Message;
@@ -12,6 +11,7 @@ use elara_base::system::Description;
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::run_on;
+use support::clusters::Described;
 
 /// When and where a value was written. `None`, for a key that was never written, is the earliest.
 type Stamp = Option<(WallTime, NodeId)>;

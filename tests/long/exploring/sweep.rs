@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::common::clusters::Described;
-use crate::common::rule::Rule;
 use elara_base::node::context::Context;
 use elara_base::node::disk::{FileId, OpenMode};
 use elara_base::node::host::Host;
@@ -24,6 +22,8 @@ use elara_run::pool::Pool;
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use support::clusters::Described;
+use support::rule::Rule;
 
 /// Keeps a count on its disk, and forgets to sync it: a power failure may take the count back.
 #[derive(Default)]

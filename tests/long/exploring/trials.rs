@@ -16,9 +16,9 @@ use elara_explore::testing::{ShrinkBudget, check_case, expect_ok_on};
 use elara_explore::variations::search;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use support::failure_of;
 
 use super::sweep::{counters, pool};
-use crate::common::failure_of;
 
 const ERROR: &str = "this machine has run out of processes";
 

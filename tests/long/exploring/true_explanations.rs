@@ -7,8 +7,7 @@ use elara_explanation::{Explanation, side_by_side};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-
-use crate::common::{self, judge};
+use support::judge;
 
 /// The search for failing runs gives up after this many seeds for each one that is wanted.
 const SEEDS_EACH: u64 = 10;
@@ -54,14 +53,14 @@ impl Findings {
     fn add(&mut self, file: &str, off: &[String]) -> bool {
         let wanted = effort::sample_size(1, 3);
         let seeds = if is_swarm(file) { wanted } else { wanted * SEEDS_EACH };
-        let scenario = common::load(file);
+        let scenario = support::load(file);
         let runs = (1..=seeds).map(|seed| traced(&scenario, seed, off));
         let failures = runs.filter_map(|run| Some((Explanation::of_first(&scenario, &run)?, run)));
 
         let runs_before = self.runs;
         for (number, (explanation, run)) in (0..wanted).zip(failures) {
             let mut problems = judge::problems(&explanation, &run);
-            problems.extend(common::proof::problem(&scenario, &run, &explanation));
+            problems.extend(support::proof::problem(&scenario, &run, &explanation));
             if number == 0 {
                 let sound = traced(&scenario, run.seed, &[]);
                 problems.extend(comparison_problems(&scenario, [&sound, &run]));
@@ -93,8 +92,8 @@ impl Findings {
 /// the system.
 fn check_ablations(is_selected: impl Fn(&str) -> bool) {
     let mut findings = Findings::default();
-    for file in common::shipped().iter().filter(|file| is_selected(file)) {
-        let scenario = common::load(file);
+    for file in support::shipped().iter().filter(|file| is_selected(file)) {
+        let scenario = support::load(file);
         for pair in &scenario.ablations {
             let has_failed = findings.add(file, &pair.off);
             assert!(has_failed || is_swarm(file), "{file}: no run failed without {:?}", pair.off);
@@ -125,8 +124,8 @@ fn the_explanations_of_all_other_ablations_are_true() {
 /// This ensures that the two tests above check a failure without each pattern.
 #[test]
 fn each_pattern_is_off_in_an_ablation_that_must_fail() {
-    let files = common::shipped().into_iter().filter(|file| !is_swarm(file));
-    let pairs = files.flat_map(|file| common::load(&file).ablations);
+    let files = support::shipped().into_iter().filter(|file| !is_swarm(file));
+    let pairs = files.flat_map(|file| support::load(&file).ablations);
     let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
 
     for system in elara_scenario::book::descriptions() {
@@ -138,7 +137,7 @@ fn each_pattern_is_off_in_an_ablation_that_must_fail() {
 
 #[test]
 fn only_the_run_that_loses_a_write_says_so() {
-    let scenario = common::load("scenarios/west-coast-partition.json");
+    let scenario = support::load("scenarios/west-coast-partition.json");
     let runs =
         [&[][..], &["majority-quorum".into()]].map(|off| traced(&scenario, scenario.seed, off));
     assert_eq!(comparison_problems(&scenario, runs.each_ref()), [""; 0]);

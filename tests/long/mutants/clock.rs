@@ -23,9 +23,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_scenario::Scenario;
-
-use crate::common::Mutants;
-use crate::common::clusters::opaque;
+use support::Mutants;
+use support::clusters::opaque;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {

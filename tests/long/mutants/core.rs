@@ -23,9 +23,9 @@ use elara_systems::consistent_core::description::{DESCRIPTION, settings};
 use elara_systems::consistent_core::{
     ConsistentCoreNode, CoreUpdate, Message, OnTable, OwnerUpdate, Parts, Subscription, Timer,
 };
+use support::Mutants;
+use support::clusters::Described;
 
-use crate::common::Mutants;
-use crate::common::clusters::Described;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

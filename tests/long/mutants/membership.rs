@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::common::clusters::Described;
 use elara_base::claim::Claim;
 use elara_base::claim::membership::Membership;
 use elara_base::claim::ownership::{KeyRange, Ownership};
@@ -31,6 +30,7 @@ use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
 use elara_simulation::world::nemesis::HealScope;
+use support::clusters::Described;
 
 const ROUND: Duration = Duration::from_millis(50);
 

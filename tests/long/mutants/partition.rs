@@ -9,9 +9,9 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_systems::partition_log::description::{DESCRIPTION, settings};
 use elara_systems::partition_log::{PartitionLog, Parts, Settings};
+use support::Mutants;
+use support::clusters::Described;
 
-use crate::common::Mutants;
-use crate::common::clusters::Described;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug)]

@@ -24,9 +24,8 @@ use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
-
-use crate::common::Mutants;
-use crate::common::clusters::opaque;
+use support::Mutants;
+use support::clusters::opaque;
 
 const NODES: usize = 5;
 /// How many slots are filled.

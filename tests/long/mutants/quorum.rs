@@ -10,9 +10,8 @@ use elara_run::run_on;
 use elara_systems::quorum_kv::description::{DESCRIPTION, settings};
 use elara_systems::quorum_kv::object::write_cart;
 use elara_systems::quorum_kv::{Parts, QuorumKv};
-
-use crate::common::clusters::Described;
-use crate::common::{Mutants, load};
+use support::clusters::Described;
+use support::{Mutants, load};
 
 const CARTS: &str = "scenarios/patterns/18-version-vector.json";
 const REGISTERS: &str = "scenarios/patterns/22-lamport-clock.json";

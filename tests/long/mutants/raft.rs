@@ -17,9 +17,9 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_scenario::Scenario;
+use support::Mutants;
+use support::clusters::opaque;
 
-use crate::common::Mutants;
-use crate::common::clusters::opaque;
 use crate::sample::saved_seed_first;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -26,9 +26,8 @@ use elara_systems::components::replicated::{Replicated, ServiceSettings};
 use elara_systems::components::storage::ReadRetries;
 use elara_systems::raft_kv::description::{DESCRIPTION, settings};
 use elara_systems::raft_kv::{self, Settings};
-
-use crate::common::Mutants;
-use crate::common::clusters::Described;
+use support::Mutants;
+use support::clusters::Described;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {

@@ -24,9 +24,8 @@ use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
-
-use crate::common::Mutants;
-use crate::common::clusters::opaque;
+use support::Mutants;
+use support::clusters::opaque;
 
 const NODES: u64 = 4;
 /// A transaction's id is its coordinator's number times this, plus a count.

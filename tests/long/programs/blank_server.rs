@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::runnable;
-use crate::common::program::out;
-use crate::common::user::User;
+use support::program::out;
+use support::user::User;
 
 #[test]
 fn the_blank_server_passes_and_loses_a_write_without_its_sync() {

@@ -4,11 +4,12 @@
 use std::fs;
 use std::process::Command;
 
+use support::elara_path;
+use support::user::failure_file;
+use support::{needs, stderr};
 use temp_dir::TempDir;
 
 use super::maelstrom::run;
-use crate::common::user::{ELARA, failure_file};
-use crate::common::{needs, stderr};
 
 const OPTIONS: &str = "-w echo --node-count 1 --time-limit 2 --seed 1";
 
@@ -78,7 +79,7 @@ fn a_command_that_cannot_be_started_is_bad_input() {
         ("sweep failure.json --seeds 2 --no-remember", "install it, or give its path"),
         ("shrink failure.json --out small.json", "install it, or give its path"),
     ] {
-        let mut elara = Command::new(ELARA);
+        let mut elara = Command::new(elara_path());
         elara.args(arguments.split(' ')).current_dir(folder.path());
         elara.env("ELARA_TRUST", "1").env("XDG_STATE_HOME", folder.path());
         let output = elara.output().expect("elara starts");

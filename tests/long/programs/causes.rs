@@ -1,12 +1,12 @@
 //! Two bugs of one program stay two failures, although both end it with the same exit code.
 
 use serde_json::json;
+use support::folder::TestFolder;
 
 use super::runnable;
-use crate::common::place::Place;
 
-fn folder(think: &serde_json::Value) -> Place {
-    let place = Place::new();
+fn folder(think: &serde_json::Value) -> TestFolder {
+    let place = TestFolder::new();
     let program =
         runnable(&format!("python3 {}/tests/programs/two_bugs.py", env!("CARGO_MANIFEST_DIR")));
     let scenario = json!({

@@ -19,9 +19,8 @@ use elara_process::source::source_location_of_disk_call;
 use elara_process::{Kernel, command};
 use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::options::DiskOptions;
+use support::needs;
 use temp_dir::TempDir;
-
-use crate::common::needs;
 
 /// A disk on which a power failure loses all that is not synced, and a real folder.
 pub struct Sandbox {

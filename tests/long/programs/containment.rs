@@ -11,13 +11,13 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use support::elara_path;
+use support::program::out;
+use support::stderr;
 use temp_dir::TempDir;
 
 use super::maelstrom::assert_ok;
 use super::{runnable, verdict_only};
-use crate::common::program::out;
-use crate::common::stderr;
-use crate::common::user::ELARA;
 
 /// A line for a folder and for each file in it. Each change of a file's attributes sets its
 /// `ctime`.
@@ -103,7 +103,7 @@ fn a_program_reaches_no_file_socket_or_process_of_the_real_machine() -> io::Resu
 fn run_in_container(profile: &str, node: &str, options: &str) -> Output {
     let node = runnable(node);
     let mut python = Command::new("python3");
-    python.args(["tests/programs/forbid.py", profile, ELARA, "run", "--node", &node]);
+    python.args(["tests/programs/forbid.py", profile, elara_path(), "run", "--node", &node]);
     python.args(options.split(' ')).output().expect("python starts")
 }
 

@@ -7,9 +7,8 @@ use elara_crash_test::Commands;
 use elara_crash_test::report::{CrashCase, CrashReport};
 use elara_crash_test::search::{CrashOptions, crash_test, replay_case};
 use elara_run::report::RunVerdict;
-
-use crate::common::crash_test::CrashFolder;
-use crate::common::needs;
+use support::crash_test::CrashFolder;
+use support::needs;
 
 /// A folder with the program `errors`.
 fn build_errors() -> CrashFolder {

@@ -1,6 +1,6 @@
 //! Crash tests that depend on the finer rules of the disk: attributes, and the commits of ext4.
 
-use crate::common::crash_test::CrashFolder;
+use support::crash_test::CrashFolder;
 
 /// Tests that `condition` holds once `run` has ended. `missing` has the file or the directory that
 /// lacks a sync on `ext4` and on `posix`. Returns the explanations.

@@ -2,10 +2,9 @@
 //! describes them.
 
 use serde_json::Value;
-
-use crate::common::crash_test::{CrashFolder, EXAMPLE, field};
-use crate::common::needs;
-use crate::common::program::refused;
+use support::crash_test::{CrashFolder, EXAMPLE, field};
+use support::needs;
+use support::program::refused;
 
 const TEST: &str = "elara crash-test --setup 'sh setup' --run 'sh run' --check 'sh check'";
 

@@ -6,12 +6,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use elara_run::programs::name_frames;
+use support::elara_path;
+use support::needs;
+use support::user::failure_file;
 use temp_dir::TempDir;
 
 use super::maelstrom::run;
 use super::{parse, run_endless};
-use crate::common::needs;
-use crate::common::user::{ELARA, failure_file};
 
 /// A folder with the program `stuck`.
 fn build_stuck() -> TempDir {
@@ -28,7 +29,7 @@ fn build_stuck() -> TempDir {
 fn assert_reported(failure: &str, parts: &[&str]) {
     needs::tool("addr2line");
     let folder = build_stuck();
-    let mut elara = Command::new(ELARA);
+    let mut elara = Command::new(elara_path());
     elara.args(["run", "--node", &format!("./stuck {failure}")]).current_dir(folder.path());
     // With a trace, a violation needs no second run.
     elara.args("-w echo --node-count 1 --time-limit 12 --seed 1 --trace trace.jsonl".split(' '));
@@ -111,7 +112,7 @@ fn a_debugger_sees_a_node_as_it_is_at_a_virtual_time() {
     fs::write(folder.child("failure.json"), file.to_string()).expect("there is room");
 
     let replay = |breakpoint: &str| {
-        let mut elara = Command::new(ELARA);
+        let mut elara = Command::new(elara_path());
         elara.args(["replay", "failure.json", "--debug", breakpoint]).env("ELARA_TRUST", "1");
         elara.current_dir(folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
         elara.spawn().expect("elara starts")

@@ -7,10 +7,11 @@ use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
+use support::elara_path;
+use support::stderr;
+use support::user::assert_refused;
 use temp_dir::TempDir;
 
-use crate::common::stderr;
-use crate::common::user::{ELARA, assert_refused};
 use crate::programs::runnable;
 
 const RECORD: &str = "failures/it-seed-1.json";
@@ -55,7 +56,7 @@ impl Checkout {
     }
 
     fn elara(&self, arguments: &str) -> Command {
-        let mut command = Command::new(ELARA);
+        let mut command = Command::new(elara_path());
         command.args(arguments.split(' ')).current_dir(self.path("")).env_clear();
         command.env("HOME", self.home.path());
         command.env("PATH", format!("{}:/usr/bin:/bin", self.tools().display()));

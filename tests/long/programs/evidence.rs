@@ -1,8 +1,8 @@
 //! The output of real programs in reports: which lines are quoted, and that they stay as they are.
 
 use serde_json::{Value, json};
+use support::needs;
 
-use crate::common::needs;
 use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 use crate::programs::servers::commands;

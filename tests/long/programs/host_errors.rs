@@ -7,9 +7,9 @@ use std::process::{Command, Output, Stdio};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
-
-use crate::common::user::{ELARA, User};
-use crate::common::{needs, stderr};
+use support::elara_path;
+use support::user::User;
+use support::{needs, stderr};
 
 /// Commands of elara that pass on a sound machine. All of them execute `work`.
 fn commands(user: &User, work: &str) -> [Vec<String>; 4] {
@@ -54,7 +54,7 @@ fn elara_with_limit(user: &User, limit: &str) -> Command {
         ]);
     }
 
-    command.args(["prlimit", limit, ELARA]).env("ELARA_TRUST", "1");
+    command.args(["prlimit", limit, elara_path()]).env("ELARA_TRUST", "1");
     command
 }
 
@@ -84,7 +84,7 @@ fn a_limit_of_the_machine_is_named() {
 fn a_soft_limit_of_memory_does_not_reach_programs() {
     let user = User::new();
     let run = "dd if=/dev/null of=a bs=3G; sync; dd if=a bs=3G";
-    let mut command = user.command("prlimit", &["--data=1000000000:", ELARA]);
+    let mut command = user.command("prlimit", &["--data=1000000000:", elara_path()]);
     let output = command.args(["crash-test", "--run", run, "--steps"]).output().expect("it starts");
     assert!(output.status.success(), "{}", stderr(&output));
 }
@@ -147,7 +147,8 @@ fn a_failed_system_call_of_elara_is_not_the_programs_failure() {
         ("getdents64:error=ESTALE", "I/O error"),
     ] {
         let injection = format!("inject={injection}");
-        let mut command = user.command("strace", &["-o", "/dev/null", "-e", &injection, ELARA]);
+        let mut command =
+            user.command("strace", &["-o", "/dev/null", "-e", &injection, elara_path()]);
         let output = command.args(&run).env("ELARA_TRUST", "1").output().expect("it starts");
         assert_remedy(&command, &output, remedy);
     }

@@ -4,8 +4,8 @@
 use std::fs;
 use std::process::Command;
 
-use crate::common::crash_test::CrashFolder;
-use crate::common::needs;
+use support::crash_test::CrashFolder;
+use support::needs;
 
 const SYNC_OF_DATA: &str = "Missing fsync of data before that acknowledgement.";
 const SYNC_OF_DIRECTORY: &str =

@@ -46,8 +46,7 @@ use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-
-use crate::common::needs;
+use support::needs;
 
 /// The option for a test that needs only the verdict of a run. Without room for a trace, elara
 /// neither repeats a violation nor diagnoses it, which may take 100 runs. The nightly build does.

@@ -4,9 +4,9 @@ use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, Phase};
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
+use support::judge;
 
-use crate::common::crash_test::CrashFolder;
-use crate::common::judge;
 use crate::programs::{parse, run_with, runnable};
 
 pub const RUN: &str = "ELARA_TRUST=1 elara run s.json";

@@ -5,10 +5,10 @@ use std::process::Command;
 use std::{fs, thread};
 
 use elara_run::report::{RunReport, RunVerdict};
+use support::needs;
 use temp_dir::TempDir;
 
 use super::{run, runnable, verdict_only};
-use crate::common::needs;
 
 fn violated(report: &RunReport) -> Vec<&str> {
     report.violations.iter().map(|found| &*found.checker).collect()

@@ -6,9 +6,9 @@ use std::fs;
 
 use elara_run::report::RunVerdict;
 use serde_json::json;
+use support::crash_test::{CrashFolder, field};
+use support::needs;
 
-use crate::common::crash_test::{CrashFolder, field};
-use crate::common::needs;
 use crate::programs::notices::{RUN, expect, folder};
 use crate::programs::{parse, run_endless};
 

@@ -1,12 +1,12 @@
 //! The recovery phase of real servers: it waits as long as there is doubt, and no longer.
 
 use serde_json::{Value, json};
+use support::folder::TestFolder;
 
-use crate::common::place::Place;
 use crate::programs::runnable;
 use crate::programs::servers::{commands, expect, folder};
 
-fn sweep(place: &Place, options: &str) -> (Value, Option<i32>) {
+fn sweep(place: &TestFolder, options: &str) -> (Value, Option<i32>) {
     place.document(&format!("sweep s.json {options} --trust --no-remember --format json"))
 }
 

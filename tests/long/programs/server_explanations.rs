@@ -1,8 +1,8 @@
 //! The explanation of a write that a real server has lost.
 
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
 
-use crate::common::crash_test::CrashFolder;
 use crate::programs::runnable;
 
 /// The report, in one line, of a server that loses all that it has not synced after the first

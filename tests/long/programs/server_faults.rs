@@ -2,8 +2,8 @@
 //! much. `tests/linux/peers.rs` compares kills and pauses with Linux.
 
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
 
-use crate::common::crash_test::CrashFolder;
 use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 

@@ -300,7 +300,7 @@ fn a_sweep_names_a_command_that_never_succeeds() {
         "swarm": ["pause", { "administer": "echo" }, { "execute": "sleep 99", "on": "any" }],
     });
     let place = folder(&json!({ "duration": "3s", "nemesis": commands }));
-    let text = crate::common::program::out(&place.elara("sweep s.json --seeds 3 --trust -q"));
+    let text = support::program::out(&place.elara("sweep s.json --seeds 3 --trust -q"));
     assert!(text.contains("; but `sleep 99` never succeeded"), "{text}");
 }
 

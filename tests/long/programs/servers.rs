@@ -4,16 +4,16 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use support::folder::TestFolder;
+use support::stderr;
 
-use crate::common::place::Place;
-use crate::common::stderr;
 use crate::programs::runnable;
 
 const BLANK: &str = "scenarios/servers/blank";
 
 /// A folder with the stand-in and its client, and with a scenario that has these keys too.
-pub fn folder(keys: &Value) -> Place {
-    let place = Place::new();
+pub fn folder(keys: &Value) -> TestFolder {
+    let place = TestFolder::new();
     for name in ["server.py", "client.py"] {
         place.write(name, &fs::read_to_string(format!("{BLANK}/{name}")).unwrap());
     }
@@ -40,7 +40,7 @@ fn merge(into: &mut Value, other: &Value) {
 
 /// The text of a run that ends with this code, on one line.
 #[track_caller]
-pub fn run(place: &Place, code: i32) -> String {
+pub fn run(place: &TestFolder, code: i32) -> String {
     let output = place.command("run s.json").env("ELARA_TRUST", "1").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
     assert_eq!(output.status.code(), Some(code), "{text}");
@@ -48,7 +48,7 @@ pub fn run(place: &Place, code: i32) -> String {
 }
 
 #[track_caller]
-pub fn expect(place: &Place, code: i32, parts: &[&str]) {
+pub fn expect(place: &TestFolder, code: i32, parts: &[&str]) {
     let text = run(place, code);
     for part in parts {
         assert!(text.contains(part), "no `{part}` in: {text}");
@@ -59,7 +59,7 @@ pub fn commands(run: &str) -> Value {
     json!({ "run": run, "count": 1 })
 }
 
-fn assert_is_linearizable(place: &Place) {
+fn assert_is_linearizable(place: &TestFolder) {
     let (report, code) = place.document("run s.json --trust --format json");
     let has_held = report["held"].as_array().unwrap().contains(&"linearizability".into());
     assert!(has_held && code == Some(0), "{report}");

@@ -1,13 +1,13 @@
 //! A failure of real servers shrinks in few runs.
 
 use serde_json::{Value, json};
+use support::folder::TestFolder;
 
 use super::runnable;
-use crate::common::place::Place;
 
 /// Only the aimed power failure matters, and one write before it.
-fn folder() -> Place {
-    let place = Place::new();
+fn folder() -> TestFolder {
+    let place = TestFolder::new();
     let programs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
     let program = runnable(&format!("python3 {programs}/forgetful.py"));
     let client = runnable(&format!("python3 {programs}/workloads_client.py {{server}}"));

@@ -4,9 +4,9 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_workloads::WORKLOADS;
 use serde_json::json;
+use support::stuck::{Case, Defect, assert_none_passes};
 
 use crate::programs::{parse, run_with, runnable};
-use crate::stuck::{Case, Defect, assert_none_passes};
 
 fn run(host: &str, Case { workload, defect, set }: &Case) -> RunReport {
     let bug = defect.map_or("none".to_owned(), |Defect { function, symptom, key, from }| {

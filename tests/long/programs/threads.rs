@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use elara_run::options::RunOptions;
+use support::user::failure_file;
 
 use super::maelstrom::run;
 use super::{parse, run_with, runnable};
-use crate::common::user::failure_file;
 
 const OPTIONS: &str = "-w echo --node-count 1 --time-limit 1 --rate 20";
 

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
+use support::needs;
 
-use crate::common::crash_test::CrashFolder;
-use crate::common::needs;
 use crate::programs::notices::{RUN, expect, folder};
 use crate::programs::runnable;
 

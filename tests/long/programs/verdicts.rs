@@ -4,8 +4,8 @@
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
 
-use crate::common::crash_test::CrashFolder;
 use crate::programs::notices::{RUN, expect, folder};
 
 const SWEEP: &str = "ELARA_TRUST=1 elara sweep s.json --jobs 1";

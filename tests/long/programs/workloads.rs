@@ -10,10 +10,10 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use serde_json::{Value, json};
+use support::folder::TestFolder;
+use support::proof;
 
 use crate::checkers::histories::checked;
-use crate::common::place::Place;
-use crate::common::proof;
 use crate::programs::{parse, run_with, runnable};
 
 /// A bug of the store that this level forbids.
@@ -188,7 +188,7 @@ fn a_failure_of_watches_shrinks_to_a_script() {
         "system": { "kind": "program", "options": { "command": program } },
         "cluster": { "nodes": 1 }, "workload": { "kind": "watch", "keys": 1 }, "duration": "1s",
     });
-    let place = Place::new();
+    let place = TestFolder::new();
     place.write("watch.json", &scenario.to_string());
 
     place.elara("shrink watch.json --trust -o small.json");

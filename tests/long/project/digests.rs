@@ -4,16 +4,14 @@ use std::fmt::Write as _;
 
 use expect_test::expect_file;
 
-use crate::common;
-
 /// The debug build is checked against the same file.
 #[test]
 fn shipped_scenarios_match_their_pinned_digests() {
     let mut digests = String::new();
-    for file in common::shipped() {
-        let scenario = common::load(&file);
-        let report = common::run(&scenario, scenario.seed, &[]);
-        assert!(report.as_expected, "{}", common::shown(&file, &report));
+    for file in support::shipped() {
+        let scenario = support::load(&file);
+        let report = support::run(&scenario, scenario.seed, &[]);
+        assert!(report.as_expected, "{}", support::shown(&file, &report));
         writeln!(digests, "{} {} {file}", report.digest, report.events).expect("a text grows");
     }
 
@@ -23,5 +21,5 @@ fn shipped_scenarios_match_their_pinned_digests() {
 
 #[test]
 fn each_kind_of_fault_has_the_digest_of_the_debug_build() {
-    common::pinned::assert_digests_of_faults();
+    support::pinned::assert_digests_of_faults();
 }

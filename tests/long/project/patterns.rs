@@ -28,7 +28,6 @@ use elara_scenario::expectations::{Expectation, RecordedFailure};
 use expect_test::expect_file;
 
 use super::pages::documentation;
-use crate::common;
 
 const REMEDY: &str = "run `tests/update`";
 /// An explanation is for people who have a minute.
@@ -113,7 +112,7 @@ const SHOWN: &[(&str, &[&str])] = &[
 #[test]
 fn the_readme_shows_runs_as_they_are() {
     for (name, without) in SHOWN {
-        let scenario = common::load(&format!("scenarios/{name}.json"));
+        let scenario = support::load(&format!("scenarios/{name}.json"));
         let without: Vec<String> = without.iter().map(|&off| off.to_owned()).collect();
         let file = [&[(*name).to_owned()], &without[..]].concat().join("-without-");
         let options = RunOptions { keep_trace: true, without, ..RunOptions::default() };
@@ -151,8 +150,9 @@ fn assert_fresh(file: &str, text: &str) {
 
 /// The shipped scenarios, read from their files. The binary has those of its last build.
 fn scenarios_from_disk() -> Vec<(String, Scenario)> {
-    let named =
-        |(name, _): &(&str, _)| (name.to_string(), common::load(&format!("scenarios/{name}.json")));
+    let named = |(name, _): &(&str, _)| {
+        (name.to_string(), support::load(&format!("scenarios/{name}.json")))
+    };
     SCENARIOS.iter().map(named).collect()
 }
 
@@ -165,13 +165,13 @@ fn path(file: &str) -> PathBuf {
 /// different failure.
 fn paired(pattern: &str) -> Vec<(String, Scenario)> {
     let named = |file: String| {
-        let mut scenario = common::load(&file);
+        let mut scenario = support::load(&file);
         scenario.ablations.retain(|pair| pair.off == [pattern]);
         let name = file.strip_prefix("scenarios/")?.strip_suffix(".json")?.to_owned();
         (!scenario.ablations.is_empty() && !name.starts_with("incidents/"))
             .then_some((name, scenario))
     };
-    common::shipped().into_iter().filter_map(named).collect()
+    support::shipped().into_iter().filter_map(named).collect()
 }
 
 /// Whether the record was shrunk from one of these scenarios. They may have been renamed since.

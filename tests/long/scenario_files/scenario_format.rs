@@ -40,8 +40,7 @@ use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
-
-use crate::common::schema::{complaint, objects, parse, schema};
+use support::schema::{complaint, objects, parse, schema};
 
 fn duration() -> impl Strategy<Value = Duration> {
     (1_u64..10_000_000_000, 0_u32..4)

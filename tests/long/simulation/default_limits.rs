@@ -3,10 +3,9 @@
 use elara::prelude::*;
 use elara_base::primitives::time::Instant;
 use elara_run::report::{RunVerdict, StopCause};
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::steps::{Reached, millis};
-use crate::common::storm::{Storm, run};
+use support::builder::SimulationBuilder;
+use support::steps::{Reached, millis};
+use support::storm::{Storm, run};
 
 #[test]
 fn a_message_storm_reaches_the_memory_limit() {

@@ -11,7 +11,6 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-use crate::common;
 use crate::sample::sample;
 
 /// The faults begin at this time. All times are in milliseconds.
@@ -88,7 +87,7 @@ fn run(setting: &Value, faults: &[Value], seed: u64) -> RunReport {
     let mut json = setting.clone();
     json["faults"] = faults.into();
     let scenario = Scenario::parse("coasts", json.to_string().as_bytes(), &[]);
-    common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), seed, &[])
+    support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), seed, &[])
 }
 
 /// The cluster's condition over time, without the faults that caused it.

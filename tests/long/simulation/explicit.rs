@@ -14,8 +14,6 @@ use elara_simulation::client::script::script_from_trace;
 use elara_simulation::world::fault::Target;
 use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, fates_from_trace};
 
-use crate::common;
-
 /// Short scenarios that lose messages and stop nodes.
 const FILES: [&str; 3] = [
     "scenarios/patterns/33-raft-durable-vote.json",
@@ -31,7 +29,7 @@ fn traced(scenario: &Scenario, seed: u64) -> RunReport {
 /// A shipped scenario whose clients make a limited number of calls of every function. Checkers do
 /// not change a run, so one is enough.
 fn with_all_functions(file: &str) -> Scenario {
-    let mut scenario = common::load(file);
+    let mut scenario = support::load(file);
     let all = ["write", "read", "cas", "delete", "increment", "append", "read-session"];
     scenario.workload.operations = all.map(|name| (name.to_owned(), 1)).to_vec();
     scenario.workload.limit = Some(60);
@@ -184,9 +182,9 @@ fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
 
 #[test]
 fn a_run_ends_at_the_first_violation_of_its_stop_at_checker() {
-    let scenario = common::load(FILES[0]);
+    let scenario = support::load(FILES[0]);
     let without = vec!["durable-vote".to_owned()];
-    let whole = common::run(&scenario, 1, &without);
+    let whole = support::run(&scenario, 1, &without);
     let found = |run: &RunReport| {
         let found = run.violations.iter().find(|found| found.checker == "election-safety");
         found.expect("the explanation of the lost vote").clone()
@@ -209,7 +207,7 @@ fn a_run_ends_at_the_first_violation_of_its_stop_at_checker() {
 
     let correct = RunOptions { without: Vec::new(), ..options.clone() };
     let correct = elara_run::run(&scenario, &correct).expect("it can be run");
-    let plain = common::run(&scenario, 1, &[]);
+    let plain = support::run(&scenario, 1, &[]);
     assert_eq!((correct.verdict, correct.digest), (RunVerdict::Ok, plain.digest));
 
     let inactive = RunOptions { stop_at: Some("stability".into()), ..options };
@@ -236,7 +234,7 @@ fn a_schedule_of_the_resolved_faults_of_a_report_gives_the_same_run() {
     scenario = Scenario::parse("roles", text.as_bytes(), &["duration=6s".into(), faults.into()])
         .unwrap_or_else(|error| panic!("{error}"));
 
-    let run = |scenario: &Scenario, seed| common::run(scenario, seed, &[]);
+    let run = |scenario: &Scenario, seed| support::run(scenario, seed, &[]);
     for seed in 1..6 {
         let drawn = run(&scenario, seed);
         assert_eq!(drawn.overview.faults.len(), 7, "seed {seed}");

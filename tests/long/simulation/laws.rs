@@ -15,8 +15,8 @@ use elara_run::expand;
 use proptest::prelude::{Strategy, any};
 use proptest::sample::{select, subsequence};
 use serde_json::json;
+use support::clusters::with_state;
 
-use crate::common::clusters::with_state;
 use crate::sample::sample;
 
 const TIMERS: u64 = 5;

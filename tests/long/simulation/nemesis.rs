@@ -20,8 +20,6 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
 
-use crate::common;
-
 fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
     let mean = |seconds| Distribution::Exponential(Duration::from_secs(seconds));
     Generator { every: mean(seconds), in_turn: false, lasts: lasts.map(mean), fault, trigger: None }
@@ -29,7 +27,7 @@ fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
 
 /// Random pauses, and crashes of a node that commits.
 fn with_pauses_and_crashes() -> Scenario {
-    let mut scenario = common::paused_leader();
+    let mut scenario = support::paused_leader();
     let restart = Some(Distribution::Constant(Duration::from_millis(300)));
     let crashes = every(3, None, Fault::Crash { target: Target::TriggerNode, restart });
     scenario.coverage.clear();
@@ -50,12 +48,12 @@ pub fn reread(scenario: &Scenario) -> Scenario {
 fn the_run_of_the_drawn_schedule_is_the_same_run() {
     let scenario = with_pauses_and_crashes();
     for seed in 1..=effort::sample_size(2, 6) {
-        let drawn = common::run(&scenario, seed, &[]);
+        let drawn = support::run(&scenario, seed, &[]);
         let expanded = expand(&scenario, &drawn);
         assert!(expanded.nemesis.is_none());
         assert!(expanded.faults.len() > scenario.faults.len(), "seed {seed} draws faults");
 
-        let listed = common::run(&reread(&expanded), seed, &[]);
+        let listed = support::run(&reread(&expanded), seed, &[]);
         assert_eq!(drawn.digest, listed.digest, "seed {seed}");
         assert_eq!(drawn.faults, listed.faults);
         assert!(drawn.faults["crash"] > 0, "seed {seed}: {:?}", drawn.faults);
@@ -65,12 +63,12 @@ fn the_run_of_the_drawn_schedule_is_the_same_run() {
 #[test]
 fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
     let mut expanded =
-        expand(&with_pauses_and_crashes(), &common::run(&with_pauses_and_crashes(), 3, &[]));
+        expand(&with_pauses_and_crashes(), &support::run(&with_pauses_and_crashes(), 3, &[]));
     // The others are aimed at the leader, whoever that is.
     expanded.faults.retain(|fault| fault.can_be_held_back);
 
     let run_faults = |scenario: &Scenario| {
-        let report = common::run(scenario, 3, &[]);
+        let report = support::run(scenario, 3, &[]);
         let listed = scenario.faults.iter().map(|fault| (fault.at, fault.stream_id));
         (listed.collect::<Vec<_>>(), report.overview.faults)
     };
@@ -95,14 +93,14 @@ fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
 }
 
 fn short_swarm() -> Scenario {
-    let mut scenario = common::load("scenarios/raft-kv/swarm.json");
+    let mut scenario = support::load("scenarios/raft-kv/swarm.json");
     scenario.duration = Duration::from_secs(8);
     scenario
 }
 
 #[test]
 fn a_swarm_that_cannot_draw_its_kinds_is_refused() {
-    let mut scenario = common::load("scenarios/paxos-kv/swarm.json");
+    let mut scenario = support::load("scenarios/paxos-kv/swarm.json");
     for (kinds, reason) in [
         (&["regions"][..], "a swarm of regions draws nothing"),
         (&["stop", "wipe"], "cannot inject `wipe`, which would break the assumption"),
@@ -136,7 +134,7 @@ fn with_bit_rot(origin: Origin) -> Scenario {
 
 #[test]
 fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
-    let drawn = common::run(&with_bit_rot(Origin::Drawn), 1, &[]);
+    let drawn = support::run(&with_bit_rot(Origin::Drawn), 1, &[]);
     assert_eq!(drawn.held_back["disk"], 1);
     assert_eq!(drawn.faults["disk"], 2);
     assert!(
@@ -144,9 +142,9 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
         "{:?}",
         drawn.overview.held_back
     );
-    assert_eq!(drawn.verdict, RunVerdict::Ok, "{}", common::shown("rotting", &drawn));
+    assert_eq!(drawn.verdict, RunVerdict::Ok, "{}", support::shown("rotting", &drawn));
 
-    let listed = common::run(&with_bit_rot(Origin::Listed), 1, &[]);
+    let listed = support::run(&with_bit_rot(Origin::Listed), 1, &[]);
     assert!(listed.held_back.is_empty());
     assert_eq!(listed.faults["disk"], 3);
     assert!(
@@ -158,7 +156,7 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
 #[test]
 fn without_a_budget_nothing_is_held_back_and_progress_is_not_required() {
     let scenario = Scenario { budget: Budget::Unlimited, ..with_bit_rot(Origin::Drawn) };
-    let report = common::run(&scenario, 1, &[]);
+    let report = support::run(&scenario, 1, &[]);
     assert!(report.held_back.is_empty());
     assert_eq!(report.verdict, RunVerdict::Unknown);
     assert!(report.overview.has_broken_assumption);
@@ -167,13 +165,13 @@ fn without_a_budget_nothing_is_held_back_and_progress_is_not_required() {
     let mut disconnected = Scenario { budget: Budget::Unlimited, ..short_swarm() };
     disconnected.nemesis = Nemesis::default();
     disconnected.network.link.loss = Probability::ALWAYS;
-    assert!(common::run(&disconnected, 1, &[]).violations.is_empty());
+    assert!(support::run(&disconnected, 1, &[]).violations.is_empty());
 }
 
 #[test]
 fn a_progress_violation_says_what_each_node_waits_for() {
-    let scenario = common::load("scenarios/without/heartbeat.json");
-    let report = common::run(&scenario, scenario.seed, &[]);
+    let scenario = support::load("scenarios/without/heartbeat.json");
+    let report = support::run(&scenario, scenario.seed, &[]);
 
     let progress = report.violations.iter().find(|found| found.checker == "progress");
     let evidence = &progress.expect("nobody is elected after the crash").evidence;
@@ -197,7 +195,7 @@ fn a_fault_without_effect_makes_a_run_unknown_only_if_it_is_listed() {
         let mut scenario = with_bit_rot(Origin::Drawn);
         let can_be_held_back = origin == Origin::Drawn;
         scenario.faults = vec![ScheduledFault { can_be_held_back, ..never.clone() }];
-        common::run(&scenario, 1, &[])
+        support::run(&scenario, 1, &[])
     };
 
     assert_eq!(run(Origin::Drawn).verdict, RunVerdict::Ok);
@@ -217,7 +215,7 @@ fn a_partition_of_a_node_from_itself_makes_the_run_unknown() {
     let at = Instant::ZERO + Duration::from_secs(3);
     scenario.faults = vec![ScheduledFault::new(at, Fault::Partition(partition))];
 
-    let reasons = common::run(&scenario, 1, &[]).unknown_because;
+    let reasons = support::run(&scenario, 1, &[]).unknown_because;
     assert!(reasons[0].contains("there is no link between the nodes that it named"), "{reasons:?}");
 }
 
@@ -236,8 +234,8 @@ fn with_four_nodes_down(heal_scope: HealScope) -> Scenario {
 fn the_recovery_phase_heals_a_random_majority_and_the_system_goes_on() {
     let mut cores = BTreeSet::new();
     for seed in 1..=12 {
-        let report = common::run(&with_four_nodes_down(HealScope::Majority), seed, &[]);
-        let shown = common::shown("the dark", &report);
+        let report = support::run(&with_four_nodes_down(HealScope::Majority), seed, &[]);
+        let shown = support::shown("the dark", &report);
         assert_eq!(report.verdict, RunVerdict::Ok, "{shown}");
 
         let core = report.overview.health.core().expect("a core").to_vec();
@@ -265,7 +263,7 @@ fn the_recovery_phase_heals_a_random_majority_and_the_system_goes_on() {
 
     assert!(cores.len() > 3, "{cores:?}");
     assert_eq!(
-        common::run(&with_four_nodes_down(HealScope::All), 1, &[]).overview.health.core(),
+        support::run(&with_four_nodes_down(HealScope::All), 1, &[]).overview.health.core(),
         None
     );
 }
@@ -274,7 +272,7 @@ fn the_recovery_phase_heals_a_random_majority_and_the_system_goes_on() {
 fn the_recovery_phase_heals_all_nodes_if_a_disk_was_damaged() {
     let mut scenario = with_four_nodes_down(HealScope::Majority);
     scenario.faults.extend(with_bit_rot(Origin::Drawn).faults);
-    assert_eq!(common::run(&scenario, 1, &[]).overview.health.core(), None);
+    assert_eq!(support::run(&scenario, 1, &[]).overview.health.core(), None);
 }
 
 /// The other nodes suspect such a node forever, and they are right.
@@ -290,8 +288,8 @@ fn nodes_that_stay_cut_off_in_the_recovery_phase_need_not_be_trusted() {
 
     let mut left_out = 0;
     for seed in 1..=16 {
-        let report = common::run(&scenario, seed, &[]);
-        assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("alone", &report));
+        let report = support::run(&scenario, seed, &[]);
+        assert_eq!(report.verdict, RunVerdict::Ok, "{}", support::shown("alone", &report));
         let health = &report.overview.health;
         let is_core = health.core().is_none_or(|core| core.contains(&NodeId(1)));
         left_out += u32::from(!is_core && health.downtimes().is_empty());

@@ -25,9 +25,8 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
-
-use crate::common::builder::SimulationBuilder;
-use crate::common::clusters::Described;
+use support::builder::SimulationBuilder;
+use support::clusters::Described;
 
 static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCRIPTION };
 

@@ -1,8 +1,7 @@
 //! Nodes of your own are tested like ours: from code or from a file, with their own checkers and
 //! with ours, in a plain test and in a property, and a failing run says how to see it again.
 
-#[path = "../../../docs/examples/own_node_sweep.rs"]
-mod example;
+mod counters;
 
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,14 +21,12 @@ use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::Nemesis;
-
-use self::example::own_node as counters;
-use crate::common::clusters::opaque;
-use crate::common::place::Place;
-use crate::common::{failure_of, saved_file};
+use support::clusters::opaque;
+use support::folder::TestFolder;
+use support::{failure_of, saved_file};
 
 fn calm() -> Scenario {
-    Scenario { nemesis: Nemesis::default(), name: "calm-counters".into(), ..example::scenario() }
+    Scenario { nemesis: Nemesis::default(), name: "calm-counters".into(), ..counters::scenario() }
 }
 
 #[test]
@@ -39,14 +36,14 @@ fn a_scenario_file_is_expected_to_be_ok_in_one_line() {
 
 #[test]
 fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
-    let place = Place::new();
+    let place = TestFolder::new();
     let path = place.path("split.json");
     let file = path.to_str().expect("it is text");
 
     let message = failure_of(|| expect_ok(file, 3..=3));
     assert!(message.starts_with("Violation: "), "{message}");
     assert!(message.contains("\nthe original run: ELARA_SEED=3 cargo test -p elara "), "{message}");
-    let replayed = crate::common::program::elara(&["replay", saved_file(&message)]);
+    let replayed = support::program::elara(&["replay", saved_file(&message)]);
     assert_eq!(replayed.status.code(), Some(1), "{message}");
 }
 
@@ -74,7 +71,7 @@ fn a_test_without_a_seed_fails() {
 fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     expect_ok_on(&counters::counters(), &calm(), 1..=5);
 
-    let message = failure_of(|| expect_ok_on(&counters::counters(), &example::scenario(), 1..=30));
+    let message = failure_of(|| expect_ok_on(&counters::counters(), &counters::scenario(), 1..=30));
     assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
     assert!(
@@ -228,9 +225,4 @@ impl Node for WriteOnlyCounter {
             ctx.reply(request.token, Reply::ok(self.0 as i64));
         }
     }
-}
-
-#[test]
-fn a_sweep_finds_the_planted_bug_and_its_record_reproduces_it() {
-    example::main();
 }

@@ -13,7 +13,6 @@ use elara_scenario::fault::format_fault;
 use elara_simulation::world::fault::{Fault, MachineFault, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
-use crate::common;
 use crate::sample::saved_seed_first;
 use crate::simulation::nemesis::reread;
 
@@ -21,7 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// The swarm of a system, with runs that cost little.
 fn cheap_swarm(system: &str, changes: &[&str]) -> Scenario {
-    let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
+    let scenario = support::load(&format!("scenarios/{system}/swarm.json"));
     let all = ["duration=6s", "workload.think=300ms"].iter().chain(changes);
     all.fold(scenario, |scenario, change| {
         scenario.set(change).unwrap_or_else(|error| panic!("{error}"))
@@ -30,7 +29,7 @@ fn cheap_swarm(system: &str, changes: &[&str]) -> Scenario {
 
 /// All that a seed draws, including the faults of its run.
 fn expanded_after_run(scenario: &Scenario, seed: u64) -> Scenario {
-    expand(scenario, &common::run(scenario, seed, &[]))
+    expand(scenario, &support::run(scenario, seed, &[]))
 }
 
 /// All that a seed draws before its run.
@@ -54,7 +53,7 @@ fn size(scenario: &Scenario) -> [u64; 6] {
 
 #[test]
 fn the_scenario_states_the_greatest_size_and_some_seeds_have_it() {
-    let scenario = common::load("scenarios/raft-kv/swarm.json");
+    let scenario = support::load("scenarios/raft-kv/swarm.json");
     let drawn: Vec<Scenario> = (1..=200).map(|seed| expanded_before_run(&scenario, seed)).collect();
 
     for (part, whole) in size(&scenario).into_iter().enumerate() {
@@ -73,7 +72,7 @@ fn the_scenario_states_the_greatest_size_and_some_seeds_have_it() {
 
 #[test]
 fn a_scenario_with_faults_at_stated_times_keeps_its_size() {
-    let mut scenario = common::load("scenarios/raft-kv/swarm.json");
+    let mut scenario = support::load("scenarios/raft-kv/swarm.json");
     let pause = MachineFault::Pause.on(Target::Any);
     scenario.faults.push(ScheduledFault::new(Instant::ZERO + 29 * SECOND, pause));
     assert!((1..=20).all(|seed| size(&expanded_before_run(&scenario, seed)) == size(&scenario)));
@@ -81,7 +80,7 @@ fn a_scenario_with_faults_at_stated_times_keeps_its_size() {
 
 #[test]
 fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
-    let mut scenario = common::load("scenarios/raft-kv/swarm.json");
+    let mut scenario = support::load("scenarios/raft-kv/swarm.json");
     scenario.duration = 4 * SECOND;
     // The state is in memory, so no run reaches it.
     scenario.coverage = vec!["lsm.merged".to_owned()];
@@ -89,7 +88,7 @@ fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
     let is_whole = |seed| !expanded_before_run(&scenario, seed).coverage.is_empty();
     let [whole, small] = [true, false].map(|wanted| {
         let seed = (1..200).find(|&seed| is_whole(seed) == wanted).expect("there is such a seed");
-        common::run(&scenario, seed, &[])
+        support::run(&scenario, seed, &[])
     });
 
     assert_eq!((whole.verdict, small.verdict), (RunVerdict::Unknown, RunVerdict::Ok));
@@ -190,7 +189,7 @@ fn many_seeds_draw_every_kind_and_each_timed_run_has_a_fault_that_takes_effect()
                 continue;
             }
 
-            let run = common::run(scenario, seed, &[]);
+            let run = support::run(scenario, seed, &[]);
             assert!(!run.faults.is_empty(), "{system}, seed {seed}: {:?}", run.overview.drawn);
 
             let Scenario { faults, cluster, .. } = expand(scenario, &run);
@@ -239,8 +238,8 @@ fn the_expanded_schedule_is_valid_and_gives_the_same_run() {
     ] {
         let scenario = cheap_swarm(system, &[]);
         for seed in seeds {
-            let first = common::run(&scenario, seed, &[]);
-            let listed = common::run(&reread(&expand(&scenario, &first)), seed, &[]);
+            let first = support::run(&scenario, seed, &[]);
+            let listed = support::run(&reread(&expand(&scenario, &first)), seed, &[]);
             let digest_and_events = |run: &RunReport| (run.digest.clone(), run.events);
             assert_eq!(
                 digest_and_events(&first),
@@ -257,12 +256,12 @@ fn most_recovery_phases_are_short_and_each_replays() {
     for system in ["raft-kv", "paxos-kv", "txn-kv", "lsm-store", "quorum-kv"] {
         let scenario = cheap_swarm(system, &[]);
         let ends_early = |seed: &u64| {
-            let first = common::run(&scenario, *seed, &[]);
+            let first = support::run(&scenario, *seed, &[]);
             assert_eq!(first.verdict, RunVerdict::Ok, "{system}, seed {seed}: {first}");
 
             let listed = expand(&scenario, &first);
             if *seed <= replays {
-                let again = common::run(&reread(&listed), *seed, &[]);
+                let again = support::run(&reread(&listed), *seed, &[]);
                 assert_eq!((first.digest, first.events), (again.digest, again.events));
             }
 
@@ -277,7 +276,7 @@ fn most_recovery_phases_are_short_and_each_replays() {
 #[test]
 fn some_seeds_begin_a_round_before_the_last_one_has_ended() {
     let scenario = cheap_swarm("raft-kv", &[r#"nemesis={"swarm":["slow-cpu"]}"#]);
-    let runs = (1..=40).map(|seed| common::run(&scenario, seed, &[]));
+    let runs = (1..=40).map(|seed| support::run(&scenario, seed, &[]));
     let independent: Vec<_> = runs
         .filter(|run| run.overview.drawn.iter().any(|line| line.contains("any order")))
         .collect();
@@ -325,7 +324,7 @@ fn faults_last_longer_if_the_cluster_is_slow_to_react() {
 fn eager_clients_invoke_at_a_fault_and_at_its_end() {
     let fault = r#"faults=[{"at":"2s","pause":"follower","for":"2s"}]"#;
     let operations = |eager: &str| {
-        let run = common::run(
+        let run = support::run(
             &cheap_swarm("raft-kv", &["nemesis=[]", "workload.think=9s", fault, eager]),
             1,
             &[],
@@ -349,7 +348,7 @@ fn in_a_few_seeds_eager_clients_send_a_burst_at_a_fault() {
     let scenario =
         cheap_swarm("raft-kv", &["nemesis=[]", "workload.think=9s", "workload.eager=true", fault]);
     let has_burst =
-        |seed: &u64| common::run(&scenario, *seed, &[]).exposure.operations_in_faults > 30;
+        |seed: &u64| support::run(&scenario, *seed, &[]).exposure.operations_in_faults > 30;
     let bursts = (1..=100).filter(has_burst).count();
     assert!((2..=12).contains(&bursts), "{bursts}");
 }
@@ -357,7 +356,7 @@ fn in_a_few_seeds_eager_clients_send_a_burst_at_a_fault() {
 #[test]
 fn final_reads_have_no_think_time() {
     let set = ["nemesis=[]", "workload.think=2s", "workload.keys=30"];
-    let run = common::run(&cheap_swarm("raft-kv", &set), 1, &[]);
+    let run = support::run(&cheap_swarm("raft-kv", &set), 1, &[]);
     let recovery = run.overview.phases.last().expect("it has phases");
     assert!(recovery.to.since(recovery.from).as_secs() < 5, "{recovery:?}");
 }
@@ -373,7 +372,7 @@ fn swarms_find_the_subtle_bugs_of_consensus() {
     ] {
         let scenario =
             cheap_swarm(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
-        let fails = |seed| !common::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();
+        let fails = |seed| !support::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();
         let found = saved_seed_first(saved_seed, 400).find(|&seed| fails(seed));
         println!("{rule}: seed {}", found.unwrap_or_else(|| panic!("no run fails without {rule}")));
     }
@@ -381,9 +380,9 @@ fn swarms_find_the_subtle_bugs_of_consensus() {
 
 #[test]
 fn a_known_violation_does_not_hide_a_new_one_of_the_same_run() {
-    let split = common::load("scenarios/west-coast-partition.json");
+    let split = support::load("scenarios/west-coast-partition.json");
     let worst = |scenario: &Scenario| {
-        Failure::of(&common::run(scenario, scenario.seed, &["majority-quorum".into()]))
+        Failure::of(&support::run(scenario, scenario.seed, &["majority-quorum".into()]))
             .expect("it fails")
             .checker
     };

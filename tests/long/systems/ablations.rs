@@ -15,9 +15,7 @@ use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
-
-use crate::common;
-use crate::common::clusters::Described;
+use support::clusters::Described;
 
 /// A system of your own is held to its ablations like those that come with elara.
 #[test]
@@ -92,14 +90,14 @@ const NEED_NO_FAULT: [&str; 3] = ["leader-and-followers", "replicated-log", "sta
 #[test]
 fn the_seed_of_each_pattern_shows_what_it_prevents() {
     let files =
-        common::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
+        support::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
     let mut count = 0;
     for file in files {
-        let scenario = common::load(&file);
+        let scenario = support::load(&file);
         for PairedRun { off, violates, .. } in &scenario.ablations {
-            let report = common::run(&scenario, scenario.seed, off);
+            let report = support::run(&scenario, scenario.seed, off);
             let is_shown = report.violations.iter().any(|found| violates.contains(&found.checker));
-            assert!(is_shown, "without {off:?}: {}", common::shown(&file, &report));
+            assert!(is_shown, "without {off:?}: {}", support::shown(&file, &report));
             count += 1;
         }
     }
@@ -128,7 +126,7 @@ fn every_naive_design_passes_a_calm_run() {
         ),
     ];
     for (story, ablations) in stories {
-        assert_pass_without_faults(common::load(story), ablations);
+        assert_pass_without_faults(support::load(story), ablations);
     }
 }
 
@@ -147,8 +145,8 @@ fn assert_pass_without_faults(mut calm: Scenario, ablations: &[Ablation]) {
     }
 
     for ablation in ablations.iter().filter(|ablation| !NEED_NO_FAULT.contains(&ablation.name)) {
-        let report = common::run(&calm, 1, &[ablation.name.to_owned()]);
-        assert!(report.violations.is_empty(), "{}", common::shown("the calm run", &report));
+        let report = support::run(&calm, 1, &[ablation.name.to_owned()]);
+        assert!(report.violations.is_empty(), "{}", support::shown("the calm run", &report));
         assert!(report.operations.ok > 100, "without {} hardly anything works", ablation.name);
     }
 }

@@ -12,11 +12,9 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, ScheduledFault, Target};
 
-use crate::common;
-
 /// The total power failure at 8 s, while the syncs of these nodes lie from 4 s to 10 s.
 fn lying(nodes: &[u32]) -> Scenario {
-    let mut scenario = common::load(common::POWER_FAILURE);
+    let mut scenario = support::load(support::POWER_FAILURE);
     let target = Target::List(nodes.iter().map(|&node| Target::Node(NodeId(node))).collect());
     let effect = DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() };
     let at = Instant::ZERO + Duration::from_secs(4);
@@ -26,7 +24,7 @@ fn lying(nodes: &[u32]) -> Scenario {
 }
 
 fn runs(scenario: &Scenario) -> impl Iterator<Item = RunReport> + '_ {
-    (1..=effort::sample_size(1, 5)).map(|seed| common::run(scenario, seed, &[]))
+    (1..=effort::sample_size(1, 5)).map(|seed| support::run(scenario, seed, &[]))
 }
 
 #[test]
@@ -34,7 +32,7 @@ fn lost_writes_on_lying_disks_are_reported_but_prove_nothing() {
     let mut runs_with_loss = 0;
     for nodes in [&[0, 1, 2, 3, 4][..], &[0, 2, 4], &[1]] {
         for report in runs(&lying(nodes)) {
-            let shown = common::shown(common::POWER_FAILURE, &report);
+            let shown = support::shown(support::POWER_FAILURE, &report);
             assert!(report.verdict == RunVerdict::Unknown && !report.as_expected, "{shown}");
             assert!(report.overview.has_broken_assumption, "{shown}");
             runs_with_loss += usize::from(!report.violations.is_empty());
@@ -65,8 +63,8 @@ fn no_consistency_level_blames_a_system_whose_disks_lied() {
     {
         let mut scenario = Scenario::parse("lying", LYING.as_bytes(), &[]).expect("it is valid");
         scenario.checks = Checks::Only(vec![level.to_owned()]);
-        let report = common::run(&scenario, seed, &[]);
-        assert_eq!(report.verdict, RunVerdict::Unknown, "{}", common::shown(level, &report));
+        let report = support::run(&scenario, seed, &[]);
+        assert_eq!(report.verdict, RunVerdict::Unknown, "{}", support::shown(level, &report));
         runs_with_loss += usize::from(!report.violations.is_empty());
     }
     assert!(runs_with_loss > 1, "the lost writes are reported all the same");
@@ -77,8 +75,8 @@ fn no_consistency_level_blames_a_system_whose_disks_lied() {
 #[test]
 fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
     let mut scenario = Scenario::parse("one-lying-disk", ONE_LYING_DISK.as_bytes(), &[]).unwrap();
-    let report = common::run(&scenario, 1, &[]);
-    let shown = common::shown("one-lying-disk", &report);
+    let report = support::run(&scenario, 1, &[]);
+    let shown = support::shown("one-lying-disk", &report);
     assert_eq!(report.verdict, RunVerdict::Unknown, "{shown}");
     assert!(report.violations.iter().any(|found| found.checker == "durability"), "{shown}");
     assert!(
@@ -87,8 +85,8 @@ fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
     );
 
     scenario.faults.remove(0);
-    let report = common::run(&scenario, 1, &[]);
-    assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("an honest disk", &report));
+    let report = support::run(&scenario, 1, &[]);
+    assert_eq!(report.verdict, RunVerdict::Ok, "{}", support::shown("an honest disk", &report));
 }
 
 const ONE_LYING_DISK: &str = r#"{ "elara": 1, "name": "one-lying-disk",
@@ -111,7 +109,7 @@ fn a_lying_disk_may_be_replaced() {
     scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     scenario.faults.push(ScheduledFault::new(Instant::ZERO + Duration::from_secs(6), wipe));
     for report in runs(&scenario) {
-        assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("replaced", &report));
+        assert_eq!(report.verdict, RunVerdict::Ok, "{}", support::shown("replaced", &report));
     }
 }
 
@@ -121,7 +119,7 @@ fn lying_disks_are_harmless_while_the_power_is_on() {
     let mut scenario = lying(&[0, 1, 2, 3, 4]);
     scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     for report in runs(&scenario) {
-        assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("lying", &report));
+        assert_eq!(report.verdict, RunVerdict::Ok, "{}", support::shown("lying", &report));
     }
 }
 
@@ -129,11 +127,11 @@ fn lying_disks_are_harmless_while_the_power_is_on() {
 /// even if its only checker finds nothing.
 #[test]
 fn failed_final_reads_make_the_run_unknown() {
-    let mut scenario = common::load(common::POWER_FAILURE);
+    let mut scenario = support::load(support::POWER_FAILURE);
     scenario.checks = Checks::Only(vec!["linearizability".to_owned()]);
-    let report = common::run(&scenario, 1, &["heartbeat".to_owned()]);
+    let report = support::run(&scenario, 1, &["heartbeat".to_owned()]);
 
-    let shown = common::shown(common::POWER_FAILURE, &report);
+    let shown = support::shown(support::POWER_FAILURE, &report);
     assert!(report.verdict == RunVerdict::Unknown && report.violations.is_empty(), "{shown}");
     assert!(
         report.unknown_because.iter().any(|why| why.contains("final reads never succeeded")),

@@ -17,8 +17,7 @@ use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 use elara_systems::gossip_membership::GossipMembership;
 use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
-
-use crate::common::builder::SimulationBuilder;
+use support::builder::SimulationBuilder;
 
 /// Checks that all others suspect a node soon after it stopped, and nobody else.
 struct CrashIsKnown {

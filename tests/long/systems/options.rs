@@ -7,8 +7,6 @@ use elara_run::warnings::warnings;
 use elara_scenario::Scenario;
 use elara_scenario::book::descriptions;
 
-use crate::common;
-
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;
 
 fn shipped() -> impl Iterator<Item = &'static Description> {
@@ -49,7 +47,7 @@ fn every_system_is_ok_without_any_option() {
     for system in shipped() {
         let scenario = scenario(system, &[]);
         assert_eq!(warnings(&scenario), []);
-        let run = common::run(&scenario, 1, &[]);
+        let run = support::run(&scenario, 1, &[]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{system:?}: {run}");
     }
 }
@@ -67,7 +65,7 @@ fn no_option_at_ten_times_or_a_tenth_causes_a_violation() {
             for value in [1, 100].into_iter().filter_map(|tenths| scaled(&default, tenths)) {
                 let system = base.system.clone().with(option.name, value);
                 let scenario = Scenario { system, ..base.clone() };
-                let run = common::run(&scenario, 1, &[]);
+                let run = support::run(&scenario, 1, &[]);
                 if is_wrong(&run) {
                     wrong.push(format!("{:?}: {run}", scenario.system));
                 }
@@ -90,7 +88,7 @@ fn slow_machines_and_unusual_clients_cause_no_violation() {
         for setting in settings.split(' ') {
             let scenario =
                 scenario(system, &["network.delay=1ms", "workload.think=100ms", setting]);
-            let run = common::run(&scenario, 1, &[]);
+            let run = support::run(&scenario, 1, &[]);
             if is_wrong(&run) {
                 wrong.push(format!("{system:?} with {setting}: {run}"));
             }
@@ -106,7 +104,7 @@ fn every_system_serves_the_functions_that_it_lists() {
         for function in system.functions.iter().chain(system.standard_functions) {
             let operations = format!(r#"workload.operations={{"{function}":1}}"#);
             let set = ["network.delay=1ms", "workload.think=300ms", &operations];
-            let run = common::run(&scenario(system, &set), 1, &[]);
+            let run = support::run(&scenario(system, &set), 1, &[]);
 
             // If nothing was sent, the recovery phase has nothing to poll.
             let is_served = if *function == "poll" {

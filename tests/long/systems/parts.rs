@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::common::clusters::Described;
 use elara_base::claim::Claim;
 use elara_base::history::{Value, functions};
 use elara_base::node::context::{Context, PartContext};
@@ -21,6 +20,7 @@ use elara_systems::components::key_value::Update;
 use elara_systems::components::raft::messages::RaftMessage;
 use elara_systems::components::replicated::sessions::SessionCommand;
 use elara_systems::raft_kv::{RaftKv, description};
+use support::clusters::Described;
 
 type StoreMessage = RaftMessage<SessionCommand<Update>>;
 type StoreTimer = <RaftKv as Node>::Timer;

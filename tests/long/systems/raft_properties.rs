@@ -5,8 +5,7 @@ use elara::testing::{load, replay_on};
 use elara_proptest::cases_of;
 use proptest::proptest;
 use proptest::test_runner::{Config, RngSeed};
-
-use crate::common::{failure_of, saved_file};
+use support::{failure_of, saved_file};
 
 fn config(cases: u32) -> Config {
     Config {

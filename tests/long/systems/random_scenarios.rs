@@ -132,7 +132,7 @@ fn the_retransmissions_of_a_lossy_connection_are_not_a_violation() {
     let set = ["duration=6s", "cluster.nodes=3", "network.ordered=true", "network.loss=0.05"];
     let scenario = swarm("quorum-kv", &set.map(str::to_owned)).unwrap();
     for seed in 1..=10 {
-        let run = crate::common::run(&scenario, seed, &[]);
+        let run = support::run(&scenario, seed, &[]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
     }
 }

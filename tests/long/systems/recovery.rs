@@ -9,11 +9,9 @@ use elara_base::primitives::random::Probability;
 use elara_run::report::RunVerdict;
 use elara_simulation::world::fault::Fault;
 
-use crate::common;
-
 #[test]
 fn recovery_may_be_interrupted_after_each_of_its_disk_operations() {
-    let mut scenario = common::load(common::POWER_FAILURE);
+    let mut scenario = support::load(support::POWER_FAILURE);
     // Load after the recovery would add no crash point.
     scenario.duration = Duration::from_secs(11);
 
@@ -27,8 +25,8 @@ fn recovery_may_be_interrupted_after_each_of_its_disk_operations() {
                 failure.again_after_operations = Some(k);
             }
         }
-        let report = common::run(&scenario, k, &[]);
-        let shown = common::shown(common::POWER_FAILURE, &report);
+        let report = support::run(&scenario, k, &[]);
+        let shown = support::shown(support::POWER_FAILURE, &report);
         assert!(report.verdict == RunVerdict::Ok, "k = {k}: {shown}");
         match report.coverage.get("recovery.interrupted") {
             Some(times) => interrupted += times,

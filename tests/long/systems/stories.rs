@@ -5,22 +5,20 @@ use std::collections::BTreeSet;
 
 use elara_run::report::RunVerdict;
 
-use crate::common;
-
 /// Some coverage points are rare, but each must be reached within this many seeds.
 const SEEDS_MAX: u64 = 50;
 
 /// Checks that each run of a scenario is ok, and that together they reach these coverage points.
 fn assert_ok_and_covers(file: &str, coverage_points: &[&str]) {
-    let scenario = common::load(file);
+    let scenario = support::load(file);
     let seeds_min = effort::sample_size(4, SEEDS_MAX);
     let mut missing: BTreeSet<&str> = coverage_points.iter().copied().collect();
 
     for seed in 1..=SEEDS_MAX {
-        let report = common::run(&scenario, seed, &[]);
-        assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
+        let report = support::run(&scenario, seed, &[]);
+        assert!(report.verdict == RunVerdict::Ok, "{}", support::shown(file, &report));
         if seed == 1 {
-            assert_eq!(common::run(&scenario, seed, &[]).digest, report.digest, "{file}");
+            assert_eq!(support::run(&scenario, seed, &[]).digest, report.digest, "{file}");
         }
 
         missing.retain(|point| !report.coverage.contains_key(*point));

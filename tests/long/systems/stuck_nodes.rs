@@ -9,11 +9,11 @@ use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};
 use elara_scenario::Scenario;
 use proptest::sample::select;
+use support::clusters::opaque;
+use support::replicas::{self, Observer, Repair};
+use support::stuck::{Store, assert_none_passes, settings};
 
-use crate::common::clusters::opaque;
-use crate::common::replicas::{self, Observer, Repair};
 use crate::sample::sample;
-use crate::stuck::{Store, assert_none_passes, settings};
 
 impl Node for Store {
     type Message = ();

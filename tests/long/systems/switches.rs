@@ -7,8 +7,7 @@ use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
 use elara_scenario::book::descriptions;
-
-use crate::common::{self, judge};
+use support::judge;
 
 /// A violation must show within this many seeds.
 const SEEDS_MAX: u64 = 3;
@@ -29,7 +28,7 @@ fn scenario_for(system: &str, pattern: &str) -> (String, &'static [&'static str]
         let is_lesson = |file: &String| {
             file.starts_with("scenarios/patterns/") && file.ends_with(&format!("-{pattern}.json"))
         };
-        common::shipped().into_iter().find(is_lesson).expect("the pattern has a lesson")
+        support::shipped().into_iter().find(is_lesson).expect("the pattern has a lesson")
     };
     let isolated_leader = || "scenarios/partition-log/isolated-leader.json".to_owned();
 
@@ -76,9 +75,9 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
         return Some(format!("{file} violates none of {:?}", ablation.violates));
     };
 
-    let on = common::run(&scenario, off.seed, &[]);
+    let on = support::run(&scenario, off.seed, &[]);
     if !on.violations.is_empty() {
-        return Some(format!("it fails with the pattern too: {}", common::shown(&file, &on)));
+        return Some(format!("it fails with the pattern too: {}", support::shown(&file, &on)));
     }
 
     let explanation = Explanation::of_first(&scenario, &off).expect("it has a violation");
@@ -87,7 +86,8 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
 
 #[test]
 fn each_system_fails_without_each_of_its_patterns() {
-    let shipped: Vec<Scenario> = common::shipped().iter().map(|file| common::load(file)).collect();
+    let shipped: Vec<Scenario> =
+        support::shipped().iter().map(|file| support::load(file)).collect();
     let mut problems = Vec::new();
     for system in descriptions() {
         let own = || shipped.iter().filter(|scenario| scenario.system.description == system);

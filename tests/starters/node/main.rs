@@ -4,17 +4,13 @@
 //! The crate that is written would have all of elara built again, for a workspace of its own. So
 //! its code is also the program of this package, and cargo only resolves the crate.
 
-#[path = "../../common/playground.rs"]
-mod playground;
-
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use support::playground::{Playground, expect_response};
 use temp_dir::TempDir;
-
-use crate::playground::{Playground, expect_response};
 
 const GUIDE: &str = include_str!("../../../docs/guides/rust-nodes.md");
 

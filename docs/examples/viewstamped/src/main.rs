@@ -3,10 +3,7 @@
 //! `cargo test -p viewstamped` runs the test. `cargo run -p viewstamped` is elara's command line
 //! for this protocol.
 
-mod adapter;
-mod protocol;
-
-use adapter::viewstamped;
+use viewstamped::adapter::viewstamped;
 
 fn main() -> std::process::ExitCode {
     elara::cli::main(&[&viewstamped()])

@@ -10,8 +10,7 @@ use elara_checkers::transactions::{
 };
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-
-use super::store::{Bug, Load, run};
+use support::transaction_store::{Bug, Load, run};
 
 /// A transaction, with the indexes of its invocation and its end in the history.
 #[derive(Clone, Debug)]

@@ -10,9 +10,9 @@ use elara_checkers::transactions::{
     check,
 };
 use proptest::prelude::*;
+use support::transaction_store::Bug;
 
 use super::brute_force::{BUGS, Transaction, has_unread_writes, histories, transactions_of};
-use super::store::Bug;
 use crate::checkers::cross_check::sample;
 
 /// The order of transactions: `edges[one][other]`.

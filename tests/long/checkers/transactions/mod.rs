@@ -2,15 +2,13 @@
 
 mod brute_force;
 pub(super) mod levels;
-#[path = "../../../benchmarks/speed/store.rs"]
-mod store;
 
 use std::collections::BTreeSet;
 
 use elara_checkers::transactions::{
     Anomalies, Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
 };
-use store::{Bug, Load, run};
+use support::transaction_store::{Bug, Load, run};
 
 fn seed_count() -> u64 {
     effort::sample_size(4, 20)

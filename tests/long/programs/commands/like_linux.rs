@@ -1,8 +1,8 @@
 //! Comparisons with Linux that need real files or real tools, which a probe does not have.
 
 use super::Sandbox;
-use crate::common::needs;
 use crate::programs::runnable;
+use support::needs;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
 

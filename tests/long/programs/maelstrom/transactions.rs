@@ -2,8 +2,8 @@
 //! allowed at the level below.
 
 use super::{assert_found, assert_ok, run};
-use crate::common::proof::name_without_step;
 use crate::programs::verdict_only;
+use support::proof::name_without_step;
 
 const LISTS: &str = "txn-list-append";
 const REGISTERS: &str = "txn-rw-register";

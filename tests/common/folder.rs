@@ -22,9 +22,9 @@ pub const SPLIT: &str = r#"{
 }"#;
 
 /// A temporary folder with two scenarios: `split.json` fails, and `calm.json` passes.
-pub struct Place(TempDir);
+pub struct TestFolder(TempDir);
 
-impl Place {
+impl TestFolder {
     pub fn new() -> Self {
         let place = Self(TempDir::new().expect("there is room"));
         let calm = SPLIT.replace("\"majority-quorum\"", "").replace("split", "calm");
@@ -56,7 +56,7 @@ impl Place {
     }
 
     pub fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_elara"));
+        let mut command = Command::new(crate::elara_path());
         command.args(arguments.split(' ')).current_dir(self.0.path());
         for variable in ["SLURM_ARRAY_TASK_ID", "CI_NODE_INDEX", "JOB_COMPLETION_INDEX"] {
             command.env_remove(variable);

@@ -1,11 +1,7 @@
 //! Property tests of a protocol that is not Raft, makes no claims, and survives no crash.
 
-#[path = "../../../docs/examples/viewstamped/src/protocol.rs"]
-mod protocol;
-#[path = "../../../docs/examples/viewstamped/src/adapter.rs"]
-mod adapter;
-
 use std::cell::RefCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 use std::{env, fs};
 
@@ -17,10 +13,21 @@ use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 use proptest::{prop_assert_eq, proptest};
 use temp_dir::TempDir;
 
-use self::adapter::viewstamped;
-use crate::common::{failure_of, saved_file};
+use viewstamped::adapter::viewstamped;
 
 const BUG: &str = "log-transfer";
+
+/// The message of a test that fails.
+fn failure_of(test: impl FnOnce()) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
+    *panic.downcast::<String>().expect("a formatted message")
+}
+
+/// The file in which a failed test has saved its run.
+fn saved_file(message: &str) -> &str {
+    let (_, rest) = message.split_once("\nsaved: ").unwrap_or_else(|| panic!("{message}"));
+    rest.split(' ').next().expect("there is a first word")
+}
 
 fn config(cases: u32, seed: u64) -> Config {
     Config { cases, rng_seed: RngSeed::Fixed(seed), failure_persistence: None, ..Config::default() }
@@ -110,7 +117,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     assert_eq!(seeds.take(), [seed]);
 
     let rerun = |label: &str, variable: &str, value: &str| {
-        let command = format!("{label}: {variable}={value} cargo test -p elara ");
+        let command = format!("{label}: {variable}={value} cargo test -p viewstamped ");
         let name = message.lines().find_map(|line| line.strip_prefix(&command));
         let replay = Command::new(env::current_exe().expect("a running program has a path"))
             .args([name.unwrap_or_else(|| panic!("{message}")), "--nocapture"])

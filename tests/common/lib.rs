@@ -1,13 +1,20 @@
 //! Helpers that the tests of whole scenarios share.
 
+#![allow(
+    missing_docs,
+    clippy::must_use_candidate,
+    reason = "only our own tests call these helpers"
+)]
+#![allow(clippy::missing_errors_doc, reason = "the error is the message of a failed test")]
+
 pub mod builder;
 pub mod clusters;
 #[cfg(target_os = "linux")]
 pub mod crash_test;
+pub mod folder;
 pub mod judge;
 pub mod needs;
 pub mod pinned;
-pub mod place;
 pub mod playground;
 pub mod program;
 pub mod proof;
@@ -16,6 +23,8 @@ pub mod rule;
 pub mod schema;
 pub mod steps;
 pub mod storm;
+pub mod stuck;
+pub mod transaction_store;
 #[cfg(target_os = "linux")]
 pub mod user;
 
@@ -24,6 +33,7 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use std::process::{Child, Command, Output};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use elara_run::options::RunOptions;
@@ -31,6 +41,23 @@ use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::ScheduledFault;
+
+/// The root of the repository.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is in tests/common")
+}
+
+/// The path of the `elara` that cargo has built for the running test. Tests are in a folder beside
+/// it.
+pub fn elara_path() -> &'static str {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        let test = std::env::current_exe().expect("the test has a path");
+        let folder = test.ancestors().nth(2).expect("the test is in a folder of the build");
+        let program = folder.join("elara").with_extension(std::env::consts::EXE_EXTENSION);
+        program.display().to_string()
+    });
+    &PATH
+}
 
 /// The text that a program printed on standard error.
 pub fn stderr(output: &Output) -> String {
@@ -58,7 +85,7 @@ pub fn interrupt(child: &Child) {
 /// The sorted paths of all shipped scenarios, relative to the crate. Leaves out the recorded
 /// failures and the scenarios of real servers.
 pub fn shipped() -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = root();
     let mut files = Vec::new();
     collect(&root.join("scenarios"), &mut files);
 
@@ -90,7 +117,7 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
 /// Loads a shipped scenario, with at most 100 nodes. A scenario with 1,000 nodes would take as long
 /// as all others together, and would test no more.
 pub fn load(file: &str) -> Scenario {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    let path = root().join(file);
     let bytes = fs::read(&path).expect("a shipped scenario");
     let mut scenario = Scenario::parse(file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
 

@@ -4,10 +4,7 @@
 use elara_checkers::transactions::{
     Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
 };
-
-#[path = "store.rs"]
-#[allow(dead_code, reason = "no bug is planted here")]
-mod store;
+use support::transaction_store as store;
 
 /// The history of a correct store with 20 clients: about four operations in a transaction, 16
 /// writes for each key.
