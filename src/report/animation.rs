@@ -107,7 +107,7 @@ pub struct Panel {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Caption {
-    /// The frame from which on it is shown.
+    /// The first frame in which it is shown.
     pub frame: usize,
     /// The sentence, without its full stop.
     pub text: String,
@@ -124,7 +124,7 @@ struct Script<'a> {
     words: Words<'a>,
     /// The group whose log has the most requests of clients.
     group: GroupId,
-    /// The harm that each operation came to, and the time from which on it is shown.
+    /// The harm to each operation (lost, wrong or unanswered), and the time when it shows.
     harms: SortedMap<RequestId, (Harm, u64)>,
     /// The labels of a lesson's messages, by the events in which they are sent.
     labels: SortedMap<u64, String>,
@@ -132,10 +132,17 @@ struct Script<'a> {
     end: Instant,
 }
 
+/// The properties of a panel that are the same in all frames.
+struct PanelHeader {
+    name: &'static str,
+    title: &'static str,
+    /// The height below the title, in pixels.
+    height: i32,
+}
+
 /// The painter of a panel. It sees each event of the trace once, in order.
 trait Painter {
-    /// The name of the panel, its title, and its height below the title.
-    fn format(&self) -> (&'static str, &'static str, i32);
+    fn header(&self) -> PanelHeader;
     /// Follows an event. Returns whether it deserves a frame.
     fn observe(&mut self, event: &Event) -> bool;
     /// Draws the state after the events so far. `now` is the time of the run, in nanoseconds.
@@ -147,8 +154,8 @@ impl Script<'_> {
         &self.run.recording.trace
     }
 
-    /// The events up to the end of the animation, if that is known. No panel needs room for later
-    /// ones.
+    /// The events up to the end of the animation, once that end is set. No panel needs room for
+    /// later ones.
     fn shown(&self) -> &[Event] {
         &self.trace()[..self.trace().partition_point(|event| event.at <= self.end)]
     }
@@ -164,10 +171,11 @@ impl Script<'_> {
 
     /// The harm to an operation, if it can be seen by now.
     fn harm(&self, request: RequestId, now: u64) -> Option<Harm> {
-        self.harms.get(&request).filter(|(_, since)| *since <= now).map(|(harm, _)| *harm)
+        let &(harm, since) = self.harms.get(&request)?;
+        (since <= now).then_some(harm)
     }
 
-    /// Whether the run has broken the promise of its service level.
+    /// Whether the run violates its service level.
     fn is_too_slow(&self) -> bool {
         self.run.violations.iter().any(|violation| violation.checker == "service-level")
     }
@@ -194,12 +202,14 @@ impl Script<'_> {
         if let Some(lesson) = self.lesson() {
             return lesson.views.clone();
         }
+
         let has_content = |view: &StateView| self.view(*view).is_some();
         let mut views: Vec<StateView> =
             self.scene.views.iter().copied().filter(has_content).collect();
         views.sort_unstable();
         views.dedup();
         views.truncate(VIEWS_MAX);
+
         if views.is_empty() {
             views.extend(
                 [Keys, Owners, Logs, Beliefs, Files, Latency].into_iter().find(has_content),
@@ -211,14 +221,18 @@ impl Script<'_> {
     fn painters(&self, views: &[StateView]) -> Vec<Box<dyn Painter + '_>> {
         let mut painters: Vec<Box<dyn Painter>> = vec![Box::new(Cluster::new(self, views))];
         if let Some(lesson) = self.lesson() {
-            painters.extend(messages::Messages::new(self).map(|painter| Box::new(painter) as _));
-            painters
-                .extend(memory::Memory::new(self, lesson).map(|painter| Box::new(painter) as _));
+            if let Some(messages) = messages::Messages::new(self) {
+                painters.push(Box::new(messages));
+            }
+            if let Some(memory) = memory::Memory::new(self, lesson) {
+                painters.push(Box::new(memory));
+            }
         }
+
         painters.extend(views.iter().filter_map(|view| self.view(*view)));
-        painters.extend(
-            answers::Answers::new(self, views).map(|painter| Box::new(painter) as Box<dyn Painter>),
-        );
+        if let Some(answers) = answers::Answers::new(self, views) {
+            painters.push(Box::new(answers));
+        }
         painters
     }
 }
@@ -238,33 +252,39 @@ impl Animation {
         let views = script.views();
         let places = cluster::places(&script);
         let traffic = flights::Traffic::new(&script, &views);
-        let steps =
-            script.lesson().map_or(Ok(Vec::new()), |lesson| lesson::captions(&script, lesson));
-        let (misfit, steps) = (steps.clone().err(), steps.unwrap_or_default());
+
+        // A lesson that does not fit the run gets an error message in place of its steps.
+        let (steps, lesson_error) =
+            match script.lesson().map(|lesson| lesson::captions(&script, lesson)) {
+                Some(Ok(steps)) => (steps, None),
+                Some(Err(message)) => (Vec::new(), Some(message)),
+                None => (Vec::new(), None),
+            };
         let has_steps = !steps.is_empty();
         let narration = Narration::of(&script, steps);
+        let is_lesson = narration.end.is_some() && script.lesson().is_some();
+
         script.end = narration.end.map_or(Instant::MAX, |(_, ns)| Instant::from_nanos(ns));
         if let Some(lesson) = script.lesson() {
             script.labels = messages::labels(&script, lesson, &traffic);
         }
-        let is_lesson = narration.end.is_some() && script.lesson().is_some();
+
         let (frames, mut captions) =
             pace::plan(&script, script.painters(&views), &traffic, narration);
         captions[0].sets_scene = has_steps;
-        captions.splice(
-            ..0,
-            misfit.map(|text| Caption { frame: 0, text, is_wrong: true, sets_scene: false }),
-        );
+        if let Some(text) = lesson_error {
+            captions.insert(0, Caption { frame: 0, text, is_wrong: true, sets_scene: false });
+        }
+
+        let to_ms = |ns| pace::to_animation_ms(&frames, ns);
         let faults = scene
             .faults
             .iter()
             .filter(|fault| frames.last().is_some_and(|last| fault.from_ns <= last.ns))
-            .map(|span| {
-                (pace::ms(&frames, span.from_ns), pace::ms(&frames, span.to_ns), span.kind)
-            });
+            .map(|span| (to_ms(span.from_ns), to_ms(span.to_ns), span.kind));
         Self {
             verdict: run.verdict,
-            panels: shoot(run, script.painters(&views), &frames),
+            panels: draw_panels(run, script.painters(&views), &frames),
             flights: traffic.flights(&script, &places, &frames),
             faults: faults.collect(),
             states: states::of_frames(run, &script.words, &frames),
@@ -285,10 +305,12 @@ impl Panel {
     /// The SVG elements of the panel in a frame.
     pub fn at(&self, frame: usize) -> impl Iterator<Item = &str> {
         let changes = &self.changes[..self.changes.partition_point(|(from, _)| *from <= frame)];
-        changes.last().into_iter().flat_map(|(_, shapes)| shapes).map(|shape| &*self.shapes[*shape])
+        let indexes = changes.last().into_iter().flat_map(|(_, indexes)| indexes);
+        indexes.map(|index| &*self.shapes[*index])
     }
 }
 
+/// The links between nodes that are severed from the start, but not by a fault.
 fn dead_links(run: &RunReport) -> Vec<[usize; 2]> {
     let overview = &run.overview;
     let Some(severed) = overview.health.severed(Instant::ZERO) else { return Vec::new() };
@@ -313,26 +335,30 @@ fn cut_links(run: &RunReport) -> Vec<CutLinks> {
 }
 
 /// Draws each panel in each frame. A shape is stored once, however many frames have it.
-fn shoot(
+fn draw_panels(
     run: &RunReport,
     painters: Vec<Box<dyn Painter + '_>>,
     frames: &[AnimationFrame],
 ) -> Vec<Panel> {
     let panels = painters.into_iter().map(|mut painter| {
-        let (name, title, height) = painter.format();
+        let PanelHeader { name, title, height } = painter.header();
         let mut panel = Panel { name, height: height + TITLE_HEIGHT, ..Panel::default() };
-        let (mut known, mut seen) = (SortedMap::<String, usize>::new(), 0);
+        let mut shape_indexes = SortedMap::<String, usize>::new();
+        let mut observed = 0;
+
         for (number, frame) in frames.iter().enumerate() {
-            for event in &run.recording.trace[seen..frame.events] {
+            for event in &run.recording.trace[observed..frame.events] {
                 painter.observe(event);
             }
-            seen = frame.events;
+            observed = frame.events;
+
             let mut canvas = Canvas::default();
             canvas.is_calm = run.verdict != RunVerdict::Violation;
             canvas.label((8, 15), "small dim", title);
             painter.draw(&mut canvas, frame.ns);
+
             let position = |shape: &str| {
-                *known.entry(shape.to_owned()).or_insert_with(|| {
+                *shape_indexes.entry(shape.to_owned()).or_insert_with(|| {
                     panel.shapes.push(shape.to_owned());
                     panel.shapes.len() - 1
                 })
@@ -349,6 +375,6 @@ fn shoot(
 
 /// The position of `value` on a scale from 0 to `whole`, which is `width` pixels long.
 fn scaled(value: u64, whole: u64, width: i32) -> i32 {
-    (u128::from(value.min(whole)) * u128::from(width.unsigned_abs()) / u128::from(whole.max(1)))
-        as i32
+    let product = u128::from(value.min(whole)) * u128::from(width.unsigned_abs());
+    (product / u128::from(whole.max(1))) as i32
 }

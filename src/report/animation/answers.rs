@@ -5,7 +5,7 @@ use elara_base::primitives::time::nanos;
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
 use elara_run::report::{Claim, Event, Fact, Phase, StateView, TracedOperation, functions};
 
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Anchor, Canvas, width};
 use crate::scene::Harm;
 
@@ -16,7 +16,7 @@ const GROUP_HEIGHT: i32 = 38;
 /// The numbers of operations and of groups that have room.
 const ROWS_MAX: usize = 5;
 const GROUPS_MAX: usize = 3;
-/// More operations than this are counted.
+/// With more operations than this, the panel shows counts instead of a list.
 const LISTED_MAX: usize = 12;
 
 pub(super) struct Answers<'a> {
@@ -24,91 +24,93 @@ pub(super) struct Answers<'a> {
     /// The operations of clients, each with the client's group.
     all: Vec<(usize, &'a TracedOperation<'a>)>,
     /// The number of the latest event.
-    seen: u64,
+    last_event: u64,
 }
 
 impl<'a> Answers<'a> {
-    /// `None` if there is no operation, or if a view of latency shows the many that there are.
+    /// `None` if there is no operation, or if there are many and the latency view charts them.
     pub fn new(script: &'a Script<'a>, views: &[StateView]) -> Option<Self> {
-        let groups = &script.run.overview.clients;
+        let overview = &script.run.overview;
         // A lesson about latency leaves out its warm-up.
-        let timed = script.lesson().filter(|_| script.run.overview.answer_within.is_some());
-        let from = timed.map_or(0, |lesson| nanos(lesson.from));
-        let all = script
-            .words
-            .index()
-            .operations()
-            .iter()
-            .filter(|call| call.begin.at.as_nanos() >= from);
-        let all = all.filter(|call| script.first_action().is_none() || call.begin.at <= script.end);
-        let all: Vec<_> = all
-            .filter_map(|call| Some((*groups.get(call.invoked.client.index())?, call)))
-            .collect();
+        let from = match script.lesson() {
+            Some(lesson) if overview.answer_within.is_some() => nanos(lesson.from),
+            _ => 0,
+        };
+
+        let mut all = Vec::new();
+        for call in script.words.index().operations() {
+            let is_after_end = script.first_action().is_some() && call.begin.at > script.end;
+            if call.begin.at.as_nanos() >= from
+                && !is_after_end
+                && let Some(&group) = overview.clients.get(call.invoked.client.index())
+            {
+                all.push((group, call));
+            }
+        }
+
         let is_charted = all.len() > LISTED_MAX && views.contains(&StateView::Latency);
-        (!all.is_empty() && !is_charted).then_some(Self { script, all, seen: 0 })
+        (!all.is_empty() && !is_charted).then_some(Self { script, all, last_event: 0 })
     }
 
     fn invoked(&self) -> &[(usize, &'a TracedOperation<'a>)] {
-        &self.all[..self.all.partition_point(|(_, call)| call.begin.number <= self.seen)]
+        &self.all[..self.all.partition_point(|(_, call)| call.begin.number <= self.last_event)]
     }
 
     /// The outcome of an operation, if it has one by now.
     fn outcome(&self, operation: &TracedOperation<'_>) -> Option<Phase> {
-        operation.end.filter(|(end, _)| end.number <= self.seen).map(|(_, ended)| ended.phase)
+        operation.end.filter(|(end, _)| end.number <= self.last_event).map(|(_, ended)| ended.phase)
     }
 
     fn draw_operation(&self, canvas: &mut Canvas, call: &TracedOperation<'_>, y: i32, now: u64) {
-        let ended = call.ended().filter(|_| self.outcome(call).is_some());
-        let result = ended.map_or_else(
-            || "waits \u{2026}".into(),
-            |ended| pictures::outcome(&call.invoked.operation, ended),
-        );
+        let outcome = self.outcome(call);
+        let ended = if outcome.is_some() { call.ended() } else { None };
+        let result = match ended {
+            Some(ended) => pictures::outcome(&call.invoked.operation, ended),
+            None => "waits \u{2026}".into(),
+        };
+
         let harm = self.script.harm(call.invoked.request, now);
-        let (class, result) = match (harm, self.outcome(call)) {
+        let (class, result) = match (harm, outcome) {
             (Some(Harm::Lost), _) => ("lost", "acknowledged, but lost".to_owned()),
-            (Some(Harm::Wrong), _) => (
-                "lost",
-                format!(
-                    "wrong: {}",
-                    ended.map(|end| operations::short_answer(&end.operation)).unwrap_or_default()
-                ),
-            ),
+            (Some(Harm::Wrong), _) => {
+                let answer = ended.map(|end| operations::short_answer(&end.operation));
+                ("lost", format!("wrong: {}", answer.unwrap_or_default()))
+            }
             (Some(Harm::Unanswered), Some(Phase::Fail)) => ("lost", result),
             (Some(Harm::Unanswered), _) => ("lost", "no answer in time".to_owned()),
-            (None, Some(Phase::Ok)) => self.success(call, result),
+            (None, Some(Phase::Ok)) => self.describe_success(call, result),
             (None, Some(Phase::Fail)) => ("fail", result),
             (None, _) => ("info", result),
         };
-        let asked = format!(
-            "{} {}",
-            self.script.words.client(call.invoked.client),
-            operations::clause(&call.invoked.operation)
-        );
+
         if let Some(limit) = self.script.run.overview.answer_within {
             let waited =
                 ended.map_or(now, |end| end.at.as_nanos()).saturating_sub(call.begin.at.as_nanos());
             let length = scaled(waited, nanos(limit).saturating_mul(3), 226).max(1);
             canvas.rect([8, y + 17, length, 3], "warm", "the time that the client has waited");
         }
-        let size = if width(&asked, 10) > 234 { "tiny" } else { "small" };
-        canvas.two_lines((8, y + 14), size, &asked, 248);
-        canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{asked}: {result}"));
-        let is_unknown = harm.is_none() && self.outcome(call) == Some(Phase::Info);
-        canvas.fitted(
-            (317, y + 14),
-            if class == "lost" { "small bad" } else { "small" },
-            if is_unknown && width(&result, 10) > ANSWER_WIDTH {
-                "outcome unknown"
-            } else {
-                &result
-            },
-            ANSWER_WIDTH,
-        );
+
+        let client = self.script.words.client(call.invoked.client);
+        let request = format!("{client} {}", operations::clause(&call.invoked.operation));
+        let size = if width(&request, 10) > 234 { "tiny" } else { "small" };
+        canvas.two_lines((8, y + 14), size, &request, 248);
+
+        canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{request}: {result}"));
+        let is_unknown = harm.is_none() && outcome == Some(Phase::Info);
+        let is_too_wide = width(&result, 10) > ANSWER_WIDTH;
+        let text = if is_unknown && is_too_wide { "outcome unknown" } else { &result };
+        let text_class = if class == "lost" { "small bad" } else { "small" };
+        canvas.fitted((317, y + 14), text_class, text, ANSWER_WIDTH);
     }
 
-    /// The class and the words of a successful operation that no violation names.
-    fn success(&self, call: &TracedOperation<'_>, result: String) -> (&'static str, String) {
-        let (run, Some(ended)) = (self.script.run, call.ended()) else { return ("ok", result) };
+    /// The CSS class and the text for a successful operation that no violation names.
+    fn describe_success(
+        &self,
+        call: &TracedOperation<'_>,
+        result: String,
+    ) -> (&'static str, String) {
+        let Some(ended) = call.ended() else { return ("ok", result) };
+
         let took = ended.at.since(call.begin.at);
         let has_answer = operations::answer(&call.invoked.operation, &ended.operation).is_some();
         let mut harmed = self
@@ -118,7 +120,8 @@ impl<'a> Answers<'a> {
             .filter_map(|request| self.script.words.index().operation(*request));
         let follows_harm =
             harmed.any(|harmed| harmed.succeeded().is_some_and(|end| end.at <= ended.at));
-        match run.overview.answer_within {
+
+        match self.script.run.overview.answer_within {
             _ if self.is_dirty_read(call) => {
                 ("lost", format!("dirty read: {}", ended.operation.value))
             }
@@ -140,56 +143,74 @@ impl<'a> Answers<'a> {
     /// Whether a read has returned the value of an unacknowledged write that each node which
     /// applied it has since cut from its log. The history alone cannot show that.
     fn is_dirty_read(&self, read: &TracedOperation<'_>) -> bool {
-        let Some(ended) = read.ended().filter(|_| read.invoked.operation.is_read()) else {
+        let Some(ended) = read.ended() else { return false };
+        if !read.invoked.operation.is_read() {
             return false;
-        };
-        let known = self.script.words.index();
+        }
+
+        let trace_index = self.script.words.index();
         let is_undone = |applied: &Event| {
             let Some((_, Claim::Apply { index, .. })) = applied.claim() else { return false };
-            let mut later =
-                known.after(applied.number).iter().take_while(|event| event.number <= self.seen);
+            let mut later = trace_index
+                .after(applied.number)
+                .iter()
+                .take_while(|event| event.number <= self.last_event);
             later.any(|event| {
                 (event.node, event.group) == (applied.node, applied.group)
                     && matches!(event.claim(), Some((_, Claim::Truncate { from })) if from <= index)
             })
         };
-        let writes = known.operations().iter().filter(|call| {
-            let (write, found) = (&call.invoked.operation, &ended.operation);
+
+        let writes = trace_index.operations().iter().filter(|call| {
+            let write = &call.invoked.operation;
+            let found = &ended.operation;
             !write.is_read() && write.key == found.key && write.value == found.value
         });
-        let mut applications =
-            writes.clone().flat_map(|call| known.applications(call.invoked.request)).peekable();
+        let mut applications = writes
+            .clone()
+            .flat_map(|call| trace_index.applications(call.invoked.request))
+            .peekable();
         writes.clone().all(|call| call.succeeded().is_none())
             && applications.peek().is_some()
             && applications.all(is_undone)
     }
 
-    /// Draws the changes that a group of clients has asked for: acknowledged, lost, and without
-    /// success.
-    fn draw_group(&self, canvas: &mut Canvas, (group, name): (usize, &str), y: i32, now: u64) {
-        let is_change =
-            |call: &TracedOperation<'_>| !functions::is_read(&call.invoked.operation.function);
-        let (mut kept, mut lost, mut others, mut waiting) = (0, 0, 0, 0);
-        for (_, call) in self.invoked().iter().filter(|(of, call)| *of == group && is_change(call))
-        {
+    /// The writes among `calls` that belong to a group of clients.
+    fn writes_of<'c>(
+        calls: &'c [(usize, &'a TracedOperation<'a>)],
+        group: usize,
+    ) -> impl Iterator<Item = &'a TracedOperation<'a>> + use<'a, 'c> {
+        let of_group = calls.iter().filter(move |(call_group, _)| *call_group == group);
+        of_group
+            .map(|(_, call)| *call)
+            .filter(|call| !functions::is_read(&call.invoked.operation.function))
+    }
+
+    /// Draws the writes of a group of clients as a stacked bar: acknowledged, lost, unsuccessful.
+    fn draw_group(&self, canvas: &mut Canvas, group: usize, name: &str, y: i32, now: u64) {
+        let mut intact = 0;
+        let mut lost = 0;
+        let mut unsuccessful = 0;
+        let mut waiting = 0;
+        for call in Self::writes_of(self.invoked(), group) {
             match self.outcome(call) {
                 Some(Phase::Ok)
                     if self.script.harm(call.invoked.request, now) == Some(Harm::Lost) =>
                 {
                     lost += 1;
                 }
-                Some(Phase::Ok) => kept += 1,
-                Some(_) => others += 1,
+                Some(Phase::Ok) => intact += 1,
+                Some(_) => unsuccessful += 1,
                 None => waiting += 1,
             }
         }
-        let sizes = (0..GROUPS_MAX).map(|group| {
-            self.all.iter().filter(|(of, call)| *of == group && is_change(call)).count()
-        });
+
+        // All groups share the scale of the one with the most writes.
+        let sizes = (0..GROUPS_MAX).map(|group| Self::writes_of(&self.all, group).count());
         let whole = sizes.max().unwrap_or(0) as u64;
         canvas.clipped((8, y + 12), "small", name, 52);
         let mut before = 0;
-        for (count, class) in [(kept, "ok"), (lost, "lost solid"), (others, "fail")] {
+        for (count, class) in [(intact, "ok"), (lost, "lost solid"), (unsuccessful, "fail")] {
             let [from, to] =
                 [before, before + count].map(|count| 60 + scaled(count, whole, WIDTH - 68));
             if count > 0 {
@@ -197,11 +218,12 @@ impl<'a> Answers<'a> {
             }
             before += count;
         }
-        let [acknowledged, lost_count] = [kept + lost, lost].map(with_thousands_separators);
-        let rest = match (others, waiting) {
+
+        let [acknowledged, lost_count] = [intact + lost, lost].map(with_thousands_separators);
+        let rest = match (unsuccessful, waiting) {
             (0, 0) => String::new(),
             (0, _) => format!("{waiting} waiting"),
-            _ => format!("{} refused or timed out", with_thousands_separators(others)),
+            _ => format!("{} refused or timed out", with_thousands_separators(unsuccessful)),
         };
         canvas.label((60, y + 28), "small", &format!("{acknowledged} acknowledged"));
         canvas.text((WIDTH - 8, y + 28), ("small dim", 11), Anchor::End, &rest);
@@ -210,13 +232,14 @@ impl<'a> Answers<'a> {
         }
     }
 
+    /// The groups of clients that get a bar; none if the operations are listed one by one.
     fn groups(&self) -> &[String] {
         let groups = &self.script.run.overview.groups;
         if self.all.len() > LISTED_MAX { &groups[..groups.len().min(GROUPS_MAX)] } else { &[] }
     }
 
-    /// The first operation that came to another harm than a loss, which the counts show.
-    fn example(&self, now: u64) -> Option<&TracedOperation<'a>> {
+    /// The first operation with a harm that the counts do not show.
+    fn first_wrong_or_unanswered(&self, now: u64) -> Option<&TracedOperation<'a>> {
         let mut all = self.invoked().iter().map(|(_, call)| *call);
         all.find(|call| {
             self.script.harm(call.invoked.request, now).is_some_and(|harm| harm != Harm::Lost)
@@ -225,35 +248,38 @@ impl<'a> Answers<'a> {
 }
 
 impl Painter for Answers<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        let rows = if self.groups().is_empty() { self.all.len().min(ROWS_MAX) } else { 1 };
-        let title = if self.groups().is_empty() {
-            "Answers to clients"
+    fn header(&self) -> PanelHeader {
+        let (rows, title) = if self.groups().is_empty() {
+            (self.all.len().min(ROWS_MAX), "Answers to clients")
         } else {
-            "Answers to the writes of clients"
+            (1, "Answers to the writes of clients")
         };
-        ("answers", title, ROW * rows as i32 + GROUP_HEIGHT * self.groups().len() as i32)
+        let height = ROW * rows as i32 + GROUP_HEIGHT * self.groups().len() as i32;
+        PanelHeader { name: "answers", title, height }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
-        self.seen = event.number;
+        self.last_event = event.number;
         matches!(event.fact, Fact::History(_))
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         let mut y = TITLE_HEIGHT;
         for (group, name) in self.groups().iter().enumerate() {
-            self.draw_group(canvas, (group, name), y, now);
+            self.draw_group(canvas, group, name, y, now);
             y += GROUP_HEIGHT;
         }
-        let mut rows: Vec<&TracedOperation<'_>> = self.example(now).into_iter().collect();
+
+        let mut rows: Vec<&TracedOperation<'_>> =
+            self.first_wrong_or_unanswered(now).into_iter().collect();
         if self.groups().is_empty() {
-            // Harm stays in view, and the latest operations fill the rest.
+            // Harmed operations stay in view, and the latest ones fill the remaining rows.
             rows = self.invoked().iter().rev().map(|(_, call)| *call).collect();
             rows.sort_by_key(|call| self.script.harm(call.invoked.request, now).is_none());
             rows.truncate(ROWS_MAX);
             rows.sort_by_key(|call| call.begin.number);
         }
+
         for (row, operation) in (0..).zip(rows) {
             self.draw_operation(canvas, operation, y + ROW * row, now);
         }

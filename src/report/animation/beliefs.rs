@@ -5,7 +5,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::{Claim, Delivery, Event, Fact, Membership, NoteKind, Opinion};
 
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::{Canvas, width};
 
 const ROW: i32 = 25;
@@ -23,9 +23,9 @@ enum Topic {
 
 pub(super) struct Beliefs<'a> {
     script: &'a Script<'a>,
-    /// For each node, its beliefs in words, each with the event that says so.
+    /// For each node, the text of each belief and the number of the event that reported it.
     nodes: SortedMap<NodeId, SortedMap<Topic, (String, u64)>>,
-    /// The first note of each node about itself. It is no news.
+    /// The first note of each node about itself, which does not count as news.
     initial: SortedMap<NodeId, String>,
 }
 
@@ -33,8 +33,9 @@ impl<'a> Beliefs<'a> {
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut view = Self { script, nodes: SortedMap::new(), initial: SortedMap::new() };
         for event in script.trace() {
-            if let Some(node) =
-                event.node.filter(|node| node.index() < NODES_MAX && view.belief(event).is_some())
+            if let Some(node) = event.node
+                && node.index() < NODES_MAX
+                && view.belief(event).is_some()
             {
                 view.nodes.entry(node).or_default();
             }
@@ -42,7 +43,7 @@ impl<'a> Beliefs<'a> {
         (!view.nodes.is_empty()).then_some(view)
     }
 
-    /// The topic of an event, and the belief about it from now on, if there is one.
+    /// The topic of an event and the new belief about it, which is `None` if the node drops it.
     fn belief(&self, event: &Event) -> Option<(Topic, Option<String>)> {
         let words = &self.script.words;
         Some(match &event.fact {
@@ -66,7 +67,8 @@ impl<'a> Beliefs<'a> {
         })
     }
 
-    fn class(&self, (topic, event): (Topic, u64), now: u64) -> &'static str {
+    /// The CSS class of a belief that event number `event` reported.
+    fn class(&self, topic: Topic, event: u64, now: u64) -> &'static str {
         let scene = self.script.scene;
         let is_absent = |node: NodeId| {
             scene
@@ -74,13 +76,12 @@ impl<'a> Beliefs<'a> {
                 .iter()
                 .any(|span| span.lane == node.index() && (span.from_ns..=span.to_ns).contains(&now))
         };
+
+        let is_cause = scene.causes.contains(&event);
+        let is_evidence =
+            now >= scene.focus_ns && scene.evidence_events().any(|evidence| evidence == event);
         match topic {
-            _ if scene.causes.contains(&event)
-                || scene.evidence_events().any(|evidence| evidence == event)
-                    && now >= scene.focus_ns =>
-            {
-                "lost"
-            }
+            _ if is_cause || is_evidence => "lost",
             Topic::Failure(node) if !is_absent(node) => "info",
             Topic::NewsOf(_) => "ok",
             _ => "box",
@@ -89,8 +90,9 @@ impl<'a> Beliefs<'a> {
 }
 
 impl Painter for Beliefs<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        ("beliefs", "Beliefs of each node", ROW * self.nodes.len() as i32)
+    fn header(&self) -> PanelHeader {
+        let height = ROW * self.nodes.len() as i32;
+        PanelHeader { name: "beliefs", title: "Beliefs of each node", height }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
@@ -100,7 +102,8 @@ impl Painter for Beliefs<'_> {
         {
             self.initial.entry(node).or_insert_with(|| note.text.to_string());
         }
-        let belief = self.nodes.contains_key(&node).then(|| self.belief(event)).flatten();
+
+        let belief = if self.nodes.contains_key(&node) { self.belief(event) } else { None };
         let Some(beliefs) = self.nodes.get_mut(&node) else { return false };
         match belief {
             Some((topic, Some(text)))
@@ -117,37 +120,38 @@ impl Painter for Beliefs<'_> {
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         let scene = self.script.scene;
-        let news: SortedMap<Topic, &String> = self
-            .nodes
-            .iter()
-            .filter_map(|(node, beliefs)| {
-                Some((Topic::NewsOf(*node), &beliefs.get(&Topic::NewsOf(*node))?.0))
-            })
-            .collect();
         let has_diverged = scene.checker == "convergence" && now >= scene.focus_ns;
+        let unheard_class = if has_diverged { "lost" } else { "fail" };
+
+        // The news that nodes have about themselves, which all others should hear.
+        let mut news = Vec::new();
+        for (node, beliefs) in &self.nodes {
+            if beliefs.contains_key(&Topic::NewsOf(*node)) {
+                news.push(Topic::NewsOf(*node));
+            }
+        }
+
         for (row, (node, beliefs)) in (0..).zip(self.nodes.iter()) {
-            let (name, y) = (self.script.words.node(*node), TITLE_HEIGHT + ROW * row);
+            let name = self.script.words.node(*node);
+            let y = TITLE_HEIGHT + ROW * row;
             canvas.clipped((8, y + 14), "small", &name, LEFT);
-            let unheard = news.iter().filter(|(topic, _)| !beliefs.contains_key(*topic));
-            let unheard =
-                unheard.map(|_| ("has not heard", if has_diverged { "lost" } else { "fail" }));
-            let held = beliefs
-                .iter()
-                .map(|(topic, (text, event))| (&**text, self.class((*topic, *event), now)));
+
+            let unheard_count = news.iter().filter(|topic| !beliefs.contains_key(*topic)).count();
+            let mut boxes = vec![("has not heard", unheard_class); unheard_count];
+            for (topic, (text, event)) in beliefs {
+                boxes.push((text.as_str(), self.class(*topic, *event, now)));
+            }
+
             let mut x = LEFT;
-            for (text, class) in unheard.chain(held) {
-                let wide = (width(text, 11) + 8).clamp(92, WIDTH - LEFT - 8);
-                if x + wide > WIDTH - 8 {
+            for (text, class) in boxes {
+                let box_width = (width(text, 11) + 8).clamp(92, WIDTH - LEFT - 8);
+                if x + box_width > WIDTH - 8 {
                     break;
                 }
-                canvas.rect([x, y, wide, ROW - 5], class, &format!("{name}: {text}"));
-                canvas.fitted(
-                    (x + wide / 2, y + 14),
-                    if class == "lost" { "small bad" } else { "small" },
-                    text,
-                    wide,
-                );
-                x += wide + 4;
+                canvas.rect([x, y, box_width, ROW - 5], class, &format!("{name}: {text}"));
+                let text_class = if class == "lost" { "small bad" } else { "small" };
+                canvas.fitted((x + box_width / 2, y + 14), text_class, text, box_width);
+                x += box_width + 4;
             }
         }
     }

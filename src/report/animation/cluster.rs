@@ -7,14 +7,14 @@ use elara_base::primitives::time::Instant;
 use elara_run::report::{Claim, Endpoint, Event, Fact, Phase, Role, StateView};
 use serde::Serialize;
 
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::Canvas;
 use crate::scene::{SceneRole, SceneStep};
 
 const HEIGHT: i32 = 196;
 const MIDDLE: i32 = TITLE_HEIGHT + HEIGHT / 2 - 6;
-/// Half the width and half the height of a node.
-const NODE: (i32, i32) = (27, 12);
+const NODE_HALF_WIDTH: i32 = 27;
+const NODE_HALF_HEIGHT: i32 = 12;
 /// The numbers of nodes, and of clients on each side, that have room.
 pub(super) const NODES_MAX: usize = 10;
 const CLIENTS_MAX: usize = 4;
@@ -50,16 +50,19 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
     let regions = cluster.regions.iter().filter(|region| !region.nodes.is_empty());
     let mut columns: Vec<_> =
         regions.map(|region| (Some(&region.name), region.nodes.clone())).collect();
+    let has_regions = columns.len() >= 2;
+
+    // The nodes outside all regions form the second column.
     let others: Vec<NodeId> = cluster
         .nodes()
-        .filter(|node| columns.iter().all(|column| !column.1.contains(node)))
+        .filter(|node| columns.iter().all(|(_, nodes)| !nodes.contains(node)))
         .collect();
-    let has_regions = columns.len() >= 2;
     if !others.is_empty() {
         columns.insert(columns.len().min(1), (None, others));
     }
     let has_columns =
         has_regions && columns.len() <= 3 && columns.iter().all(|(_, nodes)| nodes.len() <= 3);
+
     let place = |lane: usize, region: Option<&String>, (x, y)| Place {
         lane,
         name: script.scene.lanes[lane].name.clone(),
@@ -68,22 +71,23 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         x,
         y,
     };
+
     let mut places = Vec::new();
-    let (mut clients_middle, mut clients_step) = (MIDDLE + 8, 22);
+    let mut clients_middle = MIDDLE + 8;
+    let mut clients_step = 22;
     if let Some(height) = strip_height(script) {
-        (clients_middle, clients_step) = (TITLE_HEIGHT + (height - STRIP_NOTES) / 2, STRIP_ROW / 2);
+        clients_middle = TITLE_HEIGHT + (height - STRIP_NOTES) / 2;
+        clients_step = STRIP_ROW / 2;
         places.push(place(0, None, (WIDTH * 3 / 4, clients_middle)));
     } else if has_columns {
         let last = columns.len() as i32 - 1;
         for (column, (region, nodes)) in (0..).zip(&columns) {
             for (row, node) in (0..).zip(nodes) {
-                // The middle one of three stands aside, so that the link between the other two can
-                // be seen.
-                let aside = if (nodes.len(), row) == (3, 1) {
-                    if column == 0 { -36 } else { 36 }
-                } else {
-                    0
-                };
+                // The middle one of three moves aside, so that it does not hide the link between
+                // the other two.
+                let is_middle = nodes.len() == 3 && row == 1;
+                let outwards = if column == 0 { -36 } else { 36 };
+                let aside = if is_middle { outwards } else { 0 };
                 let lift = if region.is_none() && nodes.len() == 1 { -48 } else { 0 };
                 let y = MIDDLE + 12 + lift + 26 * (2 * row + 1 - nodes.len() as i32);
                 places.push(place(node.index(), *region, (124 + 152 * column / last + aside, y)));
@@ -93,8 +97,10 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         let count = cluster.names.len().min(NODES_MAX);
         places.extend((0..count).map(|lane| place(lane, None, on_ring(lane as i32, count as i32))));
     }
+
+    // The clients of the last region are on the right, and all others on the left.
     let clients = cluster.names.len()..script.scene.lanes.len();
-    let last_region = columns.last().and_then(|(name, _)| *name).filter(|_| has_columns);
+    let last_region = if has_columns { columns.last().and_then(|(name, _)| *name) } else { None };
     let (right, left): (Vec<usize>, Vec<usize>) =
         clients.partition(|lane| Some(&script.scene.lanes[*lane].group) == last_region);
     for (x, lanes) in [(20, left), (WIDTH - 20, right)] {
@@ -111,18 +117,24 @@ fn on_ring(number: i32, count: i32) -> (i32, i32) {
     // Bhaskara's approximation, in thousandths, because floating point may differ between
     // platforms.
     let sine = |degrees: i32| {
-        let (sign, angle) = (if degrees % 360 < 180 { 1 } else { -1 }, degrees % 180);
+        let sign = if degrees % 360 < 180 { 1 } else { -1 };
+        let angle = degrees % 180;
         sign * 4_000 * angle * (180 - angle) / (40_500 - angle * (180 - angle))
     };
+
     let angle = 360 * number / count + if count % 2 == 0 { 360 - 180 / count } else { 0 };
-    let (wide, high) = if count == 1 { (0, 0) } else { (if count > 5 { 135 } else { 112 }, 70) };
-    (226 + wide * sine(angle) / 1_000, MIDDLE + 6 - high * sine(angle + 90) / 1_000)
+    let (radius_x, radius_y) = match count {
+        1 => (0, 0),
+        6.. => (135, 70),
+        _ => (112, 70),
+    };
+    (226 + radius_x * sine(angle) / 1_000, MIDDLE + 6 - radius_y * sine(angle + 90) / 1_000)
 }
 
 pub(super) struct Cluster<'a> {
     script: &'a Script<'a>,
     places: Vec<Place>,
-    /// Elections are hidden if the animation is about something above them.
+    /// Elections are hidden if the animation is about a higher layer, such as keys or clocks.
     shows_roles: bool,
     /// The class for the state of each client's latest operation.
     clients: SortedMap<usize, &'static str>,
@@ -149,13 +161,13 @@ impl<'a> Cluster<'a> {
         self.places.iter().filter(|place| place.is_node)
     }
 
-    /// A lesson has its own words for it.
+    /// The step of the explanation with the first mistake; `None` in a lesson, which has its own
+    /// captions.
     fn mistake(&self) -> Option<&SceneStep> {
-        self.script
-            .scene
-            .explanation
-            .iter()
-            .find(|step| step.is_wrong && self.script.lesson().is_none())
+        if self.script.lesson().is_some() {
+            return None;
+        }
+        self.script.scene.explanation.iter().find(|step| step.is_wrong)
     }
 
     fn draw_regions(&self, canvas: &mut Canvas) {
@@ -163,7 +175,8 @@ impl<'a> Cluster<'a> {
         for region in nodes.chunk_by(|one, next| one.region == next.region) {
             let Some(name) = &region[0].region else { continue };
             let xs = region.iter().map(|place| place.x);
-            let (left, right) = (xs.clone().min().unwrap_or(0) - 36, xs.max().unwrap_or(0) + 36);
+            let left = xs.clone().min().unwrap_or(0) - 36;
+            let right = xs.max().unwrap_or(0) + 36;
             canvas.rect([left, TITLE_HEIGHT, right - left, HEIGHT - 12], "region", "");
             canvas.centred((i32::midpoint(left, right), TITLE_HEIGHT + 12), "small dim", name);
         }
@@ -176,13 +189,12 @@ impl<'a> Cluster<'a> {
                 let line = format!("M{} {}L{} {}", one.x, one.y, other.x, other.y);
                 let [from, to] = [one, other].map(|place| Endpoint(place.lane as u32));
                 if severed.is_some_and(|links| links.separates(from, to)) {
-                    let (x, y) =
-                        (i32::midpoint(one.x, other.x) - 5, i32::midpoint(one.y, other.y) - 5);
-                    canvas.path(
-                        &line,
-                        "wall gap",
-                        &format!("the link between {} and {} is cut", one.name, other.name),
-                    );
+                    let title = format!("the link between {} and {} is cut", one.name, other.name);
+                    canvas.path(&line, "wall gap", &title);
+
+                    // A cross in the middle of the link.
+                    let x = i32::midpoint(one.x, other.x) - 5;
+                    let y = i32::midpoint(one.y, other.y) - 5;
                     canvas.path(&format!("M{x} {y}l10 10m0 -10l-10 10"), "wall thick", "");
                 } else {
                     canvas.path(&line, "grid", "");
@@ -192,73 +204,72 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether a span of time includes this moment. A span that ends with the run includes its end.
-    fn lasts(&self, (from, to): (u64, u64), now: u64) -> bool {
+    fn includes(&self, (from, to): (u64, u64), now: u64) -> bool {
         from <= now && (now < to || to == self.script.run.virtual_ns)
     }
 
     fn draw_node(&self, canvas: &mut Canvas, place: &Place, now: u64) {
-        let (scene, Place { lane, name, x, y, .. }) = (self.script.scene, place);
+        let scene = self.script.scene;
+        let Place { lane, name, x, y, .. } = place;
         let absence = scene
             .absences
             .iter()
-            .find(|span| span.lane == *lane && self.lasts((span.from_ns, span.to_ns), now));
+            .find(|span| span.lane == *lane && self.includes((span.from_ns, span.to_ns), now));
         let is_current = |span: &&SceneRole| {
             span.lane == *lane
                 && span.group.is_none_or(|group| group == self.script.group)
-                && self.lasts((span.from_ns, span.to_ns), now)
+                && self.includes((span.from_ns, span.to_ns), now)
         };
-        let role = scene.roles.iter().rfind(is_current).filter(|_| self.shows_roles);
-        let area = [x - NODE.0, y - NODE.1, 2 * NODE.0, 2 * NODE.1];
-        let leads = role.filter(|span| span.role == Role::Leader);
-        match (absence, leads) {
+        let role = if self.shows_roles { scene.roles.iter().rfind(is_current) } else { None };
+        let leadership = role.filter(|span| span.role == Role::Leader);
+
+        let top = y - NODE_HALF_HEIGHT;
+        let area = [x - NODE_HALF_WIDTH, top, 2 * NODE_HALF_WIDTH, 2 * NODE_HALF_HEIGHT];
+        match (absence, leadership) {
             (Some(absence), _) => canvas.rect(area, "fail", &format!("{name}: {}", absence.text)),
             (None, Some(role)) => {
                 canvas.rect(area, &format!("g{}", role.colour), &format!("{name}: {}", role.text));
             }
             (None, None) => canvas.rect(area, "box", ""),
         }
-        if let Some(role) = leads {
-            canvas.path(
-                &format!("M{} {}v-10l5 4l4 -6l4 6l5 -4v10z", x - 9, y - NODE.1 - 1),
-                &format!("g{}", role.colour),
-                "",
-            );
+        if let Some(role) = leadership {
+            let crown = format!("M{} {}v-10l5 4l4 -6l4 6l5 -4v10z", x - 9, top - 1);
+            canvas.path(&crown, &format!("g{}", role.colour), "");
         }
+
         let class = if absence.is_some() {
             "small dim"
-        } else if leads.is_some() {
+        } else if leadership.is_some() {
             "on"
         } else {
             "small"
         };
-        canvas.fitted((*x, y + 4), class, name, 2 * NODE.0);
+        canvas.fitted((*x, y + 4), class, name, 2 * NODE_HALF_WIDTH);
+
         let below = match (absence, role) {
             (Some(absence), _) => &absence.text,
             (None, Some(role)) if role.role == Role::Candidate => "candidate",
             _ => "",
         };
-        canvas.centred((*x, y + NODE.1 + 12), "halo warm", below);
-        let cause = self.mistake().filter(|step| step.at_ns <= now);
-        if cause.is_some_and(|step| step.lane == Some(*lane)) {
-            canvas.rect(
-                [x + NODE.0 - 7, y - NODE.1 - 7, 14, 14],
-                "badge wrong",
-                "the first mistake is here",
-            );
-            canvas.centred((x + NODE.0, y - NODE.1 + 4), "badge-text", "!");
+        canvas.centred((*x, y + NODE_HALF_HEIGHT + 12), "halo warm", below);
+
+        if self.mistake().is_some_and(|step| step.at_ns <= now && step.lane == Some(*lane)) {
+            let right = x + NODE_HALF_WIDTH;
+            canvas.rect([right - 7, top - 7, 14, 14], "badge wrong", "the first mistake is here");
+            canvas.centred((right, top + 4), "badge-text", "!");
         }
     }
 
     fn draw_client(&self, canvas: &mut Canvas, Place { lane, name, x, y, .. }: &Place, now: u64) {
-        let index = self.script.words.index();
-        let is_harmed = self.script.harms.iter().any(|(request, (_, since))| {
-            let client = || {
-                index
-                    .operation(*request)
-                    .map(|call| self.script.run.overview.client(call.invoked.client))
-            };
-            *since <= now && client().is_some_and(|client| client.0 as usize == *lane)
-        });
+        let is_of_client = |request| {
+            let call = self.script.words.index().operation(request);
+            call.is_some_and(|call| {
+                self.script.run.overview.client(call.invoked.client).0 as usize == *lane
+            })
+        };
+        let mut harms = self.script.harms.iter();
+        let is_harmed = harms.any(|(request, (_, since))| *since <= now && is_of_client(*request));
+
         let class =
             if is_harmed { "lost" } else { self.clients.get(lane).copied().unwrap_or("box") };
         canvas.push(format_args!("<circle cx=\"{x}\" cy=\"{y}\" r=\"14\" class=\"{class}\"/>"));
@@ -267,17 +278,17 @@ impl<'a> Cluster<'a> {
 }
 
 impl Painter for Cluster<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        let has_crowns = self.shows_roles
+    fn header(&self) -> PanelHeader {
+        let has_leaders = self.shows_roles
             && self.script.scene.roles.iter().any(|span| span.role == Role::Leader);
-        let has_cause = self.mistake().is_some_and(|mistake| mistake.lane.is_some());
-        let title = match (has_crowns, has_cause) {
+        let has_mistake = self.mistake().is_some_and(|mistake| mistake.lane.is_some());
+        let title = match (has_leaders, has_mistake) {
             (true, true) => "Clients and nodes (crown: leader, !: mistake)",
             (true, false) => "Clients and nodes (crown: leader)",
             (false, true) => "Clients and nodes (!: mistake)",
             (false, false) => "Clients and nodes",
         };
-        ("cluster", title, self.height())
+        PanelHeader { name: "cluster", title, height: self.height() }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
@@ -288,8 +299,8 @@ impl Painter for Cluster<'_> {
                     Phase::Fail => "fail",
                     Phase::Invoke | Phase::Info => "info",
                 };
-                self.clients
-                    .insert(self.script.run.overview.client(history.client).0 as usize, class);
+                let lane = self.script.run.overview.client(history.client).0 as usize;
+                self.clients.insert(lane, class);
                 true
             }
             Fact::Claimed(Claim::Role { .. }) => {
@@ -310,21 +321,21 @@ impl Painter for Cluster<'_> {
                 self.draw_client(canvas, place, now);
             }
         }
+
         // Nodes and links show the other faults.
         let faults = self.script.scene.faults.iter().filter(|fault| {
-            self.lasts((fault.from_ns, fault.to_ns), now)
+            self.includes((fault.from_ns, fault.to_ns), now)
                 && !fault.stops_nodes
                 && !fault.severs_links
         });
         let mut notes: Vec<String> =
             faults.map(|fault| format!("{} fault {}", fault.kind, fault.text)).collect();
         let hidden = self.script.scene.lanes.len() - self.places.len();
-        notes.extend((hidden > 0).then(|| format!("{hidden} more clients or nodes are not drawn")));
-        canvas.fitted(
-            (WIDTH / 2, TITLE_HEIGHT + self.height() - 1),
-            "small dim",
-            &notes.join("; "),
-            WIDTH - 16,
-        );
+        if hidden > 0 {
+            notes.push(format!("{hidden} more clients or nodes are not drawn"));
+        }
+
+        let bottom = TITLE_HEIGHT + self.height() - 1;
+        canvas.fitted((WIDTH / 2, bottom), "small dim", &notes.join("; "), WIDTH - 16);
     }
 }

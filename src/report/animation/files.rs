@@ -8,7 +8,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
 use elara_run::report::{DiskAction, DiskError, DiskFile, Event, Fact};
 
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::Canvas;
 
 const LEFT: i32 = 150;
@@ -46,11 +46,12 @@ pub(super) struct Files {
     deleted: u64,
     /// Whether the latest write found no room.
     is_full: bool,
-    /// The size of the disk, if it is limited; the length of the longest file of the run; and the
-    /// most files at one time.
+    /// The size of the disk, if it is limited.
     capacity: Option<u64>,
+    /// The length of the longest file of the run.
     longest: u64,
-    most: usize,
+    /// The greatest number of files that are drawn at one time.
+    rows: usize,
 }
 
 impl Files {
@@ -60,23 +61,26 @@ impl Files {
             .trace()
             .iter()
             .filter(|event| matches!(event.fact, Fact::Disk { action: DiskAction::Write, .. }));
-        let cause =
+        let mistake_lane =
             script.scene.explanation.iter().find(|step| step.is_wrong).and_then(|step| step.lane);
         let node = writes
             .filter_map(|event| event.node)
-            .min_by_key(|node| (Some(node.index()) != cause, *node))?;
+            .min_by_key(|node| (Some(node.index()) != mistake_lane, *node))?;
+
         let capacity = script.run.overview.disk_capacity;
         let mut view =
             Self { node: Some(node), name: script.words.node(node), capacity, ..Self::default() };
+
+        // A trial pass over the trace measures the panel.
         let mut trial = view.clone();
         for event in script.trace() {
             if trial.observe(event) {
                 view.longest =
                     trial.written.values().map(|file| file.bytes).fold(view.longest, u64::max);
-                view.most = view.most.max(trial.written.len().min(ROWS_MAX));
+                view.rows = view.rows.max(trial.written.len().min(ROWS_MAX));
             }
         }
-        (view.most > 0).then_some(view)
+        (view.rows > 0).then_some(view)
     }
 }
 
@@ -99,8 +103,9 @@ fn size(bytes: u64) -> String {
 }
 
 impl Painter for Files {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        ("files", "Files (dashed: not synced)", ROW * (self.most as i32 + 1) + 8)
+    fn header(&self) -> PanelHeader {
+        let height = ROW * (self.rows as i32 + 1) + 8;
+        PanelHeader { name: "files", title: "Files (dashed: not synced)", height }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
@@ -118,7 +123,9 @@ impl Painter for Files {
                 }
                 // After a failed sync, the unsynced data is gone.
                 (Some(file), DiskAction::Sync, _) => {
-                    files.get_mut(&file.path).into_iter().for_each(WrittenFile::lose_unsynced);
+                    if let Some(written) = files.get_mut(&file.path) {
+                        written.lose_unsynced();
+                    }
                 }
                 (.., Some(DiskError::Full)) => return !std::mem::replace(&mut self.is_full, true),
                 _ => return false,
@@ -129,23 +136,23 @@ impl Painter for Files {
             }
             Fact::DiskLost { lost, torn, details, .. } if lost + torn > 0 => {
                 // Without the details, any file may be the one.
-                let is_hit = |path: &str| {
+                let is_affected = |path: &str| {
                     details
                         .get()
                         .is_none_or(|failure| failure.losses.iter().any(|loss| loss.path == path))
                 };
-                files
-                    .iter_mut()
-                    .filter(|(path, _)| is_hit(path))
-                    .for_each(|(_, file)| file.lose_unsynced());
+                for (path, file) in files.iter_mut() {
+                    if is_affected(path) {
+                        file.lose_unsynced();
+                    }
+                }
             }
             // The trace does not say which files an older copy has.
             Fact::Wiped | Fact::Restored(_) => files.clear(),
             Fact::Damaged(damaged) => {
-                files
-                    .get_mut(&damaged.path)
-                    .into_iter()
-                    .for_each(|file| file.state = FileState::Lost);
+                if let Some(file) = files.get_mut(&damaged.path) {
+                    file.state = FileState::Lost;
+                }
             }
             _ => return false,
         }
@@ -154,17 +161,15 @@ impl Painter for Files {
 
     fn draw(&self, canvas: &mut Canvas, _: u64) {
         let total: u64 = self.written.values().map(|file| file.bytes).sum();
-        let deleted =
-            format!("{}, {} deleted", count_of(self.written.len() as u64, "file"), self.deleted);
-        canvas.clipped((8, TITLE_HEIGHT + 10), "small", &format!("{}: {deleted}", self.name), LEFT);
+        let files = count_of(self.written.len() as u64, "file");
+        let summary = format!("{}: {files}, {} deleted", self.name, self.deleted);
+        canvas.clipped((8, TITLE_HEIGHT + 10), "small", &summary, LEFT);
+
         if let Some(capacity) = self.capacity {
             canvas.rect([LEFT, TITLE_HEIGHT, 180, 12], "box", "");
             let used = scaled(total, capacity, 180).max(1);
-            canvas.rect(
-                [LEFT, TITLE_HEIGHT, used, 12],
-                if self.is_full { "lost solid" } else { "g0" },
-                "",
-            );
+            let used_class = if self.is_full { "lost solid" } else { "g0" };
+            canvas.rect([LEFT, TITLE_HEIGHT, used, 12], used_class, "");
             let (class, text) = if self.is_full {
                 ("small bad", "disk full".into())
             } else {
@@ -172,11 +177,13 @@ impl Painter for Files {
             };
             canvas.label((LEFT + 186, TITLE_HEIGHT + 10), class, &text);
         }
-        // Damaged files come first, and then the last by name, which are mostly the newest.
+
+        // Prefer damaged files, and then the last ones by name, which are usually the newest.
         let mut shown: Vec<_> = self.written.iter().rev().collect();
         shown.sort_by_key(|(_, file)| file.state != FileState::Lost);
         shown.truncate(ROWS_MAX);
         shown.sort_by_key(|(path, _)| *path);
+
         for (row, (path, file)) in (1..).zip(shown) {
             let y = TITLE_HEIGHT + 6 + ROW * row;
             let (class, remark) = match file.state {
@@ -185,17 +192,13 @@ impl Painter for Files {
                 FileState::Lost => ("lost", ", partly lost"),
             };
             canvas.label((8, y + 10), "small dim", &short_name(path));
-            let (wide, text) = (
-                scaled(file.bytes, self.capacity.unwrap_or(self.longest), WIDTH - LEFT - 110)
-                    .max(2),
-                size(file.bytes) + remark,
-            );
-            canvas.rect([LEFT, y, wide, ROW - 5], class, &format!("{path}: {text}"));
-            canvas.label(
-                (LEFT + wide + 5, y + 10),
-                if class == "lost" { "small bad" } else { "small dim" },
-                &text,
-            );
+
+            let scale = self.capacity.unwrap_or(self.longest);
+            let bar_width = scaled(file.bytes, scale, WIDTH - LEFT - 110).max(2);
+            let text = size(file.bytes) + remark;
+            canvas.rect([LEFT, y, bar_width, ROW - 5], class, &format!("{path}: {text}"));
+            let text_class = if class == "lost" { "small bad" } else { "small dim" };
+            canvas.label((LEFT + bar_width + 5, y + 10), text_class, &text);
         }
     }
 }
@@ -228,7 +231,9 @@ fn apply_operation(
         }
         // A read shows the real length, which a power failure may have changed.
         (DiskAction::Read, Some(bytes), _) => {
-            files.get_mut(path).into_iter().for_each(|file| file.bytes = bytes);
+            if let Some(file) = files.get_mut(path) {
+                file.bytes = bytes;
+            }
         }
         // A sync covers what was there when it began.
         (DiskAction::Sync, Some(bytes), _) => {

@@ -10,7 +10,7 @@ use elara_run::state::message_fields;
 use serde::Serialize;
 
 use crate::animation::cluster::Place;
-use crate::animation::pace::{AnimationFrame, ms};
+use crate::animation::pace::{AnimationFrame, to_animation_ms};
 use crate::animation::{Script, messages};
 
 /// The shortest flight, and the shortest time between two dots on one link, in milliseconds of the
@@ -29,7 +29,7 @@ pub(super) struct Flight {
     to: usize,
     /// The times of the animation at which it appears and disappears.
     ms: [u32; 2],
-    /// The times of the run, if the dot follows these, and so rests whenever the animation does.
+    /// The times of the run, if the dot follows these, and so pauses with the animation.
     ns: Option<[u64; 2]>,
     is_lost: bool,
     label: String,
@@ -56,11 +56,15 @@ impl Traffic {
     pub fn new(script: &Script<'_>, views: &[StateView]) -> Self {
         let index = script.words.index();
         let nodes = script.run.overview.cluster.names.len() as u32;
-        let (mut hidden, mut of_requests) = (SortedSet::new(), SortedSet::new());
+        let mut hidden = SortedSet::new();
+        let mut of_requests = SortedSet::new();
         let mut is_replicated = SortedMap::new();
         let is_about_logs =
             views.iter().any(|view| matches!(view, StateView::Logs | StateView::Latency));
+
         for event in script.trace() {
+            // A message between replicas that causes a role change, a vote or a commit is part of
+            // the consensus protocol.
             if !is_about_logs
                 && let Fact::Claimed(claim) = &event.fact
                 && matches!(claim, Claim::Role { .. } | Claim::Vote { .. } | Claim::Commit { .. })
@@ -73,13 +77,17 @@ impl Traffic {
             {
                 hidden.insert(*kind);
             }
-            let follows = match &event.fact {
+
+            let follows_request = match &event.fact {
                 Fact::History(history) => history.phase == Phase::Invoke,
                 Fact::Sent { from, .. } if from.0 >= nodes => true,
                 Fact::TimerFired { .. } => false,
                 _ => of_requests.contains(&event.cause),
             };
-            if follows && script.lesson().is_none() && index.operations().len() <= OPERATIONS_MAX {
+            if follows_request
+                && script.lesson().is_none()
+                && index.operations().len() <= OPERATIONS_MAX
+            {
                 of_requests.insert(event.number);
             }
         }
@@ -107,33 +115,34 @@ impl Traffic {
         let place =
             |endpoint: Endpoint| places.iter().position(|place| place.lane == endpoint.0 as usize);
         let times = frames[0].ns..frames[frames.len() - 1].ns;
-        let (mut flights, mut departures) = (Vec::new(), SortedMap::new());
+        let mut flights = Vec::new();
+        let mut departures = SortedMap::new();
         let mut first_ends = SortedMap::new();
+
         for end in script.trace() {
             if !matches!(end.fact, Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. }) {
                 continue;
             }
+
             // A message may be held before it arrives, or arrive twice.
             let first_end: &Event = first_ends.entry(end.cause).or_insert(end);
-            let (is_lost, is_rare) = match end.fact {
+            // Sampling never drops a loss that was aimed, or that explains a violation.
+            let (is_lost, is_essential) = match end.fact {
                 Fact::Delivered { .. } => (false, false),
                 Fact::Lost { reason, .. } => {
-                    let is_step = script
-                        .scene
-                        .explanation
-                        .iter()
-                        .any(|step| step.events.contains(&end.number));
-                    (
-                        true,
-                        reason == LossReason::Aimed
-                            || is_step && !script.scene.violation.is_empty(),
-                    )
+                    let mut steps = script.scene.explanation.iter();
+                    let explains_violation = !script.scene.violation.is_empty()
+                        && steps.any(|step| step.events.contains(&end.number));
+                    (true, reason == LossReason::Aimed || explains_violation)
                 }
                 _ => continue,
             };
+
             let Some(sent) = script.words.index().event(end.cause) else { continue };
             let Fact::Sent { from, to, kind, number, .. } = sent.fact else { continue };
-            let (Some(from), Some(to)) = (place(from), place(to)) else { continue };
+            let Some(from) = place(from) else { continue };
+            let Some(to) = place(to) else { continue };
+
             let flight = |ms, ns, label: &str| Flight {
                 from,
                 to,
@@ -147,6 +156,7 @@ impl Traffic {
                 name: messages::name(script, sent),
                 fields: fields(script, sent),
             };
+
             if script.lesson().is_some() {
                 if let Some(label) = script.labels.get(&sent.number) {
                     let (ms, ns) = true_times(script, frames, [sent, end]);
@@ -154,26 +164,26 @@ impl Traffic {
                 }
                 continue;
             }
-            let departure = ms(frames, sent.at.as_nanos());
+
+            let departure = to_animation_ms(frames, sent.at.as_nanos());
             let is_due =
                 departures.get(&(from, to)).is_none_or(|last| departure >= last + INTERVAL_MIN_MS);
             let is_shown = is_due
                 && from != to
                 && !self.hidden.contains(kind)
                 && times.contains(&sent.at.as_nanos());
-            if is_shown || is_rare {
+            if is_shown || is_essential {
                 departures.insert((from, to), departure);
-                // The animation may rest at the moment of the departure. A dot waits for the end of
-                // the rest.
-                let arrival = ms(frames, end.at.as_nanos());
-                let departure = ms(frames, sent.at.as_nanos() + 1).min(arrival.max(departure));
-                flights.push(flight(
-                    [departure, arrival.max(departure + FLIGHT_MIN_MS)],
-                    None,
-                    &messages::name(script, sent),
-                ));
+                // The animation may pause at the moment of the departure. The dot leaves when the
+                // pause ends.
+                let arrival = to_animation_ms(frames, end.at.as_nanos());
+                let after_pause = to_animation_ms(frames, sent.at.as_nanos() + 1);
+                let departure = after_pause.min(arrival.max(departure));
+                let ms = [departure, arrival.max(departure + FLIGHT_MIN_MS)];
+                flights.push(flight(ms, None, &messages::name(script, sent)));
             }
         }
+
         flights.sort_by_key(|flight| flight.ms[0]);
         flights
     }

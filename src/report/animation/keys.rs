@@ -5,7 +5,7 @@ use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Event, Fact, Role, ShownState, StoredKey, Value};
 
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::Canvas;
 use crate::scene::Harm;
 
@@ -63,19 +63,14 @@ impl<'a> Keys<'a> {
         })
     }
 
-    /// The nodes that speak for a holder, the latest first: for a group, its leaders so far.
-    fn speakers(&self, holder: Holder, now: u64) -> Vec<NodeId> {
+    /// The nodes that represent a holder, the latest first: for a group, its leaders so far.
+    fn representatives(&self, holder: Holder, now: u64) -> Vec<NodeId> {
         match holder {
             Holder::Node(node) => vec![node],
             Holder::Group(group) => {
-                let roles = self
-                    .script
-                    .scene
-                    .roles
-                    .iter()
-                    .rev()
-                    .filter(|span| span.group.is_none_or(|of| of == group));
+                let roles = self.script.scene.roles.iter().rev();
                 roles
+                    .filter(|span| span.group.is_none_or(|span_group| span_group == group))
                     .filter(|span| span.role == Role::Leader && span.from_ns <= now)
                     .map(|span| NodeId(span.lane as u32))
                     .collect()
@@ -83,18 +78,25 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// The replica whose state is drawn: the latest speaker that has shown its state.
+    /// The replica whose state is drawn: the latest representative that has shown its state.
     fn replica(&self, holder: Holder, now: u64) -> Option<(GroupId, NodeId)> {
-        let is_of_holder = |group: GroupId| !matches!(holder, Holder::Group(own) if own != group);
-        let replica = |node| {
-            self.stores.keys().find(|(group, of)| *of == node && is_of_holder(*group)).copied()
+        let is_of_holder = |group: GroupId| match holder {
+            Holder::Group(own) => own == group,
+            Holder::Node(_) => true,
         };
-        self.speakers(holder, now).into_iter().find_map(replica)
+        let replica = |node| {
+            self.stores
+                .keys()
+                .find(|(group, other)| *other == node && is_of_holder(*group))
+                .copied()
+        };
+        self.representatives(holder, now).into_iter().find_map(replica)
     }
 
-    fn draw_keys(&self, canvas: &mut Canvas, (name, y): (&str, i32), keys: &[StoredKey]) {
+    fn draw_keys(&self, canvas: &mut Canvas, name: &str, y: i32, keys: &[StoredKey]) {
         let room = WIDTH - 8 - LEFT - KEY_WIDTH * keys.len() as i32;
         let count = keys.iter().map(|key| key.versions.len() as i32).sum::<i32>().max(1);
+
         // Numbers that have no room for their versions are drawn without them.
         let is_tight = VERSION_WIDTH * count > room && keys.iter().all(is_one_number);
         let width = if is_tight { (room / count).max(VALUE_WIDTH) } else { VERSION_WIDTH };
@@ -103,42 +105,34 @@ impl<'a> Keys<'a> {
             key.versions.iter().any(|stored| matches!(stored.value, Value::List(_)))
         };
         let width = if count == 1 && keys.iter().any(is_list) { 2 * width } else { width };
+
         let mut x = LEFT;
         for StoredKey { key, versions } in keys {
             if x + KEY_WIDTH + width * versions.len() as i32 > WIDTH - 8 {
                 canvas.label((x, y + 22), "small dim", "\u{2026}");
                 return;
             }
-            canvas.fitted(
-                (x + KEY_WIDTH / 2 - 1, y + 22),
-                "small dim",
-                &format!("k{key}"),
-                KEY_WIDTH + 6,
-            );
+
+            let key_position = (x + KEY_WIDTH / 2 - 1, y + 22);
+            canvas.fitted(key_position, "small dim", &format!("k{key}"), KEY_WIDTH + 6);
             x += KEY_WIDTH;
+
             for stored in versions {
                 let version = stored.version.as_ref().map_or_else(
                     || "prepared".into(),
                     |version| self.script.words.resolve(&version.into()),
                 );
                 let class = if stored.version.is_some() { "ok" } else { "info" };
-                canvas.rect(
-                    [x, y + 4, width - 3, 30],
-                    class,
-                    &format!("{name}, key {key}: {} ({version})", stored.value),
-                );
-                canvas.fitted(
-                    (x + width / 2 - 1, y + if is_tight { 23 } else { 18 }),
-                    "name",
-                    &stored.value.to_string(),
-                    width - if is_tight { 0 } else { 10 },
-                );
-                canvas.fitted(
-                    (x + width / 2 - 1, y + 30),
-                    "tiny",
-                    if is_tight { "" } else { &version },
-                    VERSION_WIDTH + 18,
-                );
+                let title = format!("{name}, key {key}: {} ({version})", stored.value);
+                canvas.rect([x, y + 4, width - 3, 30], class, &title);
+
+                let middle = x + width / 2 - 1;
+                let value = stored.value.to_string();
+                let (value_y, value_width) =
+                    if is_tight { (y + 23, width) } else { (y + 18, width - 10) };
+                canvas.fitted((middle, value_y), "name", &value, value_width);
+                let version_text = if is_tight { "" } else { &version };
+                canvas.fitted((middle, y + 30), "tiny", version_text, VERSION_WIDTH + 18);
                 x += width;
             }
         }
@@ -158,13 +152,16 @@ impl<'a> Keys<'a> {
 }
 
 impl Painter for Keys<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        ("keys", "Stored keys, with their versions", ROW * self.holders.len() as i32)
+    fn header(&self) -> PanelHeader {
+        let height = ROW * self.holders.len() as i32;
+        PanelHeader { name: "keys", title: "Stored keys, with their versions", height }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
         let Some((node, state)) = shown_state(event) else { return false };
-        let (replica, now) = ((event.group, node), event.at.as_nanos());
+        let replica = (event.group, node);
+        let now = event.at.as_nanos();
+
         let is_change = match state {
             ShownState::Stores { .. } => {
                 self.stores.insert(replica, state.clone()).as_ref() != Some(state)
@@ -180,46 +177,49 @@ impl Painter for Keys<'_> {
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         for (row, &holder) in (0..).zip(&self.holders) {
-            let (y, replica) = (TITLE_HEIGHT + ROW * row, self.replica(holder, now));
-            let speaker = replica
+            let y = TITLE_HEIGHT + ROW * row;
+            let replica = self.replica(holder, now);
+            let representative = replica
                 .map(|(_, node)| node)
-                .or_else(|| self.speakers(holder, now).first().copied());
-            let name = match (holder, speaker) {
+                .or_else(|| self.representatives(holder, now).first().copied());
+            let name = match (holder, representative) {
                 (Holder::Node(node), _) => self.script.words.node(node),
                 (Holder::Group(group), Some(node)) => {
                     format!("{group} on {}", self.script.words.node(node))
                 }
                 (Holder::Group(group), None) => group.to_string(),
             };
-            let is_down = speaker.is_some_and(|node| {
+
+            let is_down = representative.is_some_and(|node| {
                 self.script.scene.absences.iter().any(|span| {
                     span.lane == node.index() && (span.from_ns..span.to_ns).contains(&now)
                 })
             });
             canvas.rect([4, y, WIDTH - 8, ROW - 4], if is_down { "fail" } else { "region" }, "");
+
             // A lesson leaves replication out, and calls a group by its leader.
-            let leader = speaker.filter(|_| self.script.lesson().is_some());
-            let label = leader.map_or_else(|| name.clone(), |node| self.script.words.node(node));
+            let label = match representative {
+                Some(node) if self.script.lesson().is_some() => self.script.words.node(node),
+                _ => name.clone(),
+            };
             canvas.clipped((10, y + 16), "small", &label, LEFT);
+
             if let Some(ShownState::Stores { share, keys }) =
                 replica.and_then(|replica| self.stores.get(&replica))
             {
                 canvas.clipped((10, y + 30), "tiny", share, LEFT + 10);
-                self.draw_keys(canvas, (&name, y), keys);
+                self.draw_keys(canvas, &name, y, keys);
             }
             canvas.label((10, y + 45), "small warm", if is_down { "down" } else { "" });
+
             if let Some((at, ShownState::Reads { snapshot, found })) =
                 replica.and_then(|replica| self.reads.get(&replica))
             {
                 let found: Vec<String> =
                     found.iter().map(|(key, value)| format!("k{key} is {value}")).collect();
                 let class = if self.is_wrong(*at, now) { "small bad" } else { "small dim" };
-                canvas.clipped(
-                    (LEFT, y + 47),
-                    class,
-                    &format!("last read ({snapshot}): {}", found.join(", ")),
-                    WIDTH - LEFT,
-                );
+                let text = format!("last read ({snapshot}): {}", found.join(", "));
+                canvas.clipped((LEFT, y + 47), class, &text, WIDTH - LEFT);
             }
         }
     }

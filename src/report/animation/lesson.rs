@@ -55,46 +55,60 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
     let steps = if script.run.without.is_empty() { &lesson.with } else { &lesson.without };
     let action = script.first_action().unwrap_or(Instant::MAX);
     let trace = &script.trace()[..script.trace().partition_point(|event| event.at < action)];
-    let mut seen = 0;
+
+    let mut consumed = 0;
     let mut captions: Vec<TimedCaption> = Vec::new();
     for (number, step) in (1..).zip(steps) {
-        seen = trace
-            .partition_point(|event| event.at < Instant::ZERO + step.after.max(lesson.from))
-            .max(seen);
+        let earliest = Instant::ZERO + step.after.max(lesson.from);
+        consumed = trace.partition_point(|event| event.at < earliest).max(consumed);
+
         for pattern in &step.events {
-            let found = trace[seen..].iter().position(|event| matches(script, pattern, event));
-            if found.is_none() && script.first_action().is_some() {
-                return Ok(captions);
-            }
-            seen += 1 + found.ok_or_else(|| {
+            let found = trace[consumed..].iter().position(|event| matches(script, pattern, event));
+            let Some(offset) = found else {
+                // An action in the playground cuts the lesson short.
+                if script.first_action().is_some() {
+                    return Ok(captions);
+                }
                 let fields: serde_json::Value = pattern.iter().cloned().collect();
-                format!("Step {number} of the lesson does not fit this run: no event has {fields}")
-            })?;
+                return Err(format!(
+                    "Step {number} of the lesson does not fit this run: no event has {fields}"
+                ));
+            };
+            consumed += offset + 1;
         }
+
         // Two steps may be about one handler.
         if let Some(previous) = captions.last_mut() {
-            previous.moment.0 = previous.moment.0.min(seen - 1);
+            let (events, _) = &mut previous.moment;
+            *events = (*events).min(consumed - 1);
         }
         let text = step.caption.trim_end_matches('.').to_owned();
-        captions.push(TimedCaption { moment: after_effects(trace, seen), text, is_wrong: false });
+        captions.push(TimedCaption {
+            moment: after_effects(trace, consumed),
+            text,
+            is_wrong: false,
+        });
     }
     Ok(captions)
 }
 
-/// The moment after this number of events, and after all that the last one's handler does at once.
-fn after_effects(trace: &[Event], seen: usize) -> Moment {
-    let last = &trace[seen - 1];
+/// The moment after `consumed` events and the immediate effects of the last one's handler.
+fn after_effects(trace: &[Event], consumed: usize) -> Moment {
+    let last = &trace[consumed - 1];
     let first = if last.cause == 0 { last.number } else { last.cause };
     let is_effect = |event: &&Event| {
         let is_input = matches!(event.fact, Fact::Delivered { .. } | Fact::TimerFired { .. });
         event.at == last.at && !is_input && (event.cause == first || event.cause >= last.number)
     };
-    (seen + trace[seen..].iter().take_while(is_effect).count(), last.at.as_nanos())
+    (consumed + trace[consumed..].iter().take_while(is_effect).count(), last.at.as_nanos())
 }
 
+/// Whether the fields of an event, or else the variables of its node, match a pattern.
 fn matches(script: &Script<'_>, pattern: &EventPattern, event: &Event) -> bool {
     let Record(fields) = Record::with_text(event, script.run, &script.words);
-    let is_in = |text: &str, wanted| Regex::new(wanted).is_ok_and(|regex| regex.is_match(text));
+    let matches_regex =
+        |text: &str, wanted| Regex::new(wanted).is_ok_and(|regex| regex.is_match(text));
+
     // The variables as the handler of this event has left them.
     let variable = |name: &str| {
         let mut snapshots = script.run.recording.snapshots.iter();
@@ -104,11 +118,12 @@ fn matches(script: &Script<'_>, pattern: &EventPattern, event: &Event) -> bool {
         let (_, items) = own.variables.iter().find(|(variable, _)| *variable == name)?;
         Some(items.iter().map(|item| script.words.resolve(item)).collect::<Vec<_>>().join(", "))
     };
+
     pattern.iter().all(|(name, wanted)| match fields.iter().find(|(field, _)| field == name) {
         Some((_, value)) => {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            if name == "text" { is_in(&value, wanted) } else { value == *wanted }
+            if name == "text" { matches_regex(&value, wanted) } else { value == *wanted }
         }
-        None => variable(name).is_some_and(|value| is_in(&value, wanted)),
+        None => variable(name).is_some_and(|value| matches_regex(&value, wanted)),
     })
 }

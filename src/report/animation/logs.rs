@@ -16,16 +16,25 @@ use elara_run::report::{
 };
 
 use crate::animation::logs::claimed::{DOWN, Entry, Log};
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Canvas, width};
 use crate::scene::{COLOURS, Harm, harms};
 
 const LEFT: i32 = 44;
 const ROW: i32 = 27;
 const NODES_MAX: usize = 7;
-/// Up to this length of the logs each entry has its content, and up to that one its own cell.
+/// In logs up to this length, each entry is labelled with its content.
 const LABELLED_MAX: u64 = 9;
+/// In logs up to this length, each entry has its own cell.
 const CELLS_MAX: u64 = 70;
+
+/// A log entry as it is drawn.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct EntryCell {
+    index: u64,
+    digest: u64,
+    class: String,
+}
 
 /// The claims of a group's nodes.
 fn claims(trace: &[Event], group: GroupId) -> impl Iterator<Item = (&Event, NodeId, &Claim)> {
@@ -36,12 +45,13 @@ fn claims(trace: &[Event], group: GroupId) -> impl Iterator<Item = (&Event, Node
 /// The group that executes the most requests of clients.
 pub(super) fn main_group(trace: &[Event]) -> GroupId {
     let mut counts: SortedMap<GroupId, usize> = SortedMap::new();
-    for event in trace
-        .iter()
-        .filter(|event| matches!(event.claim(), Some((_, Claim::Apply { request: Some(_), .. }))))
-    {
-        *counts.entry(event.group).or_default() += 1;
+    for event in trace {
+        if let Some((_, Claim::Apply { request: Some(_), .. })) = event.claim() {
+            *counts.entry(event.group).or_default() += 1;
+        }
     }
+
+    // In reverse, so that the lowest group wins a tie.
     counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(GroupId(0), |(group, _)| group)
 }
 
@@ -49,14 +59,13 @@ pub(super) fn main_group(trace: &[Event]) -> GroupId {
 /// where it was appended.
 fn entry_of(index: &TraceIndex<'_>, request: RequestId) -> Option<(GroupId, u64, u64)> {
     let appended = index.arrivals(request).last().map(|arrival| index.handler_of(arrival));
-    index.applications(request).into_iter().chain(appended.into_iter().flatten()).find_map(
-        |event| match *event.claim()?.1 {
-            Claim::Apply { index, digest, .. } | Claim::Append { index, digest, .. } => {
-                Some((event.group, index.0, digest))
-            }
-            _ => None,
-        },
-    )
+    let mut events = index.applications(request).into_iter().chain(appended.into_iter().flatten());
+    events.find_map(|event| match event.claim()? {
+        (_, &(Claim::Apply { index, digest, .. } | Claim::Append { index, digest, .. })) => {
+            Some((event.group, index.0, digest))
+        }
+        _ => None,
+    })
 }
 
 /// The harm to operations, each with the time at which it shows. A write is lost when the last log
@@ -70,44 +79,53 @@ pub(super) fn dated_harms(
     if harms.values().all(|(harm, _)| *harm != Harm::Lost) {
         return harms;
     }
-    let (mut logs, mut drops) = (SortedMap::<NodeId, Log>::new(), SortedMap::new());
+
+    // Replay the logs to find when each entry was last dropped.
+    let mut logs = SortedMap::<NodeId, Log>::new();
+    let mut drops = SortedMap::new();
     for (event, node, claim) in claims(index.events(), group) {
         let dropped = logs.entry(node).or_default().follow(claim);
         drops.extend(dropped.into_iter().flatten().map(|digest| (digest, event.at.as_nanos())));
     }
     let kept: SortedSet<u64> =
         logs.values().flat_map(|log| log.entries.values().map(|entry| entry.digest)).collect();
-    for (request, (_, since)) in harms.iter_mut().filter(|(_, (harm, _))| *harm == Harm::Lost) {
-        let digest = entry_of(index, *request).map(|(.., digest)| digest);
-        let dropped =
-            digest.filter(|digest| !kept.contains(digest)).and_then(|digest| drops.get(&digest));
-        let acknowledged = index
-            .operation(*request)
-            .and_then(elara_run::report::TracedOperation::ended)
-            .map_or(0, |event| event.at.as_nanos());
-        *since = dropped.map_or(*since, |dropped| acknowledged.max(*dropped));
+
+    for (request, (harm, since)) in &mut harms {
+        if *harm == Harm::Lost
+            && let Some((.., digest)) = entry_of(index, *request)
+            && !kept.contains(&digest)
+            && let Some(&dropped) = drops.get(&digest)
+        {
+            let end = index.operation(*request).and_then(elara_run::report::TracedOperation::ended);
+            let acknowledged = end.map_or(0, |end| end.at.as_nanos());
+            *since = acknowledged.max(dropped);
+        }
     }
     harms
 }
 
 /// The number of no-ops and openings of sessions with which the logs start before a lesson does.
 /// A lesson about latency leaves out its whole warm-up.
-fn preamble(script: &Script<'_>) -> u64 {
+fn preamble_length(script: &Script<'_>) -> u64 {
     let Some(lesson) = script.lesson() else { return 0 };
-    let known = script.words.index();
-    let is_routine = |digest| match known.origin_of(digest) {
+    let trace_index = script.words.index();
+    let is_routine = |digest| match trace_index.origin_of(digest) {
         _ if script.run.overview.answer_within.is_some() => true,
-        Some(EntryOrigin::Request(request)) => known.operation(request).is_none(),
+        Some(EntryOrigin::Request(request)) => trace_index.operation(request).is_none(),
         origin => origin.is_some(),
     };
-    claims(script.trace(), script.group)
-        .take_while(|(event, ..)| event.at < Instant::ZERO + lesson.from)
-        .fold(0, |count, (.., claim)| match *claim {
-            Claim::Apply { index, digest, .. } if index.0 == count + 1 && is_routine(digest) => {
-                index.0
-            }
-            _ => count,
-        })
+
+    let mut count = 0;
+    let all = claims(script.trace(), script.group);
+    for (.., claim) in all.take_while(|(event, ..)| event.at < Instant::ZERO + lesson.from) {
+        if let Claim::Apply { index, digest, .. } = *claim
+            && index.0 == count + 1
+            && is_routine(digest)
+        {
+            count = index.0;
+        }
+    }
+    count
 }
 
 pub(super) struct Logs<'a> {
@@ -124,7 +142,8 @@ pub(super) struct Logs<'a> {
 
 impl<'a> Logs<'a> {
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
-        let (mut logs, mut length) = (SortedMap::new(), 0);
+        let mut logs = SortedMap::new();
+        let mut length = 0;
         for (_, node, claim) in claims(script.trace(), script.group) {
             match *claim {
                 Claim::Append { index, .. } | Claim::Apply { index, .. } => {
@@ -140,13 +159,18 @@ impl<'a> Logs<'a> {
                 logs.entry(node).or_default();
             }
         }
-        let lost = script.harms.iter().filter(|(_, (harm, _))| *harm == Harm::Lost).filter_map(
-            |(request, _)| {
-                let (group, index, digest) = entry_of(script.words.index(), *request)?;
-                (group == script.group).then_some((*request, (index, digest)))
-            },
-        );
-        let (lost, skipped) = (lost.collect(), preamble(script));
+
+        let mut lost = SortedMap::new();
+        for (request, (harm, _)) in &script.harms {
+            if *harm == Harm::Lost
+                && let Some((group, index, digest)) = entry_of(script.words.index(), *request)
+                && group == script.group
+            {
+                lost.insert(*request, (index, digest));
+            }
+        }
+
+        let skipped = preamble_length(script);
         let generations = script
             .scene
             .roles
@@ -154,9 +178,10 @@ impl<'a> Logs<'a> {
             .map(|role| role.generation.0)
             .filter(|generation| *generation > 0);
         let generations = generations.collect::<SortedSet<u64>>().into_iter().collect();
+
         // If the pattern is about logs, it also matters that they stay empty.
-        let is_asked_for = script.scene.views.contains(&StateView::Logs) && !logs.is_empty();
-        (length > 0 || is_asked_for).then_some(Self {
+        let is_requested = script.scene.views.contains(&StateView::Logs) && !logs.is_empty();
+        (length > 0 || is_requested).then_some(Self {
             script,
             nodes: logs,
             skipped,
@@ -171,45 +196,41 @@ impl<'a> Logs<'a> {
         LEFT + scaled(index.saturating_sub(self.skipped), self.length, WIDTH - LEFT - 8)
     }
 
-    /// Draws entries, each with its index, its digest and its class. In a long log, neighbours of
-    /// one class are one bar.
-    fn draw_entries(
-        &self,
-        canvas: &mut Canvas,
-        (owner, y): (&str, i32),
-        entries: &[(u64, u64, String)],
-    ) {
-        let are_joined = |one: &(u64, u64, String), next: &(u64, u64, String)| {
+    /// Draws the entries of one row. In a long log, neighbours of one class merge into one bar.
+    fn draw_entries(&self, canvas: &mut Canvas, owner: &str, y: i32, cells: &[EntryCell]) {
+        let are_joined = |one: &EntryCell, next: &EntryCell| {
             self.length > CELLS_MAX
-                && one.2 == next.2
-                && self.x(next.0.saturating_sub(1)) <= self.x(one.0) + 1
+                && one.class == next.class
+                && self.x(next.index.saturating_sub(1)) <= self.x(one.index) + 1
         };
-        for run in entries.chunk_by(are_joined) {
-            let ((first, digest, class), last) = (&run[0], run[run.len() - 1].0);
-            let (from, to) = (self.x(first.saturating_sub(1)), self.x(last));
-            let gap = if self.is_labelled() { 3 } else { i32::from(self.length <= CELLS_MAX) };
-            let title = match self.length {
-                ..=CELLS_MAX => {
-                    format!("{owner}, index {first}: {}", self.script.words.content(*digest))
-                }
-                _ => format!("{owner}, index {first} to {last}"),
+        let gap = if self.is_labelled() { 3 } else { i32::from(self.length <= CELLS_MAX) };
+
+        for bar in cells.chunk_by(are_joined) {
+            let EntryCell { index: first, digest, class } = &bar[0];
+            let last = bar[bar.len() - 1].index;
+            let from = self.x(first.saturating_sub(1));
+            let to = self.x(last);
+
+            let title = if self.length <= CELLS_MAX {
+                format!("{owner}, index {first}: {}", self.script.words.content(*digest))
+            } else {
+                format!("{owner}, index {first} to {last}")
             };
             canvas.rect([from, y, (to - from - gap).max(1), ROW - 8], class, &title);
+
             if self.is_labelled() {
-                let content = &self.label(*digest, to - from);
-                canvas.fitted(
-                    (i32::midpoint(from, to - gap), y + 13),
-                    "small",
-                    content,
-                    to - from + 6,
-                );
+                let content = self.label(*digest, to - from);
+                let middle = i32::midpoint(from, to - gap);
+                canvas.fitted((middle, y + 13), "small", &content, to - from + 6);
             }
         }
     }
 
-    /// The writes of a visitor must not take the labels from the entries of a lesson.
+    /// Whether entries show their content. The limit doubles after an action in the playground, so
+    /// that the user's writes do not cost a lesson its labels.
     fn is_labelled(&self) -> bool {
-        self.length <= if self.script.first_action().is_some() { 2 } else { 1 } * LABELLED_MAX
+        let factor = if self.script.first_action().is_some() { 2 } else { 1 };
+        self.length <= factor * LABELLED_MAX
     }
 
     /// The content of an entry for a cell of this width. In a narrow one, the value says more than
@@ -242,7 +263,7 @@ impl<'a> Logs<'a> {
         }
     }
 
-    fn draw_log(&self, canvas: &mut Canvas, (node, log): (NodeId, &Log), y: i32) {
+    fn draw_log(&self, canvas: &mut Canvas, node: NodeId, log: &Log, y: i32) {
         let name = self.script.words.node(node);
         canvas.clipped((8, y + 13), "small", &name, LEFT);
         if log.snapshot > 0 {
@@ -252,6 +273,7 @@ impl<'a> Logs<'a> {
                 &format!("{name}: a snapshot through index {}", log.snapshot),
             );
         }
+
         // Of entries that contradict each other, the one that most nodes have applied is taken to
         // be right.
         let is_contradicted = |index: &u64, entry: &Entry| {
@@ -264,35 +286,37 @@ impl<'a> Logs<'a> {
             let agreeing = || applied().filter(|other| other.digest == entry.digest).count();
             entry.is_applied && self.is_labelled() && 2 * agreeing() <= applied().count()
         };
+
         // A pixel of a long log stands for many entries, so a sample of them is enough.
         let stride = log.entries.len().div_ceil(4 * WIDTH as usize).max(1);
-        let shown = log
-            .entries
-            .iter()
-            .step_by(stride)
-            .chain(log.entries.iter().next_back().filter(|_| stride > 1));
-        let entries = shown.filter(|(index, _)| !(1..=self.skipped).contains(*index)).map(
-            |(index, entry)| {
-                let colour =
-                    self.generations.partition_point(|generation| *generation <= entry.generation)
-                        % COLOURS;
-                let look =
-                    if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
-                let fill = match (entry.is_synced, self.is_labelled()) {
-                    (false, _) => "info".to_owned(),
-                    (true, true) if log.remark == DOWN => "box".to_owned(),
-                    (true, true) => format!("g{colour} f"),
-                    (true, false) => format!("g{colour}"),
-                };
-                (*index, entry.digest, fill + look)
-            },
-        );
-        self.draw_entries(canvas, (&name, y), &entries.collect::<Vec<_>>());
+        let last_entry = if stride > 1 { log.entries.iter().next_back() } else { None };
+        let mut cells = Vec::new();
+        for (index, entry) in log.entries.iter().step_by(stride).chain(last_entry) {
+            if (1..=self.skipped).contains(index) {
+                continue;
+            }
+
+            let rank =
+                self.generations.partition_point(|generation| *generation <= entry.generation);
+            let colour = rank % COLOURS;
+            let fill = match (entry.is_synced, self.is_labelled()) {
+                (false, _) => "info".to_owned(),
+                (true, true) if log.remark == DOWN => "box".to_owned(),
+                (true, true) => format!("g{colour} f"),
+                (true, false) => format!("g{colour}"),
+            };
+            let edge =
+                if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
+            cells.push(EntryCell { index: *index, digest: entry.digest, class: fill + edge });
+        }
+        self.draw_entries(canvas, &name, y, &cells);
+
         if log.commit > 0 && log.remark != DOWN {
             let mark =
                 format!("M{} {}l-5 7h10z", self.x(log.commit.min(log.last())) - 1, y + ROW - 10);
             canvas.path(&mark, "badge", &format!("{name}: committed through index {}", log.commit));
         }
+
         let end = self.x(log.last()) + 4;
         if !self.is_labelled() || end + width(log.remark, 10) <= WIDTH {
             canvas.label((end.min(WIDTH - width(log.remark, 11)), y + 13), "halo warm", log.remark);
@@ -301,12 +325,12 @@ impl<'a> Logs<'a> {
 }
 
 impl Painter for Logs<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        (
-            "logs",
-            "Logs (\u{25b2} committed, dashed: not synced, colour: generation)",
-            ROW * (self.nodes.len() as i32 + 1),
-        )
+    fn header(&self) -> PanelHeader {
+        PanelHeader {
+            name: "logs",
+            title: "Logs (\u{25b2} committed, dashed: not synced, colour: generation)",
+            height: ROW * (self.nodes.len() as i32 + 1),
+        }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
@@ -314,31 +338,37 @@ impl Painter for Logs<'_> {
         if log.is_some_and(|log| log.follow_machine(&event.fact)) {
             return true;
         }
-        let claim = event.claim().filter(|_| event.group == self.script.group);
-        claim.and_then(|(node, claim)| self.nodes.get_mut(&node)?.follow(claim)).is_some()
+
+        if event.group != self.script.group {
+            return false;
+        }
+        let Some((node, claim)) = event.claim() else { return false };
+        self.nodes.get_mut(&node).is_some_and(|log| log.follow(claim).is_some())
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         let mut y = TITLE_HEIGHT;
         for (node, log) in &self.nodes {
-            self.draw_log(canvas, (*node, log), y);
+            self.draw_log(canvas, *node, log, y);
             y += ROW;
         }
-        let lost =
-            self.lost.iter().filter(|(request, _)| self.script.harm(**request, now).is_some());
+
         let class = if self.is_labelled() { "lost" } else { "lost solid" };
-        let mut lost: Vec<_> =
-            lost.map(|(_, (index, digest))| (*index, *digest, class.to_owned())).collect();
+        let mut lost = Vec::new();
+        for (request, &(index, digest)) in &self.lost {
+            if self.script.harm(*request, now).is_some() {
+                lost.push(EntryCell { index, digest, class: class.to_owned() });
+            }
+        }
         lost.sort();
-        if let Some((last, ..)) = lost.last() {
+
+        // The last row has the lost writes, or else the indexes.
+        if let Some(last) = lost.last() {
             canvas.label((8, y + 13), "small bad", "lost");
-            self.draw_entries(canvas, ("lost", y), &lost);
-            if self.x(*last) < WIDTH - 90 {
-                canvas.label(
-                    (self.x(*last) + 4, y + 13),
-                    "small bad",
-                    &count_of(lost.len() as u64, "write"),
-                );
+            self.draw_entries(canvas, "lost", y, &lost);
+            let end = self.x(last.index);
+            if end < WIDTH - 90 {
+                canvas.label((end + 4, y + 13), "small bad", &count_of(lost.len() as u64, "write"));
             }
         } else if self.is_labelled() {
             canvas.label((8, y + 8), "tiny dim", "index");

@@ -1,7 +1,7 @@
 //! The panel of what a lesson's nodes have in memory: their variables, and their timers.
 //!
-//! A timer is a graph of the time that it has left. So one that is reset again and again looks like
-//! a saw, and one that fires runs down to the ground.
+//! A timer is drawn as a graph of the time that it has left. A timer that is reset again and again
+//! looks like a sawtooth, and one that fires runs down to zero.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use elara_base::words::format_duration;
 use elara_run::report::{Event, Fact, Lesson, NodeSnapshot};
 
 use crate::animation::lesson::Labels;
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Canvas, width};
 
 const ROW: i32 = 21;
@@ -30,7 +30,7 @@ enum RowContent {
     Deadline(u64),
 }
 
-/// The content of a row from an event and a time on.
+/// A new content of a row, with the event and the time of the change.
 struct RowChange {
     event: u64,
     ns: u64,
@@ -47,24 +47,28 @@ pub(super) struct Memory<'a> {
     script: &'a Script<'a>,
     rows: Vec<MemoryRow>,
     /// The number of the latest event.
-    seen: u64,
+    last_event: u64,
 }
 
 impl<'a> Memory<'a> {
     pub fn new(script: &'a Script<'a>, lesson: &Lesson) -> Option<Self> {
         let labels = [&lesson.variables, &lesson.timers].map(Labels::new);
-        let mut memory = Self { script, rows: Vec::new(), seen: 0 };
+        let mut memory = Self { script, rows: Vec::new(), last_event: 0 };
+
         let mut snapshots = script.run.recording.snapshots.iter().peekable();
         for event in script.shown() {
-            if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
-                memory.update(node, (event.number, event.at.as_nanos()), &[]);
+            if matches!(event.fact, Fact::Stopped(_))
+                && let Some(node) = event.node
+            {
+                memory.update(node, event.number, event.at.as_nanos(), &[]);
             }
             while let Some(snapshot) = snapshots.next_if(|snapshot| snapshot.after <= event.number)
             {
                 let contents = contents(script, &labels, snapshot);
-                memory.update(snapshot.node, (snapshot.after, snapshot.at.as_nanos()), &contents);
+                memory.update(snapshot.node, snapshot.after, snapshot.at.as_nanos(), &contents);
             }
         }
+
         // Rows with one label are neighbours, so that nodes can be compared.
         let mut ranks = SortedMap::new();
         for (rank, row) in memory.rows.iter().enumerate() {
@@ -75,12 +79,14 @@ impl<'a> Memory<'a> {
         (!memory.rows.is_empty()).then_some(memory)
     }
 
-    fn update(&mut self, node: NodeId, (event, ns): (u64, u64), contents: &[(String, RowContent)]) {
+    /// Records the new contents of a node's rows. The rows that `contents` lacks become empty.
+    fn update(&mut self, node: NodeId, event: u64, ns: u64, contents: &[(String, RowContent)]) {
         for (label, _) in contents {
             if !self.rows.iter().any(|row| row.node == node && row.label == *label) {
                 self.rows.push(MemoryRow { node, label: label.clone(), changes: Vec::new() });
             }
         }
+
         for MemoryRow { label, changes, .. } in self.rows.iter_mut().filter(|row| row.node == node)
         {
             let own = contents.iter().find(|(name, _)| name == label);
@@ -111,7 +117,9 @@ fn contents(
     [of_variables, of_timers]: &[Labels; 2],
     snapshot: &NodeSnapshot,
 ) -> Vec<(String, RowContent)> {
-    let (words, node) = (&script.words, script.words.node(snapshot.node));
+    let words = &script.words;
+    let node = words.node(snapshot.node);
+
     let variables = snapshot.variables.iter().filter_map(|(name, items)| {
         let label = of_variables.of(&format!("{node}: {name}"))?;
         Some((label, RowContent::Items(items.iter().map(|item| words.resolve(item)).collect())))
@@ -126,11 +134,14 @@ fn contents(
 fn draw_items(canvas: &mut Canvas, (mut x, y): (i32, i32), items: &[String]) {
     canvas.label((x, y + 13), "small dim", if items.is_empty() { "empty" } else { "" });
     for (index, item) in items.iter().enumerate() {
-        let (room, rest) = (WIDTH - 26 - x, items.len() - index);
+        let room = WIDTH - 26 - x;
         let length = width(item, 10) + 12;
         if length > room && index > 0 {
-            return canvas.label((x, y + 13), "small dim", &format!("+{rest}"));
+            let rest = items.len() - index;
+            canvas.label((x, y + 13), "small dim", &format!("+{rest}"));
+            return;
         }
+
         let length = length.min(room);
         canvas.rect([x, y, length, ROW - 3], "g1 f", item);
         canvas.fitted((x + length / 2, y + 13), "small", item, length);
@@ -145,22 +156,28 @@ fn draw_timer(
     longest: u64,
     now: u64,
 ) {
-    let (right, ground, span) =
-        (WIDTH - REMAINDER, y + ROW - 3, longest.saturating_mul(TIMEOUTS_SHOWN));
+    let right = WIDTH - REMAINDER;
+    let baseline = y + ROW - 3;
+    let span = longest.saturating_mul(TIMEOUTS_SHOWN);
     let x = |ns: u64| right - scaled(now - ns, span, right - left);
+
     let ends = past.iter().skip(1).map(|change| change.ns).chain([now]);
-    let mut teeth = String::new();
+    let mut sawtooth = String::new();
     for (change, end) in past.iter().zip(ends) {
         let RowContent::Deadline(deadline) = change.content else { continue };
-        let (from, to) = (change.ns.max(now.saturating_sub(span)), end.min(deadline));
+        let from = change.ns.max(now.saturating_sub(span));
+        let to = end.min(deadline);
         if from <= to {
-            let top = |ns: u64| ground - scaled(deadline - ns, longest, ROW - 4);
+            let top = |ns: u64| baseline - scaled(deadline - ns, longest, ROW - 4);
             let end = x(to).max(x(from) + 1);
-            teeth += &format!("M{} {ground}V{}L{end} {}V{ground}z", x(from), top(from), top(to));
+            sawtooth +=
+                &format!("M{} {baseline}V{}L{end} {}V{baseline}z", x(from), top(from), top(to));
         }
     }
-    canvas.path(&format!("M{left} {ground}H{right}"), "grid", "");
-    canvas.path(&teeth, "warm", "");
+
+    canvas.path(&format!("M{left} {baseline}H{right}"), "grid", "");
+    canvas.path(&sawtooth, "warm", "");
+
     let remainder = match past.last().map(|change| &change.content) {
         Some(RowContent::Deadline(deadline)) => {
             format!("in {}", format_duration(Duration::from_nanos(deadline.saturating_sub(now))))
@@ -171,31 +188,34 @@ fn draw_timer(
 }
 
 impl Painter for Memory<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
+    fn header(&self) -> PanelHeader {
         let title = if self.rows.iter().any(|row| self.longest_timeout(&row.label).is_some()) {
             "State of the nodes (a timer counts down, and fires at zero)"
         } else {
             "State of the nodes"
         };
-        ("memory", title, ROW * self.rows.len() as i32 + 4)
+        PanelHeader { name: "memory", title, height: ROW * self.rows.len() as i32 + 4 }
     }
 
     fn observe(&mut self, event: &Event) -> bool {
-        self.seen = event.number;
-        self.rows
-            .iter()
-            .any(|row| row.changes.binary_search_by_key(&self.seen, |change| change.event).is_ok())
+        self.last_event = event.number;
+        self.rows.iter().any(|row| {
+            row.changes.binary_search_by_key(&self.last_event, |change| change.event).is_ok()
+        })
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         let name = |row: &MemoryRow| format!("{}: {}", self.script.words.node(row.node), row.label);
         let widest = self.rows.iter().map(|row| width(&name(row), 10)).max().unwrap_or(0);
         let left = (widest + 18).min(WIDTH / 2);
+
         for (number, row) in (0..).zip(&self.rows) {
             let y = TITLE_HEIGHT + ROW * number;
             canvas.clipped((8, y + 13), "small", &name(row), left - 10);
-            let count =
-                row.changes.partition_point(|change| change.event <= self.seen && change.ns <= now);
+
+            let count = row
+                .changes
+                .partition_point(|change| change.event <= self.last_event && change.ns <= now);
             let past = &row.changes[..count];
             match (self.longest_timeout(&row.label), past.last().map(|change| &change.content)) {
                 (Some(longest), _) => draw_timer(canvas, (left, y), past, longest, now),

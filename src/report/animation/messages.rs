@@ -7,14 +7,14 @@ use elara_run::report::{Endpoint, Event, Fact, Lesson, Value};
 use crate::animation::cluster::places;
 use crate::animation::flights::Traffic;
 use crate::animation::lesson::Labels;
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::{Canvas, width};
 
 const ROW: i32 = 20;
 const ROWS: usize = 8;
 
 /// The labels of the messages of clients, unless the lesson has others.
-const OF_CLIENTS: [(&str, &str); 6] = [
+const CLIENT_LABEL_RULES: [(&str, &str); 6] = [
     (r": request: (.*) \(", "$1"),
     (r": reply: ok \(value nil", "ok"),
     (r": reply: ok \(value (.*), version", "ok: $1"),
@@ -29,10 +29,15 @@ pub(super) fn labels(
     lesson: &Lesson,
     traffic: &Traffic,
 ) -> SortedMap<u64, String> {
-    let defaults = OF_CLIENTS.map(|(pattern, label)| (pattern.to_owned(), label.to_owned()));
+    let defaults =
+        CLIENT_LABEL_RULES.map(|(pattern, label)| (pattern.to_owned(), label.to_owned()));
     let mut rules = [&lesson.messages[..], &defaults].concat();
-    rules.extend(lesson.messages.is_empty().then(|| (": ([^:]*):".to_owned(), "$1".to_owned())));
+    if lesson.messages.is_empty() {
+        // Label each message with its type.
+        rules.push((": ([^:]*):".to_owned(), "$1".to_owned()));
+    }
     let labels = Labels::new(&rules);
+
     let shown = Instant::ZERO + lesson.from..=script.end;
     let notable = notable_messages(script);
     let label = |event: &Event| {
@@ -48,13 +53,17 @@ pub(super) fn labels(
         Some((event.number, labels.of(&text)?))
     };
     let mut labels: SortedMap<u64, String> = script.trace().iter().filter_map(label).collect();
+
     // The reply to a read that finds nothing looks like that to a write.
     let index = script.words.index();
     let reads = index.operations().iter().filter(|read| read.invoked.operation.is_read());
     let empty =
         reads.filter(|read| read.ended().is_some_and(|end| end.operation.value == Value::Nil));
-    for arrival in empty.filter_map(|read| index.event(read.end?.0.cause)) {
-        if let Some(label) = labels.get_mut(&arrival.cause).filter(|label| *label == "ok") {
+    for (end, _) in empty.filter_map(|read| read.end) {
+        if let Some(arrival) = index.event(end.cause)
+            && let Some(label) = labels.get_mut(&arrival.cause)
+            && label == "ok"
+        {
             *label += ": nil";
         }
     }
@@ -65,10 +74,12 @@ pub(super) fn labels(
 /// its sender or its receiver makes a claim in the same handler, which a mere heartbeat does not.
 fn notable_messages(script: &Script<'_>) -> SortedSet<u64> {
     let Some(action) = script.first_action() else { return SortedSet::new() };
+
     let later = || script.trace().iter().filter(|event| event.at >= action);
     let claims = later().filter(|event| event.claim().is_some());
     let handlers: SortedSet<u64> = claims.map(|claim| claim.cause).collect();
     let first = later().next().map_or(0, |event| event.number);
+
     let sent = later().filter_map(|event| match event.fact {
         Fact::Sent { .. } if handlers.contains(&event.cause) => Some(event.number),
         Fact::Delivered { .. } if handlers.contains(&event.number) => Some(event.cause),
@@ -98,12 +109,21 @@ enum ArrowState {
     Lost,
 }
 
+/// One receiver of an [`ArrowRow`].
+struct ArrowHead {
+    /// The number of the event in which the message is sent.
+    sent: u64,
+    /// The position of the receiver.
+    to: i32,
+    state: ArrowState,
+}
+
 /// A message, or the equal ones that a handler has sent to several receivers.
 struct ArrowRow {
     first: Event,
+    /// The position of the sender.
     from: i32,
-    /// The event of each message, the position of its receiver, and its state.
-    heads: Vec<(u64, i32, ArrowState)>,
+    heads: Vec<ArrowHead>,
 }
 
 pub(super) struct Messages<'a> {
@@ -124,6 +144,7 @@ impl<'a> Messages<'a> {
                 _ => false,
             })
         };
+
         let mut lanes: Vec<_> =
             places(script).iter().map(|place| place.lane).filter(is_used).collect();
         lanes.sort_by_key(|lane| *lane < script.run.overview.cluster.size());
@@ -135,14 +156,20 @@ impl<'a> Messages<'a> {
         Some(WIDTH * (2 * column + 1) / (2 * self.lanes.len() as i32))
     }
 
+    /// Adds a message to the diagram; `None` if it is not drawn.
     fn add(&mut self, sent: &Event, from: Endpoint, to: Endpoint) -> Option<()> {
         let label = self.script.labels.get(&sent.number)?;
         let from = self.x(from.0 as usize)?;
-        let head = (sent.number, self.x(to.0 as usize)?, ArrowState::InFlight);
+        let head = ArrowHead {
+            sent: sent.number,
+            to: self.x(to.0 as usize)?,
+            state: ArrowState::InFlight,
+        };
+
         let is_same = |row: &&mut ArrowRow| {
             (row.first.cause, row.first.at, row.from) == (sent.cause, sent.at, from)
                 && self.script.labels.get(&row.first.number) == Some(label)
-                && row.heads.iter().all(|other| other.1 != head.1)
+                && row.heads.iter().all(|other| other.to != head.to)
         };
         match self.rows.last_mut().filter(is_same) {
             Some(row) => row.heads.push(head),
@@ -151,17 +178,22 @@ impl<'a> Messages<'a> {
         Some(())
     }
 
+    /// Ends the flight of the message that event number `sent` has sent; `None` if it is not drawn.
     fn end(&mut self, sent: u64, state: ArrowState) -> Option<()> {
         self.script.labels.get(&sent)?;
         let mut heads = self.rows.iter_mut().rev().flat_map(|row| &mut row.heads);
-        heads.find(|other| other.0 == sent)?.2 = state;
+        heads.find(|head| head.sent == sent)?.state = state;
         Some(())
     }
 
     fn draw_row(&self, canvas: &mut Canvas, ArrowRow { first, from, heads }: &ArrowRow, y: i32) {
-        let (mut left, mut right) = (*from, *from);
-        for &(_, to, state) in heads {
-            (left, right) = (left.min(to), right.max(to));
+        let mut left = *from;
+        let mut right = *from;
+        for &ArrowHead { to, state, .. } in heads {
+            left = left.min(to);
+            right = right.max(to);
+
+            // An arrow stops short of its receiver unless the message has arrived.
             let back = if to > *from { -6 } else { 6 };
             let end = if state == ArrowState::Delivered { to } else { to + 2 * back };
             let line = if state == ArrowState::InFlight { "arrow gap" } else { "arrow" };
@@ -172,22 +204,27 @@ impl<'a> Messages<'a> {
                 canvas.path(&format!("M{end} {y}l{back} -3v6z"), "dim", "");
             }
         }
+
         canvas.rect([from - 2, y - 2, 4, 4], "dim", "");
+
         let label = self.script.labels.get(&first.number).expect("only these have rows");
         let half = (width(label, 11) / 2).min(WIDTH / 2);
         let middle = i32::midpoint(left, right).clamp(half, WIDTH - half);
         canvas.fitted((middle, y - 5), "small", label, WIDTH);
+
         // A click opens the flight with this event.
-        let (event, top, length) = (first.number, y - ROW + 4, right - left);
+        let event = first.number;
+        let top = y - ROW + 4;
+        let length = right - left;
         let area = format!(r#"x="{left}" y="{top}" width="{length}" height="{ROW}""#);
         canvas.push(format_args!(r#"<rect {area} class="packet" data-event="{event}"/>"#));
     }
 }
 
 impl Painter for Messages<'_> {
-    fn format(&self) -> (&'static str, &'static str, i32) {
+    fn header(&self) -> PanelHeader {
         let title = "Messages, the newest last (dashed: in flight, \u{d7} lost; click to open)";
-        ("messages", title, ROW * (ROWS as i32 + 1))
+        PanelHeader { name: "messages", title, height: ROW * (ROWS as i32 + 1) }
     }
 
     fn observe(&mut self, event: &Event) -> bool {

@@ -14,7 +14,7 @@ use crate::animation::keys::shown_state;
 use crate::animation::lesson::Labels;
 use crate::animation::records::file::{FilePresence, RecordFile, RecordState};
 use crate::animation::records::layout::{LEFT, RIGHT, ROW};
-use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::Canvas;
 
 /// The room above each level, for the name of the step that fills it.
@@ -51,6 +51,7 @@ impl FileRecords {
         });
         let node =
             script.trace().iter().find(|event| matches!(event.fact, Fact::Disk { .. }))?.node?;
+
         let blank = || Self {
             node,
             name: script.words.node(node),
@@ -66,6 +67,7 @@ impl FileRecords {
             is_full: false,
             height: 0,
         };
+
         // One pass over the trace chooses the layout, and a second one measures it.
         let mut last = blank();
         for event in script.trace() {
@@ -73,7 +75,9 @@ impl FileRecords {
         }
         let has_one_file = last.files.values().filter(|file| file.label.is_some()).count() == 1;
         let empty = |height| Self { levels: last.levels.clone(), has_one_file, height, ..blank() };
-        let (mut trial, mut height) = (empty(0), 0);
+
+        let mut trial = empty(0);
+        let mut height = 0;
         for event in script.trace() {
             if trial.observe(event) {
                 height = height.max(trial.draw_files(&mut Canvas::default(), 0));
@@ -86,6 +90,7 @@ impl FileRecords {
     fn apply(&mut self, action: DiskAction, operation: &DiskFile) -> bool {
         let DiskFile { path, length, new_path, .. } = operation;
         let mut file = self.files.remove(path).unwrap_or_default();
+
         match (action, *length) {
             (DiskAction::Write | DiskAction::SetLength, Some(bytes)) => {
                 // The first write to a log is its header.
@@ -93,7 +98,7 @@ impl FileRecords {
                 file.resize(bytes);
                 self.is_full = false;
                 self.written.clone_from(path);
-                if let Some(claimed) = self.claimed.as_mut().filter(|_| has_entries) {
+                if has_entries && let Some(claimed) = &mut self.claimed {
                     file.add(&std::mem::take(claimed), RecordState::Unsynced);
                 }
             }
@@ -108,6 +113,7 @@ impl FileRecords {
             (DiskAction::Remove, _) => file.delete(),
             _ => {}
         }
+
         let path = new_path.as_ref().unwrap_or(path);
         file.label = self.labels.of(&format!("{}: {path}", self.name));
         let is_drawn = file.label.is_some();
@@ -122,13 +128,15 @@ impl FileRecords {
             ShownState::WroteSorted { level, records } => (Some(*level), records),
             _ => return None,
         };
+
         let file = self.files.get_mut(&self.written)?;
         file.add(records, RecordState::Unsynced);
         if let Some(level) = level
             && let Some(label) = self.labels.of(&format!("{}: level {level}", self.name))
         {
             self.levels.insert(level, label);
-            (file.level, self.filled_level) = (Some(level), Some(level));
+            file.level = Some(level);
+            self.filled_level = Some(level);
         }
         Some(())
     }
@@ -149,6 +157,7 @@ impl FileRecords {
                 y = draw_file(canvas, file, y);
             }
         }
+
         for (&level, label) in &self.levels {
             if self.filled_level == Some(level) {
                 let step = if level == 0 { "\u{2193} flush" } else { "\u{2193} compaction" };
@@ -160,16 +169,18 @@ impl FileRecords {
         y
     }
 
-    /// Draws how much the files with labels use of the room that the others leave.
+    /// Draws the disk space that the labelled files use, out of the space that the others leave.
     fn draw_usage(&self, canvas: &mut Canvas, capacity: u64) {
         let [used, hidden] = [true, false].map(|is_drawn| {
             let files = self.files.values().filter(|file| file.label.is_some() == is_drawn);
             files.map(|file| file.bytes).sum::<u64>()
         });
-        let (y, wide) = (TITLE_HEIGHT, scaled(used, capacity.saturating_sub(hidden), RIGHT - LEFT));
+        let used_width = scaled(used, capacity.saturating_sub(hidden), RIGHT - LEFT);
+
+        let y = TITLE_HEIGHT;
         canvas.label((8, y + 11), "small", "disk space");
         canvas.rect([LEFT, y, RIGHT - LEFT, 13], "box", "");
-        canvas.rect([LEFT, y, wide, 13], if self.is_full { "lost solid" } else { "g0" }, "");
+        canvas.rect([LEFT, y, used_width, 13], if self.is_full { "lost solid" } else { "g0" }, "");
         canvas.label((RIGHT + 6, y + 11), "small bad", if self.is_full { "full" } else { "" });
     }
 
@@ -179,8 +190,9 @@ impl FileRecords {
 }
 
 impl Painter for FileRecords {
-    fn format(&self) -> (&'static str, &'static str, i32) {
-        ("files", "Files on disk (dashed: not synced yet)", self.usage_height() + self.height + 4)
+    fn header(&self) -> PanelHeader {
+        let height = self.usage_height() + self.height + 4;
+        PanelHeader { name: "files", title: "Files on disk (dashed: not synced yet)", height }
     }
 
     fn observe(&mut self, event: &Event) -> bool {

@@ -24,14 +24,15 @@ pub(super) struct Log {
     pub snapshot: u64,
     pub commit: u64,
     durable: u64,
-    /// The entries before a restart, while the node replays its log.
-    before: Option<SortedMap<u64, Entry>>,
+    /// `Some` while the node replays its log.
+    entries_before_restart: Option<SortedMap<u64, Entry>>,
     /// The index at which the node has executed each request.
     executed: SortedMap<RequestId, u64>,
     /// A few words about a stop or a restart, until the log is in use again.
     pub remark: &'static str,
-    /// Whether the node has written since its last sync, and its claim that awaits the next one.
+    /// Whether the node has written since its last sync.
     is_dirty: bool,
+    /// A claim of durability that was made too early, and takes effect at the next sync.
     premature: Option<Claim>,
 }
 
@@ -54,9 +55,12 @@ impl Log {
     /// the entries that it drops.
     pub fn follow(&mut self, claim: &Claim) -> Option<Vec<u64>> {
         let mut dropped = Vec::new();
-        if self.before.is_none() && matches!(claim, Claim::Append { .. } | Claim::Apply { .. }) {
+        if self.entries_before_restart.is_none()
+            && matches!(claim, Claim::Append { .. } | Claim::Apply { .. })
+        {
             self.remark = "";
         }
+
         match *claim {
             Claim::Append { index, generation, digest } => {
                 self.entries.insert(
@@ -71,12 +75,11 @@ impl Log {
                     is_synced: true,
                     ..Entry::default()
                 };
-                dropped.extend(
-                    self.entries
-                        .insert(instance, entry)
-                        .map(|old| old.digest)
-                        .filter(|old| *old != value),
-                );
+                if let Some(old) = self.entries.insert(instance, entry)
+                    && old.digest != value
+                {
+                    dropped.push(old.digest);
+                }
             }
             Claim::Apply { index, digest, request } => {
                 // A node may apply what it has never claimed to append.
@@ -113,19 +116,25 @@ impl Log {
                 self.entries.retain(|at, _| *at > index.0);
             }
             Claim::Recovering => {
-                let before =
-                    self.before.take().unwrap_or_else(|| std::mem::take(&mut self.entries));
-                let remark = if before.is_empty() { "" } else { "replays its log" };
-                *self = Self { before: Some(before), remark, ..Self::default() };
+                let entries_before_restart = self
+                    .entries_before_restart
+                    .take()
+                    .unwrap_or_else(|| std::mem::take(&mut self.entries));
+                let remark = if entries_before_restart.is_empty() { "" } else { "replays its log" };
+                *self = Self {
+                    entries_before_restart: Some(entries_before_restart),
+                    remark,
+                    ..Self::default()
+                };
             }
             Claim::Recovered { .. } => {
-                let before = self.before.take()?;
-                self.remark = if before.is_empty() { "" } else { "log replayed" };
+                let entries_before_restart = self.entries_before_restart.take()?;
+                self.remark = if entries_before_restart.is_empty() { "" } else { "log replayed" };
                 let is_gone = |(index, old): &(&u64, &Entry)| {
                     self.entries.get(*index).is_none_or(|new| new.digest != old.digest)
                 };
                 dropped.extend(
-                    before
+                    entries_before_restart
                         .range(self.snapshot.saturating_add(1)..)
                         .filter(is_gone)
                         .map(|(_, old)| old.digest),
@@ -136,6 +145,7 @@ impl Log {
         Some(dropped)
     }
 
+    /// The last index of the log, or of its snapshot.
     pub fn last(&self) -> u64 {
         self.entries.keys().next_back().copied().unwrap_or(0).max(self.snapshot)
     }

@@ -76,8 +76,10 @@ impl RecordFile {
         if self.is_deleted() {
             *self = Self::default();
         }
+
         self.records.retain_mut(|record| {
-            record.state = match (record.state, record.end <= bytes) {
+            let is_within_file = record.end <= bytes;
+            record.state = match (record.state, is_within_file) {
                 (RecordState::Rejected(_), _) | (RecordState::Truncated, false) => {
                     RecordState::Truncated
                 }
@@ -101,7 +103,8 @@ impl RecordFile {
     }
 
     pub const fn delete(&mut self) {
-        (self.presence, self.bytes) = (FilePresence::Deleted, 0);
+        self.presence = FilePresence::Deleted;
+        self.bytes = 0;
     }
 
     /// Follows one loss of a power failure.
@@ -110,6 +113,7 @@ impl RecordFile {
             self.records.iter_mut().for_each(|record| record.state = RecordState::Lost);
             self.delete();
         }
+
         let Some(lost) = part.bytes() else { return };
         for FileRecord { state, start, end, .. } in &mut self.records {
             if *state == RecordState::Unsynced && lost.start < *end && *start < lost.end {
