@@ -18,6 +18,7 @@ pub fn render(report: &AblationReport, style: Style) -> String {
         }
         return text + &format!("{}\n", outcome(report, style.colors));
     }
+
     table(&report.rows, style) + &format!("{}\n", outcome(report, style.colors))
 }
 
@@ -30,19 +31,22 @@ fn table(rows: &[AblationRow], style: Style) -> String {
     let system_width = column_width("system", &mut rows.iter().map(|row| row.system.len()));
     let result_width =
         column_width("with it", &mut rows.iter().map(|row| result_with_pattern(row).len()));
+
     let header = format!(
         "{:<pattern_width$}  {:<system_width$}  {:<result_width$}  without it",
         "pattern", "system", "with it"
     );
     let mut text = format!("{}\n", style.colors.paint(TextColor::Bold, &header));
+
     for (index, row) in rows.iter().enumerate() {
         // The naive replacement is not repeated for the same pattern in another scenario.
         let previous = index.checked_sub(1).map(|previous| &rows[previous]);
-        let is_repeated =
-            previous.is_some_and(|it| (&it.off, &it.system) == (&row.off, &row.system));
+        let is_repeated = previous
+            .is_some_and(|previous| previous.off == row.off && previous.system == row.system);
         if index > 0 && !is_repeated {
             text.push('\n');
         }
+
         let name = style.colors.paint(TextColor::Bold, &format!("{:<pattern_width$}", off(row)));
         let is_clean = row.on.problem.is_empty();
         let on = paint_result(
@@ -53,6 +57,7 @@ fn table(rows: &[AblationRow], style: Style) -> String {
         let off =
             paint_result(&result_without_pattern(row), row.off_result.is_some(), style.colors);
         text += &format!("{name}  {:<system_width$}  {on}  {off}\n", row.system);
+
         if !is_repeated {
             text += &naive_design(row, style);
         }
@@ -123,7 +128,10 @@ fn problems(row: &AblationRow, style: Style) -> String {
     if !row.on.problem.is_empty() {
         problems.push(format!("With every pattern on, {}", row.on.problem));
     }
-    problems.extend(row.off_result.as_ref().and_then(|off| off.difference.clone()));
+    if let Some(off) = &row.off_result {
+        problems.extend(off.difference.clone());
+    }
+
     if row.off_result.is_none() {
         let mut missing = format!("Expected a violation of {}", row.violates.join(" or "));
         if !row.also.is_empty() {
@@ -132,6 +140,7 @@ fn problems(row: &AblationRow, style: Style) -> String {
         }
         problems.push(missing);
     }
+
     problems.iter().map(|problem| indented(problem, TextColor::Red, style)).collect()
 }
 
@@ -139,6 +148,7 @@ fn outcome(report: &AblationReport, colors: ColorMode) -> String {
     let rows = report.rows.len();
     let unexpected = report.rows.iter().filter(|row| !row.as_expected).count();
     let all = count_of(rows as u64, "experiment");
+
     if unexpected > 0 {
         let text =
             format!("Failed: {unexpected} of {all} did not show that the pattern is needed.");
@@ -182,8 +192,10 @@ mod tests {
             !text.contains("majority-quorum") && text.contains("pre-vote in coast\n"),
             "{text}"
         );
+
         report.rows.truncate(1);
         assert_eq!(render(&report, style), "Ok: each pattern is needed (1 experiment).\n");
+
         report.interrupted = true;
         let interrupted = "Interrupted after 1 experiment. So far, each pattern was needed.\n";
         assert_eq!(render(&report, style), interrupted);

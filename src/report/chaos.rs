@@ -10,6 +10,7 @@ pub fn drawn(run: &RunReport, width: usize) -> String {
     if run.overview.drawn.is_empty() {
         return String::new();
     }
+
     let mut text = String::from("Drawn by the seed (--drawn FILE saves it as a scenario)\n");
     for line in &run.overview.drawn {
         text += &hanging(line, "  ", width);
@@ -28,6 +29,7 @@ pub fn held_back(run: &RunReport, width: usize) -> Vec<String> {
             None => counts.push((reason, 1)),
         }
     }
+
     let line = |(reason, count): &(String, u64)| {
         let times = if *count == 1 { String::new() } else { format!("{count} times ") };
         wrapped(&format!("{times}{reason}"), width)

@@ -19,6 +19,7 @@ pub fn render(check: &CheckReport, style: Style) -> String {
     let verdict = colors.paint(TextColor::of_verdict(check.verdict), verdict_name(check.verdict));
     let operations = count_of(check.operations, "operation");
     let wall = span(check.wall_ns);
+
     // The first line is not wrapped, so that it has the whole answer for tools that take one line.
     let mut text = format!("{history}: {verdict}: {}\n", check.summary);
     text += &hanging(&format!("{model}, {consistency}, {operations}, {wall}"), "  ", width);
@@ -26,12 +27,15 @@ pub fn render(check: &CheckReport, style: Style) -> String {
         text += &hanging(reason, "  ", width);
     }
     if check.verdict == RunVerdict::Ok {
-        for open in &check.not_checked {
-            text += &hanging(&format!("not checked: {open}"), "  ", width);
+        for property in &check.not_checked {
+            text += &hanging(&format!("not checked: {property}"), "  ", width);
         }
     }
+
     for (index, anomaly) in check.anomalies.iter().enumerate() {
-        push_anomaly(&mut text, anomaly, index > 0, style);
+        // The summary already has the message of the first anomaly.
+        let with_message = index > 0;
+        push_anomaly(&mut text, anomaly, with_message, style);
     }
     text
 }
@@ -45,6 +49,7 @@ fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, with_message: bool, 
     for fact in evidence {
         *text += &hanging(fact, "    ", style.width);
     }
+
     let indices: Vec<String> = operations.iter().take(OPERATIONS_MAX).map(u64::to_string).collect();
     if !indices.is_empty() {
         let more = match operations.len().saturating_sub(OPERATIONS_MAX) {
@@ -79,6 +84,7 @@ mod tests {
             wall_ns: 5_000_000,
             ..CheckReport::default()
         };
+
         assert_eq!(
             render(&check, Style::default()),
             "h.edn: violation: two transactions read the same and wrote\n  \

@@ -105,16 +105,18 @@ fn summary(ComparedRun { label, run, explanation }: ComparedRun<'_>) -> RunSumma
 
 /// The steps of two explanations, in order of time. A step that both runs have is there once.
 fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
-    let of = |side: usize| {
-        let steps = runs[side].explanation.steps.iter().map(|step| ComparedStep {
+    let steps_of = |run: ComparedRun<'_>, side: Side| {
+        let steps = run.explanation.steps.iter().map(|step| ComparedStep {
             at_ns: step.at.as_nanos(),
             text: step.sentence(),
-            run: [Side::First, Side::Second][side],
+            run: side,
             is_wrong: step.is_wrong(),
         });
         steps.collect::<Vec<_>>()
     };
-    let (mut steps, mut second) = (of(0), of(1));
+    let mut steps = steps_of(runs[0], Side::First);
+    let mut second = steps_of(runs[1], Side::Second);
+
     for step in &mut steps {
         let same = |other: &ComparedStep| {
             (other.at_ns, &other.text, other.is_wrong) == (step.at_ns, &step.text, step.is_wrong)
@@ -124,6 +126,7 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
             second.remove(index);
         }
     }
+
     steps.extend(second);
     steps.sort_by_key(|step| step.at_ns);
     steps
@@ -141,11 +144,13 @@ mod tests {
         };
         let first = explanation(&[(1, "n1 leads"), (5, "n1 steps down")]);
         let second = explanation(&[(1, "n1 leads"), (3, "n2 leads too"), (6, "n1 steps down")]);
+
         let run = crate::sample::split_brain();
         let compared =
             [&first, &second].map(|explanation| ComparedRun { label: "", run: &run, explanation });
         let found: Vec<_> =
             steps(compared).into_iter().map(|step| (step.at_ns, step.run, step.text)).collect();
+
         let expected = [
             (1, Side::Both, "n1 leads"),
             (3, Side::Second, "n2 leads too"),

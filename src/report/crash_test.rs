@@ -16,7 +16,7 @@ const LISTED_MAX: usize = 20;
 /// command.
 const QUOTED_MAX: usize = 200;
 
-/// The commands with which a reader can go on.
+/// The commands that the report suggests to the reader.
 #[derive(Clone, Debug, Default)]
 pub struct CrashAdvice {
     /// The one that runs the check on the exported folder, without elara.
@@ -33,28 +33,33 @@ pub fn render(report: &CrashReport, advice: &CrashAdvice, style: Style) -> Strin
         RunVerdict::Ok if report.at_risk.as_ref().is_none_or(Vec::is_empty) => TextColor::Green,
         RunVerdict::Ok | RunVerdict::Unknown => TextColor::Yellow,
     };
-    let text = format!("{}\n", style.colors.paint(color, &answer(report)));
+
+    let text = format!("{}\n", style.colors.paint(color, &verdict_line(report)));
     let mut page = Page { text, colors: style.colors, width: style.width };
     if style.detail == Detail::Quiet {
         let replay = report.groups.first().map(|first| format!("  replay: {}\n", first.replay));
         let native = advice.native.as_ref().map(|native| format!("  natively: {native}\n"));
         return [Some(page.text), replay, native].into_iter().flatten().collect();
     }
+
     let name = style.colors.paint(TextColor::Bold, &subject(report));
     page.text += &format!("{name}  {}\n", conditions(report));
     let listed = if style.detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
     list("At risk", report.at_risk.as_deref().unwrap_or_default(), listed, &mut page);
     // The first line has the first doubt, unless a state has failed.
-    let doubts = report.doubts.get(usize::from(report.groups.is_empty())..);
+    let doubts_shown = usize::from(report.groups.is_empty());
+    let doubts = report.doubts.get(doubts_shown..);
     list("Unknown", doubts.unwrap_or_default(), listed, &mut page);
     list("Known", &known(report), listed, &mut page);
     list("Note", &report.remarks, listed, &mut page);
+
     for (index, group) in report.groups.iter().take(listed).enumerate() {
         mistake(index + 1, group, &mut page);
     }
     if report.groups.len() > listed {
         page.line(&format!("and {} more (-v lists all)", report.groups.len() - listed));
     }
+
     if advice.native.is_some() || advice.next.is_some() {
         page.text.push('\n');
     }
@@ -75,8 +80,9 @@ pub fn render_steps(steps: &[String]) -> String {
 }
 
 /// The verdict and the coverage, in one line.
-fn answer(report: &CrashReport) -> String {
-    let (finding, coverage) = (finding(report), report.coverage());
+fn verdict_line(report: &CrashReport) -> String {
+    let finding = finding(report);
+    let coverage = report.coverage();
     match report.verdict() {
         RunVerdict::Violation => format!("Violation: {finding} ({coverage})."),
         RunVerdict::Unknown if report.points.of == 0 => format!("Unknown: {finding}"),
@@ -101,7 +107,7 @@ fn finding(report: &CrashReport) -> String {
             format!("no new mistake, and {}", count_of(report.known.len() as u64, "known one"))
         }
         ([], None, None) if report.states == 1 => "the state passed the check".to_owned(),
-        ([], None, None) if (report.untried_states, report.further_states) == (Some(0), 0) => {
+        ([], None, None) if report.untried_states == Some(0) && report.further_states == 0 => {
             "every state passed the check".to_owned()
         }
         ([], None, None) => "each state that was tried passed the check".to_owned(),
@@ -120,14 +126,18 @@ pub(crate) fn conditions(report: &CrashReport) -> String {
 
 /// One sentence for each known mistake.
 pub(crate) fn known(report: &CrashReport) -> Vec<String> {
-    report.known.iter().map(|it| format!("{}. {}", it.summary(), it.finding.conclusion)).collect()
+    report
+        .known
+        .iter()
+        .map(|group| format!("{}. {}", group.summary(), group.finding.conclusion))
+        .collect()
 }
 
 /// The sentences about a mistake: those before the output of the check, and those after it. The
 /// latter begin with the conclusion.
 pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
-    let mut before: Vec<String> = group.finding.lines(true).iter().map(|it| safe(it)).collect();
-    before.extend(group.spread().map(|it| safe(&it)));
+    let mut before: Vec<String> = group.finding.lines(true).iter().map(|line| safe(line)).collect();
+    before.extend(group.spread().map(|spread| safe(&spread)));
     let after = before.split_off(group.finding.explanation.len() + 1);
     (before, after)
 }
@@ -137,8 +147,8 @@ pub(crate) fn check_output(group: &FailureGroup) -> impl Iterator<Item = String>
     group.finding.complaint.output.iter().map(|line| printable_line(line, QUOTED_MAX))
 }
 
-/// Sentences quote the names of files and the output of programs, which must not even choose
-/// colours.
+/// Makes a sentence printable. Sentences quote file names and the output of programs, which must
+/// not send escape sequences to the terminal.
 pub(crate) fn safe(text: &str) -> String {
     printable_line(text, usize::MAX)
 }
@@ -146,6 +156,7 @@ pub(crate) fn safe(text: &str) -> String {
 fn mistake(number: usize, group: &FailureGroup, page: &mut Page) {
     page.text.push('\n');
     page.field(&format!("Mistake {number}"), &page.colors.paint(TextColor::Red, &group.summary()));
+
     let (before, after) = sentences(group);
     for sentence in &before {
         page.wrapped_line(sentence);
@@ -156,9 +167,11 @@ fn mistake(number: usize, group: &FailureGroup, page: &mut Page) {
     for sentence in &after {
         page.wrapped_line(sentence);
     }
+
     page.field("Replay", &group.replay);
 }
 
+/// Adds a field with at most `listed` sentences, and counts the others.
 fn list(name: &str, sentences: &[String], listed: usize, page: &mut Page) {
     for (index, sentence) in sentences.iter().take(listed).enumerate() {
         page.wrapped_field(if index == 0 { name } else { "" }, &safe(sentence));

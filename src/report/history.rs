@@ -38,6 +38,7 @@ fn lines<'a>(history: &'a [HistoryEvent], remarks: &'a [Remark]) -> Vec<Line<'a>
         due: (event.due() < event.at).then(|| event.due().as_nanos()),
         error: event.reason,
     });
+
     let mut lines: Vec<Line<'a>> = remarks.chain(events).collect();
     lines.sort_by_key(|line| line.time);
     lines
@@ -55,10 +56,13 @@ pub fn json_lines(history: &[HistoryEvent], remarks: &[Remark]) -> String {
         object.insert("f".into(), json!(line.function));
         object.insert("value".into(), json!(&line.value));
         object.insert("time".into(), json!(line.time));
-        object.extend(line.due.map(|due| ("due".into(), json!(due))));
+        if let Some(due) = line.due {
+            object.insert("due".into(), json!(due));
+        }
         if !line.error.is_empty() {
             object.insert("error".into(), json!(line.error));
         }
+
         text += &Json::Object(object).to_string();
         text.push('\n');
     }
@@ -71,18 +75,24 @@ pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
     let mut text = String::new();
     for (index, line) in lines(history, remarks).into_iter().enumerate() {
         let Line { process, phase, function, value, time, due, error } = line;
-        let process = process.map_or(format!(":{}", Remark::PROCESS), |it| it.to_string());
+        let process = process.map_or(format!(":{}", Remark::PROCESS), |number| number.to_string());
         let value = to_edn(&value);
-        // A system may give its functions names that are no keywords.
+
+        // A system may give its functions names that are not valid keywords.
         let is_keyword = !function.is_empty()
-            && function.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+            && function
+                .chars()
+                .all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
         let function =
             if is_keyword { format!(":{function}") } else { json!(function).to_string() };
+
         text += &format!(
             "{{:index {index}, :process {process}, :type :{phase}, :f {function}, :value {value}, \
              :time {time}"
         );
-        text.extend(due.map(|due| format!(", :due {due}")));
+        if let Some(due) = due {
+            text += &format!(", :due {due}");
+        }
         if !error.is_empty() {
             text += &format!(", :error {}", json!(error));
         }
@@ -142,6 +152,7 @@ mod tests {
             event(Phase::Invoke, Operation::new(functions::CAS, 7, cas), ""),
             event(Phase::Info, Operation::new(functions::READ, Value::Nil, Value::Nil), "timeout"),
         ];
+
         assert_eq!(
             json_lines(&history, &[]),
             "{\"index\":0,\"process\":3,\"type\":\"invoke\",\"f\":\"cas\",\

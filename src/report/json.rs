@@ -65,6 +65,7 @@ mod tests {
     fn a_run_has_the_documented_keys_in_order() {
         let text = render(&[sample::split_brain()]);
         let value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+
         let keys: Vec<&str> =
             value.as_object().expect("it is an object").keys().map(String::as_str).collect();
         let documented = "elara scenario system seed without verdict as-expected violations \
@@ -76,6 +77,7 @@ mod tests {
             leaderless-ns failover first-detection full-detection false-suspicions \
             messages-per-operation fsyncs-per-operation coverage never-reached replay";
         assert_eq!(keys, documented.split(' ').collect::<Vec<_>>());
+
         assert_eq!(value["disk"]["lost-sectors"], 4);
         assert_eq!(value["verdict"], "violation");
         assert_eq!(value["violations"][0]["at-ns"], 31_500_000_000_u64);
@@ -86,11 +88,13 @@ mod tests {
         let sweep = sample::sweep();
         let text = document(std::slice::from_ref(&sweep));
         let value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+
         let documented = "elara scenario seeds runs ok violations unknown causes failures checkers \
             events virtual-ns wall-ns coverage never-reached";
         for key in documented.split(' ') {
             assert!(!value[key].is_null(), "{key}");
         }
+
         assert_eq!(value["failures"][0]["checker"], "durability");
         assert_eq!(
             (&value["causes"][0]["runs"], &value["causes"][0]["example"]["seed"]),
@@ -99,6 +103,7 @@ mod tests {
         assert_eq!(value["unknown-because"]["the run never reached raft.elected"]["first-seed"], 9);
         assert_eq!(value["stopped"], "max-failures");
         assert!(value.get("shard").is_none());
+
         let parsed: SweepReport = serde_json::from_str(&text).expect("it is a sweep");
         assert_eq!(parsed, sweep);
     }
@@ -107,6 +112,7 @@ mod tests {
     fn paired_runs_have_the_documented_keys() {
         let value: serde_json::Value =
             serde_json::from_str(&render_ablation(&sample::ablation())).expect("it is JSON");
+
         let row = &value["rows"][0];
         for key in "pattern scenario off on off-result as-expected".split(' ') {
             assert!(!row[key].is_null(), "{key}");

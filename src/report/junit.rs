@@ -215,8 +215,11 @@ fn run_problem(run: &RunReport, explanation: Option<&Explanation>) -> Option<Pro
         ("unknown".to_owned(), reasons.clone(), [vec![reasons], explanation].concat())
     } else {
         let FailureText { message, explanation, .. } = FailureText::of(run, explanation);
-        let found = Failure::of(run).filter(|_| run.verdict == RunVerdict::Violation);
-        (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, explanation)
+        let kind = match Failure::of(run) {
+            Some(failure) if run.verdict == RunVerdict::Violation => failure.checker,
+            _ => "missing-violation".into(),
+        };
+        (kind, message, explanation)
     };
     lines.extend(run.difference_notice());
     lines.extend(run.variations.iter().flat_map(VariationReport::lines));
@@ -305,6 +308,7 @@ mod tests {
         let totals = r#"tests="4" failures="2" errors="2" time="4.000000""#;
         assert_eq!(xml.matches(totals).count(), 2, "{xml}");
         assert_eq!(xml.matches("<testcase ").count(), 4, "{xml}");
+
         let lost = escaped("c0's write of <7> is lost");
         let rule = "broken rule: election-safety: e1 and w1 both lead generation 2";
         let text = format!(
@@ -329,6 +333,7 @@ mod tests {
         };
         sweep.unknown_because.insert("the budget is spent".into(), occurrences);
         sweep.unknown_because.insert("too few reads".into(), occurrences);
+
         let xml = render_sweeps(&[sweep]);
         let heads = xml.lines().filter(|line| line.contains("<testcase "));
         let names: Vec<&str> = heads.filter_map(|line| line.split('"').nth(3)).collect();
@@ -338,8 +343,11 @@ mod tests {
 
     #[test]
     fn names_include_the_patterns_that_were_off() {
-        let (mut run, mut sweep) = (sample::split_brain(), sample::sweep());
-        (run.without, sweep.without) = (vec!["lease".into()], vec!["lease".into()]);
+        let mut run = sample::split_brain();
+        run.without = vec!["lease".into()];
+        let mut sweep = sample::sweep();
+        sweep.without = vec!["lease".into()];
+
         assert!(render(&[(run, None)]).contains(" without lease seed "));
         let xml = render_sweeps(&[sweep]);
         assert!(xml.contains(r#"<testsuite name="coast without lease" "#), "{xml}");

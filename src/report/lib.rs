@@ -111,6 +111,7 @@ impl Exit {
             (on, Some(_)) if on.violations == 0 => Self::Unknown,
             _ => Self::Unexpected,
         };
+
         let base = if report.interrupted { Self::Unknown } else { Self::AsExpected };
         report.rows.iter().map(of_row).fold(base, Self::more_severe)
     }
@@ -144,9 +145,8 @@ mod tests {
 
     #[test]
     fn the_most_severe_exit_code_is_used() {
-        let (ok, unknown) = (Exit::AsExpected, Exit::Unknown);
-        assert_eq!(Exit::Unexpected.more_severe(unknown), Exit::Unexpected);
-        assert_eq!(ok.more_severe(unknown), unknown);
+        assert_eq!(Exit::Unexpected.more_severe(Exit::Unknown), Exit::Unexpected);
+        assert_eq!(Exit::AsExpected.more_severe(Exit::Unknown), Exit::Unknown);
         assert_eq!(Exit::NotDeterministic.more_severe(Exit::Unexpected), Exit::NotDeterministic);
     }
 
@@ -154,17 +154,22 @@ mod tests {
     fn a_sweep_exits_with_its_most_severe_result() {
         let mut sweep = SweepReport::default();
         assert_eq!(Exit::of_sweep(&sweep), Exit::AsExpected, "a shard may have no seeds");
+
         sweep.stopped = Some(Stopped::Time);
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unknown, "nothing was run");
+
         sweep.runs = 1;
         assert_eq!(Exit::of_sweep(&sweep), Exit::AsExpected);
+
         sweep.unknown_because.insert(
             "why".into(),
             UnknownReason { runs: 1, first_seed: 1, tolerance: elara_run::report::Tolerance::None },
         );
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unknown);
+
         sweep.failures.push(Failure::default());
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unexpected);
+
         sweep.not_deterministic.push(1);
         assert_eq!(Exit::of_sweep(&sweep), Exit::NotDeterministic);
     }
@@ -173,15 +178,20 @@ mod tests {
     fn paired_runs_exit_with_the_most_severe_row() {
         let mut report = sample::ablation();
         assert_eq!(Exit::of_ablation(&report), Exit::Unexpected, "nothing broke without pre-vote");
+
         report.rows.truncate(1);
         assert_eq!(Exit::of_ablation(&report), Exit::AsExpected);
+
         report.interrupted = true;
         assert_eq!(Exit::of_ablation(&report), Exit::Unknown);
+
         report.rows[0].as_expected = false;
         report.rows[0].on.unknown = 1;
         assert_eq!(Exit::of_ablation(&report), Exit::Unknown);
+
         report.rows[0].on.violations = 1;
         assert_eq!(Exit::of_ablation(&report), Exit::Unexpected);
+
         report.rows[0].on.not_deterministic.push(1);
         assert_eq!(Exit::of_ablation(&report), Exit::NotDeterministic);
     }

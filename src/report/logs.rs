@@ -21,6 +21,7 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
     let mut merged = String::new();
     let width = run.overview.cluster.names.iter().map(String::len).max().unwrap_or_default();
     let mut spans = run.overview.faults.iter();
+
     for event in &run.recording.trace {
         let fault = match event.fact {
             Fact::FaultBegan { .. } => {
@@ -35,14 +36,17 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
             }
             _ => None,
         };
+
         let mut add = |machines: &[Endpoint], (writer, text): (String, String)| {
-            let (seconds, nanos) = (event.at.as_nanos() / BILLION, event.at.as_nanos() % BILLION);
+            let seconds = event.at.as_nanos() / BILLION;
+            let nanos = event.at.as_nanos() % BILLION;
             let line = format!("{seconds:4}.{:06} {writer:width$} {text}\n", nanos / 1_000);
             for &machine in machines {
                 *logs.entry(machine).or_default() += &line;
             }
             merged += &line;
         };
+
         if let Some((span, text)) = fault {
             // A cut concerns both sides.
             let is_cut = span.fault.traits().severs_links();
@@ -53,6 +57,7 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
             add(words.endpoint_of(event).as_slice(), line);
         }
     }
+
     let files = logs.into_iter().map(|(machine, log)| (words.endpoint(machine) + ".log", log));
     files.chain([(MERGED.to_owned(), merged)]).collect()
 }
@@ -66,7 +71,9 @@ fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<(String, St
         Fact::Note(note) if note.kind == NoteKind::Log => {
             return Some((words.endpoint(words.endpoint_of(event)?), format!("| {}", note.text)));
         }
-        Fact::Incident(it) => it.kind == IncidentKind::Assertion || it.client.is_some(),
+        Fact::Incident(incident) => {
+            incident.kind == IncidentKind::Assertion || incident.client.is_some()
+        }
         Fact::History(_) => run.overview.host().has_client_programs,
         Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
         Fact::Upgraded(_)

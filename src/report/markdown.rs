@@ -23,6 +23,7 @@ pub fn plain(markdown: &str) -> String {
             in_paragraph = !line.is_empty();
         }
     }
+
     lines.dedup_by(|next, last| next.is_empty() && last.is_empty());
     lines.join("\n").trim().to_owned()
 }

@@ -64,14 +64,22 @@ pub fn list(chosen: &[Metric], metrics: &Metrics) -> String {
 /// The longest outage after this label, and those of writes that are much longer.
 pub fn outages(label: &str, metrics: &Metrics) -> String {
     let Some(total) = metrics.service.longest_outage else { return String::new() };
-    let groups = metrics.groups.iter().map(|(name, service)| (format!(" in {name}"), service));
-    let whole = metrics.groups.is_empty().then_some((String::new(), &metrics.service));
-    let longer = groups.chain(whole).filter_map(|(place, service)| {
-        let writes = service.longest_write_outage?;
-        stands_out(writes.length_ns, total.length_ns)
-            .then(|| format!("for writes{place}: {}", value_text(writes.into())))
-    });
-    let longer: Vec<String> = longer.collect();
+
+    // Each group of clients, or all clients if there are no groups.
+    let mut services: Vec<_> =
+        metrics.groups.iter().map(|(name, service)| (format!(" in {name}"), service)).collect();
+    if services.is_empty() {
+        services.push((String::new(), &metrics.service));
+    }
+
+    let mut longer = Vec::new();
+    for (scope, service) in services {
+        if let Some(writes) = service.longest_write_outage
+            && stands_out(writes.length_ns, total.length_ns)
+        {
+            longer.push(format!("for writes{scope}: {}", value_text(writes.into())));
+        }
+    }
 
     let text = format!("{label} {}", value_text(total.into()));
     if longer.is_empty() { text } else { format!("{text} ({})", longer.join(", ")) }
@@ -105,13 +113,11 @@ pub fn detection(metrics: &Metrics) -> String {
 /// The few lines of a default report.
 pub fn summary(metrics: &Metrics, page: &mut Page) {
     page.wrapped_field("Service", &service(metrics));
-    if let Some(messages) =
-        named::MESSAGES.of(metrics).filter(|_| metrics.service.latency_ns.count > 0)
+    if let Some(messages) = named::MESSAGES.of(metrics)
+        && metrics.service.latency_ns.count > 0
     {
-        page.wrapped_field(
-            "Latency",
-            &format!("{}; {} messages/op", latency(metrics), value_text(messages)),
-        );
+        let text = format!("{}; {} messages/op", latency(metrics), value_text(messages));
+        page.wrapped_field("Latency", &text);
     }
     page.wrapped_field("Detection", &detection(metrics));
 }
@@ -152,6 +158,7 @@ pub fn aligned(rows: &[Vec<String>]) -> Vec<String> {
     let width =
         |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..rows.first().map_or(0, Vec::len)).map(width).collect();
+
     let line = |row: &Vec<String>| {
         let mut line = format!("{:<1$}", row[0], widths[0]);
         for (cell, width) in row.iter().zip(&widths).skip(1) {

@@ -15,6 +15,7 @@ pub fn failure_reasons(run: &RunReport) -> String {
     let mut reasons: Vec<(&str, u64)> =
         run.overview.failed.iter().map(|(reason, count)| (*reason, *count)).collect();
     reasons.sort_by_key(|&(_, count)| std::cmp::Reverse(count));
+
     let texts = reasons.iter().map(|&(reason, count)| {
         format!("{} {}", with_thousands_separators(count), describe_reason(reason))
     });

@@ -87,13 +87,16 @@ impl Serialize for RunPage<'_> {
             metrics: Vec<Vec<String>>,
             scenario: &'a str,
         }
+
         let Self { run, scene, scenario } = *self;
         let mut events: Vec<Record> =
-            scene.events.iter().map(|it| record(it, run, scene)).collect();
+            scene.events.iter().map(|event| record(event, run, scene)).collect();
         if !scene.violation.is_empty() {
             events.insert(violation_position(scene), violation_record(scene));
         }
-        let (animation, scene) = (Animation::of(run, scene), SceneData { scene, events });
+
+        let animation = Animation::of(run, scene);
+        let scene = SceneData { scene, events };
         Data { run, scene, animation, metrics: metrics::cells(&run.metrics), scenario }
             .serialize(serializer)
     }
@@ -101,16 +104,24 @@ impl Serialize for RunPage<'_> {
 
 /// An event for the page: its fields as in a trace, its words, and its importance. The page's
 /// default for a field is left out.
-fn record(it: &SceneEvent, run: &RunReport, scene: &Scene) -> Record {
-    let Record(mut fields) = Record::of(&it.event, run);
-    let Sentence { subject, clause, detail } = &it.sentence;
-    if it.lane.is_none_or(|lane| scene.lanes[lane].name != *subject) {
+fn record(shown: &SceneEvent, run: &RunReport, scene: &Scene) -> Record {
+    let Record(mut fields) = Record::of(&shown.event, run);
+
+    let Sentence { subject, clause, detail } = &shown.sentence;
+    if shown.lane.is_none_or(|lane| scene.lanes[lane].name != *subject) {
         fields.push(("subject", subject.as_str().into()));
     }
     fields.push(("clause", clause.as_str().into()));
-    fields.extend((!detail.is_empty()).then(|| ("detail", detail.as_str().into())));
-    fields.extend((it.rank != Rank::Detail).then(|| ("rank", (it.rank as u8).into())));
-    fields.extend(it.is_late.then(|| ("late", true.into())));
+    if !detail.is_empty() {
+        fields.push(("detail", detail.as_str().into()));
+    }
+
+    if shown.rank != Rank::Detail {
+        fields.push(("rank", (shown.rank as u8).into()));
+    }
+    if shown.is_late {
+        fields.push(("late", true.into()));
+    }
     Record(fields)
 }
 
@@ -128,9 +139,11 @@ fn violation_record(scene: &Scene) -> Record {
 /// The violation comes right after its mistake and its evidence, but not before its time.
 fn violation_position(scene: &Scene) -> usize {
     let last = scene.causes.iter().copied().chain(scene.evidence_events()).max();
-    match last.and_then(|last| scene.event(last)).filter(|it| it.at_ns() >= scene.focus_ns) {
-        Some(last) => scene.events.partition_point(|it| it.number() <= last.number()),
-        None => scene.events.partition_point(|it| it.at_ns() <= scene.focus_ns),
+    match last.and_then(|last| scene.event(last)) {
+        Some(last) if last.at_ns() >= scene.focus_ns => {
+            scene.events.partition_point(|event| event.number() <= last.number())
+        }
+        _ => scene.events.partition_point(|event| event.at_ns() <= scene.focus_ns),
     }
 }
 
@@ -203,9 +216,11 @@ impl<'a> CheckPage<'a> {
             let ended = operation.ended.is_some_and(|index| evidence.contains(&index));
             ended || evidence.contains(&operation.index)
         };
+
         let last = operations.iter().rposition(is_evidence).unwrap_or(0);
         let from = (last + OPERATIONS_MAX / 4).min(operations.len()).saturating_sub(OPERATIONS_MAX);
         let around = from..(from + OPERATIONS_MAX).min(operations.len());
+
         let shown = operations.iter().enumerate();
         let shown =
             shown.filter(|(index, operation)| around.contains(index) || is_evidence(operation));
@@ -270,10 +285,17 @@ mod tests {
     use super::*;
 
     fn operation(number: usize) -> OperationReport {
-        let (from, to) = (number * 2, Some(number * 2 + 1));
-        let (index, process, label) = (from as u64, number as u64 % 3, format!("write {number}"));
-        let ended = to.map(|to| to as u64);
-        OperationReport { index, ended, process, from, to, label, outcome: Phase::Ok }
+        let from = number * 2;
+        let to = from + 1;
+        OperationReport {
+            index: from as u64,
+            ended: Some(to as u64),
+            process: number as u64 % 3,
+            from,
+            to: Some(to),
+            label: format!("write {number}"),
+            outcome: Phase::Ok,
+        }
     }
 
     fn check_with_violation(history: &str, operations: Vec<u64>) -> CheckReport {
@@ -285,6 +307,7 @@ mod tests {
     fn a_page_needs_no_other_file_and_its_data_cannot_end_a_script() {
         let check = check_with_violation("</script><script>{{script}}", Vec::new());
         let page = render(&CheckPage::of(&check, &[operation(1)]));
+
         assert_eq!(page.matches("</script>").count(), 2, "the data and the script end once");
         for outside in ["src=", "href=", "@import", "url(", "\nimport ", "\nexport "] {
             assert!(!page.contains(outside), "the page needs {outside}");
@@ -298,6 +321,7 @@ mod tests {
             failures: [7, u64::MAX].map(|seed| Failure { seed, ..Failure::default() }).to_vec(),
             ..SweepReport::default()
         };
+
         let data = data(&SweepPage::of(&[sweep], &[], Vec::new()));
         let data: serde_json::Value = serde_json::from_str(&data).expect("it is JSON");
         let sweep = &data["sweep"][0];
@@ -311,6 +335,7 @@ mod tests {
         let operations: Vec<OperationReport> = (0..OPERATIONS_MAX * 2).map(operation).collect();
         let last = operations[OPERATIONS_MAX].index;
         let check = check_with_violation("long.edn", vec![8, last]);
+
         let page = CheckPage::of(&check, &operations);
         let has = |index| page.operations.iter().any(|operation| operation.index == index);
         assert!(has(8) && has(last) && has(last + 2) && has(last - 2) && !has(10));

@@ -20,8 +20,10 @@ pub fn header() -> Vec<u8> {
 /// The record of a frame. The run begins at the epoch.
 #[must_use]
 pub fn record(at: Instant, frame: &[u8]) -> Vec<u8> {
-    let (time, length) = (Duration::from_nanos(at.as_nanos()), frame.len() as u32);
+    let time = Duration::from_nanos(at.as_nanos());
+    let length = frame.len() as u32;
     assert!(length <= FRAME_MAX, "a packet of IP has at most 64 KB");
+
     let header = [time.as_secs() as u32, time.subsec_nanos(), length, length];
     [header.map(u32::to_le_bytes).as_flattened(), frame].concat()
 }

@@ -26,20 +26,42 @@ pub fn render(run: &RunReport) -> String {
     let mut writer = TraceWriter { run, events: Vec::new() };
     writer.add_names();
     writer.add_world();
+
     let mut lanes = SortedMap::new();
     writer.add_handlers(&mut lanes);
     writer.add_operations(&mut lanes);
     writer.add_roles();
+
     for (endpoint, lane) in &lanes {
-        lane.slices.iter().for_each(|slice| writer.add_slice(writer.thread(*endpoint), slice));
+        for slice in &lane.slices {
+            writer.add_slice(writer.thread(*endpoint), slice);
+        }
     }
     writer.add_arrows(&lanes);
+
     let lines: Vec<String> = writer.events.iter().map(Value::to_string).collect();
     format!("{{\"displayTimeUnit\":\"ns\",\"traceEvents\":[\n{}\n]}}\n", lines.join(",\n"))
 }
 
-/// A process id and a thread id.
-type Thread = (u32, u32);
+#[derive(Clone, Copy)]
+struct ViewerThread {
+    pid: u32,
+    tid: u32,
+}
+
+impl ViewerThread {
+    /// The id under which a process as a whole is named.
+    const fn of_process(pid: u32) -> Self {
+        Self { pid, tid: 0 }
+    }
+}
+
+/// The thread that shows the roles of one node in one group.
+struct RoleThread {
+    thread: ViewerThread,
+    /// The current role, which has no end yet.
+    current: Option<Slice>,
+}
 
 /// An activity with its beginning and its end, in nanoseconds.
 struct Slice {
@@ -85,44 +107,47 @@ struct TraceWriter<'a> {
 
 impl TraceWriter<'_> {
     /// The thread of a node's handlers, or of a client's operations.
-    fn thread(&self, Endpoint(index): Endpoint) -> Thread {
+    fn thread(&self, Endpoint(index): Endpoint) -> ViewerThread {
         let nodes = self.run.overview.cluster.size() as u32;
-        (if index < nodes { FIRST_NODE_PID + index } else { CLIENTS_PID }, index + 1)
+        let pid = if index < nodes { FIRST_NODE_PID + index } else { CLIENTS_PID };
+        ViewerThread { pid, tid: index + 1 }
     }
 
-    fn add_name(&mut self, kind: &str, (process, thread): Thread, name: &str) {
+    fn add_name(&mut self, kind: &str, ViewerThread { pid, tid }: ViewerThread, name: &str) {
         let args = json!({ "name": name });
-        self.events
-            .push(json!({ "ph": "M", "name": kind, "pid": process, "tid": thread, "args": args }));
+        self.events.push(json!({ "ph": "M", "name": kind, "pid": pid, "tid": tid, "args": args }));
     }
 
     fn add_names(&mut self) {
-        self.add_name("process_name", (WORLD_PID, 0), "world");
-        self.add_name("process_name", (CLIENTS_PID, 0), "clients");
+        self.add_name("process_name", ViewerThread::of_process(WORLD_PID), "world");
+        self.add_name("process_name", ViewerThread::of_process(CLIENTS_PID), "clients");
+
         let overview = &self.run.overview;
         let count = (overview.cluster.size() + overview.clients.len()) as u32 + 1;
         for endpoint in (0..count).map(Endpoint) {
-            let (thread, name) = (self.thread(endpoint), overview.endpoint_name(endpoint));
-            if thread.0 == CLIENTS_PID {
+            let thread = self.thread(endpoint);
+            let name = overview.endpoint_name(endpoint);
+            if thread.pid == CLIENTS_PID {
                 self.add_name("thread_name", thread, &name);
             } else {
-                self.add_name("process_name", (thread.0, 0), &name);
+                self.add_name("process_name", ViewerThread::of_process(thread.pid), &name);
                 self.add_name("thread_name", thread, "handlers");
             }
         }
     }
 
-    fn add_slice(&mut self, (process, thread): Thread, slice: &Slice) {
+    fn add_slice(&mut self, ViewerThread { pid, tid }: ViewerThread, slice: &Slice) {
         let Slice { from, to, name, args } = slice;
         self.events.push(json!({
-            "ph": "X", "name": name, "pid": process, "tid": thread, "ts": timestamp_us(*from),
+            "ph": "X", "name": name, "pid": pid, "tid": tid, "ts": timestamp_us(*from),
             "dur": duration_us(to - from), "args": args,
         }));
     }
 
     /// Adds an asynchronous slice, which may overlap with others.
     fn add_async(&mut self, process: u32, kind: &str, slice: &Slice) {
-        let (Slice { from, to, name, args }, id) = (slice, self.events.len());
+        let Slice { from, to, name, args } = slice;
+        let id = self.events.len();
         for (phase, at, args) in [("b", from, args), ("e", to, &json!({}))] {
             self.events.push(json!({
                 "ph": phase, "cat": kind, "id": id, "name": name, "pid": process, "tid": 0,
@@ -135,28 +160,41 @@ impl TraceWriter<'_> {
     fn add_world(&mut self) {
         let overview = &self.run.overview;
         for phase in &overview.phases {
-            let (from, to) = (phase.from.as_nanos(), phase.to.as_nanos());
-            let slice = Slice { from, to, name: phase.stage.name().into(), args: json!({}) };
+            let slice = Slice {
+                from: phase.from.as_nanos(),
+                to: phase.to.as_nanos(),
+                name: phase.stage.name().into(),
+                args: json!({}),
+            };
             self.add_async(WORLD_PID, "phase", &slice);
         }
+
         for (fault, period) in overview.fault_periods() {
-            let nodes: Vec<String> = fault.nodes.iter().map(|it| overview.name(*it)).collect();
-            let args = json!({ "nodes": nodes, "sides": overview.sides.get(&fault.index) });
-            let (from, to) = (period.start.as_nanos(), period.end.as_nanos());
-            let slice = Slice { from, to, name: fault.fault.kind().to_string(), args };
+            let nodes: Vec<String> = fault.nodes.iter().map(|node| overview.name(*node)).collect();
+            let slice = Slice {
+                from: period.start.as_nanos(),
+                to: period.end.as_nanos(),
+                name: fault.fault.kind().to_string(),
+                args: json!({ "nodes": nodes, "sides": overview.sides.get(&fault.index) }),
+            };
             self.add_async(WORLD_PID, "fault", &slice);
         }
+
         for downtime in overview.health.downtimes() {
-            let (from, to) = (downtime.from.as_nanos(), downtime.to.as_nanos());
-            let args = json!({ "reason": downtime.reason.exit_reason().unwrap_or_default() });
-            let slice = Slice { from, to, name: downtime.reason.name().into(), args };
+            let slice = Slice {
+                from: downtime.from.as_nanos(),
+                to: downtime.to.as_nanos(),
+                name: downtime.reason.name().into(),
+                args: json!({ "reason": downtime.reason.exit_reason().unwrap_or_default() }),
+            };
             self.add_async(FIRST_NODE_PID + downtime.node.0, "absence", &slice);
         }
-        for found in &self.run.violations {
-            let name = format!("{} is violated", found.checker);
+
+        for violation in &self.run.violations {
+            let name = format!("{} is violated", violation.checker);
             self.events.push(json!({
                 "ph": "i", "s": "g", "name": name, "pid": WORLD_PID, "tid": 0,
-                "ts": timestamp_us(found.at_ns), "args": { "message": found.message },
+                "ts": timestamp_us(violation.at_ns), "args": { "message": violation.message },
             }));
         }
     }
@@ -168,14 +206,19 @@ impl TraceWriter<'_> {
         let causes: SortedSet<u64> = trace.iter().map(|event| event.cause).collect();
         for event in trace {
             let Some(node) = event.node else { continue };
-            let (lane, at) = (lanes.entry(Endpoint(node.0)).or_default(), event.at.as_nanos());
+            let lane = lanes.entry(Endpoint(node.0)).or_default();
+            let at = event.at.as_nanos();
             let parent = lane.by_trigger.get(&event.cause).copied();
             let is_current = parent.is_some_and(|index| index + 1 == lane.slices.len());
+
             if let Some(name) = triggered_slice(event, self.run, causes.contains(&event.number)) {
                 let index = lane.begin(at, name, json!({ "event": event.number }));
                 lane.by_trigger.insert(event.number, index);
-                if let (Fact::Disk { .. }, Some(parent)) = (&event.fact, parent) {
-                    let (from, args) = (lane.slices[parent].from, json!({ "event": event.number }));
+                if matches!(event.fact, Fact::Disk { .. })
+                    && let Some(parent) = parent
+                {
+                    let from = lane.slices[parent].from;
+                    let args = json!({ "event": event.number });
                     let slice = Slice { from, to: at.max(from), name: "sync".into(), args };
                     self.add_async(FIRST_NODE_PID + node.0, "disk", &slice);
                 }
@@ -198,6 +241,7 @@ impl TraceWriter<'_> {
                 lane.slices[index].to = lane.slices[index].to.max(end);
                 continue;
             }
+
             let slice = lane.slices.last_mut().expect("an operation ends after its invocation");
             slice.to = event.at.as_nanos().max(slice.from) + SLICE_NS_MIN;
             slice.args["outcome"] = json!(phase.to_string());
@@ -214,45 +258,49 @@ impl TraceWriter<'_> {
     fn add_roles(&mut self) {
         let overview = &self.run.overview;
         let mut last_thread_id = (overview.cluster.size() + overview.clients.len()) as u32 + 2;
-        let mut threads: SortedMap<(u32, u32), (Thread, Option<Slice>)> = SortedMap::new();
+        let mut threads: SortedMap<(u32, u32), RoleThread> = SortedMap::new();
+
         for event in &self.run.recording.trace {
-            let (Some(node), at) = (event.node, event.at.as_nanos()) else { continue };
+            let Some(node) = event.node else { continue };
+            let at = event.at.as_nanos();
+            let key = (node.0, event.group.0);
+
+            // A stop ends the roles in all groups, and a new role only the one in its group.
             let ended: Vec<_> = match &event.fact {
                 Fact::Stopped(_) => {
-                    threads.range((node.0, 0)..(node.0 + 1, 0)).map(|it| *it.0).collect()
+                    threads.range((node.0, 0)..(node.0 + 1, 0)).map(|(key, _)| *key).collect()
                 }
-                Fact::Claimed(Claim::Role { .. }) => vec![(node.0, event.group.0)],
+                Fact::Claimed(Claim::Role { .. }) => vec![key],
                 _ => continue,
             };
             for key in ended {
-                if let Some((thread, Some(slice))) =
-                    threads.get_mut(&key).map(|it| (it.0, it.1.take()))
+                if let Some(RoleThread { thread, current }) = threads.get_mut(&key)
+                    && let Some(slice) = current.take()
                 {
-                    self.add_slice(thread, &Slice { to: at.max(slice.from + 1), ..slice });
+                    self.add_slice(*thread, &Slice { to: at.max(slice.from + 1), ..slice });
                 }
             }
+
             if let Fact::Claimed(Claim::Role { generation, role, .. }) = &event.fact {
-                let args = json!({ "generation": generation });
-                let name = role.name().to_owned();
-                let slice = Slice { from: at, to: at, name, args };
-                let thread_count = threads.len();
-                let (_, current) = threads.entry((node.0, event.group.0)).or_insert_with(|| {
+                let role_thread = threads.entry(key).or_insert_with(|| {
                     last_thread_id += 1;
-                    ((FIRST_NODE_PID + node.0, last_thread_id), None)
-                });
-                *current = Some(slice);
-                if threads.len() > thread_count {
+                    let thread = ViewerThread { pid: FIRST_NODE_PID + node.0, tid: last_thread_id };
                     let name = if event.group.0 == 0 {
                         "role".into()
                     } else {
                         format!("role in {}", event.group)
                     };
-                    self.add_name("thread_name", (FIRST_NODE_PID + node.0, last_thread_id), &name);
-                }
+                    self.add_name("thread_name", thread, &name);
+                    RoleThread { thread, current: None }
+                });
+                let args = json!({ "generation": generation });
+                let name = role.name().to_owned();
+                role_thread.current = Some(Slice { from: at, to: at, name, args });
             }
         }
-        for (thread, slice) in threads.into_values() {
-            if let Some(slice) = slice {
+
+        for RoleThread { thread, current } in threads.into_values() {
+            if let Some(slice) = current {
                 let to = self.run.virtual_ns.max(slice.from + 1);
                 self.add_slice(thread, &Slice { to, ..slice });
             }
@@ -266,23 +314,26 @@ impl TraceWriter<'_> {
             let Some(sent) = self.run.recording.event(event.cause) else { continue };
             let ends = [(sent, sent.cause), (event, event.number)].map(|(event, trigger)| {
                 let endpoint = self.run.endpoint_of(event)?;
-                let (lane, at) = (lanes.get(&endpoint)?, event.at.as_nanos());
+                let lane = lanes.get(&endpoint)?;
+                let at = event.at.as_nanos();
                 let slice = match event.node {
                     Some(_) => lane.by_trigger.get(&trigger).copied(),
                     None => lane.slice_at(at),
                 }?;
                 Some((self.thread(endpoint), lane.clamp_into(slice, at)))
             });
+
             // A late answer may reach its client after the operation.
-            let [Some(from), Some(to)] = ends else { continue };
+            let [Some((sender, sent_at)), Some((receiver, received_at))] = ends else { continue };
             // Without network delay, a slice may begin too late for its arrow.
-            if from.1 > to.1 {
+            if sent_at > received_at {
                 continue;
             }
-            for (phase, ((process, thread), at)) in [("s", from), ("f", to)] {
+
+            for (phase, thread, at) in [("s", sender, sent_at), ("f", receiver, received_at)] {
                 let mut arrow = json!({
                     "ph": phase, "cat": "message", "id": event.number, "name": kind,
-                    "pid": process, "tid": thread, "ts": timestamp_us(at),
+                    "pid": thread.pid, "tid": thread.tid, "ts": timestamp_us(at),
                 });
                 if phase == "f" {
                     arrow["bp"] = json!("e");
@@ -338,16 +389,18 @@ mod tests {
         let document: Value = serde_json::from_str(&render(&run)).expect("it is JSON");
         let events = document["traceEvents"].as_array().expect("a list");
         let of = |phase: &'static str| events.iter().filter(move |event| event["ph"] == phase);
+
         let named: SortedSet<_> =
             of("M").filter(|event| event["name"] == "thread_name").map(thread).collect();
         let mut slices: SortedMap<(u64, u64), Vec<(u64, u64)>> = SortedMap::new();
         for slice in of("X") {
             let from = nanos(&slice["ts"]);
             let thread = slices.entry(thread(slice)).or_default();
-            assert!(thread.last().is_none_or(|last| last.1 <= from), "it overlaps: {slice}");
+            assert!(thread.last().is_none_or(|(_, end)| *end <= from), "it overlaps: {slice}");
             thread.push((from, from + nanos(&slice["dur"])));
         }
         assert!(slices.keys().all(|thread| named.contains(thread)));
+
         let mut arrows = SortedMap::new();
         for arrow in of("s").chain(of("f")) {
             let at = nanos(&arrow["ts"]);
@@ -356,13 +409,16 @@ mod tests {
             arrows.entry(arrow["id"].as_u64()).or_insert_with(Vec::new).push(at);
         }
         assert!(arrows.values().all(|ends| ends.len() == 2 && ends[0] <= ends[1]));
+
         let delivered = |event: &&Event| matches!(event.fact, Fact::Delivered { .. });
         let delivered = run.recording.trace.iter().filter(delivered).count();
         assert!(arrows.len() * 10 > delivered * 9, "{} of {delivered} messages", arrows.len());
+
         for (from, to) in of("b").zip(of("e")) {
             assert_eq!((&from["id"], &from["cat"]), (&to["id"], &to["cat"]));
             assert!(nanos(&from["ts"]) <= nanos(&to["ts"]));
         }
+
         let lasting: SortedSet<_> = of("b").filter_map(|event| event["name"].as_str()).collect();
         for name in ["calm", "pause", "partition", "power-failure", "sync"] {
             assert!(lasting.contains(name), "{name} is missing in {lasting:?}");

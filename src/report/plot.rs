@@ -6,7 +6,7 @@ mod run;
 mod sweeps;
 
 use crate::diagram::canvas::{Anchor, Canvas, truncate_to, width};
-use crate::diagram::svg;
+use crate::diagram::{Picture, svg};
 pub use crate::plot::run::of_run;
 pub use crate::plot::sweeps::of_sweeps;
 
@@ -37,13 +37,14 @@ fn log2(value: u64) -> u64 {
     for _ in 0..16 {
         let square = (mantissa * mantissa) >> 31;
         let bit = square >> 32;
-        (log, mantissa) = (2 * log + bit, square >> bit);
+        log = 2 * log + bit;
+        mantissa = square >> bit;
     }
     log
 }
 
 impl Axis {
-    /// From 0 to `max`, in at most this many steps.
+    /// From 0 to `max`, in at most `steps` steps.
     fn linear(max: u64, steps: u64, text: fn(u64) -> String) -> Self {
         let step = round_numbers().find(|step| max / step <= steps).unwrap_or(max);
         let ticks = (0..=max / step).map(|index| index * step).collect();
@@ -101,14 +102,11 @@ impl Plot {
         plot
     }
 
-    fn line(&mut self, font: (&str, i32), text: &str) {
-        self.bottom += font.1 + 8;
-        self.canvas.text(
-            (LEFT, self.bottom),
-            font,
-            Anchor::Start,
-            &truncate_to(text, font.1, RIGHT - LEFT),
-        );
+    /// Adds a line of text with a CSS class and a font size.
+    fn line(&mut self, (class, size): (&str, i32), text: &str) {
+        self.bottom += size + 8;
+        let text = truncate_to(text, size, RIGHT - LEFT);
+        self.canvas.text((LEFT, self.bottom), (class, size), Anchor::Start, &text);
     }
 
     /// Names the series. Each has the class that [`series_class`] gives to its position.
@@ -118,8 +116,10 @@ impl Plot {
             let name = truncate_to(name, 12, RIGHT - LEFT - 30);
             let needed = 30 + width(&name, 12);
             if x + needed > RIGHT {
-                (x, self.bottom) = (LEFT, self.bottom + 22);
+                x = LEFT;
+                self.bottom += 22;
             }
+
             let class = format!("curve {}", series_class(index));
             self.canvas.path(&format!("M{x} {}h24", self.bottom - 4), &class, "");
             self.canvas.text((x + 30, self.bottom), ("step", 13), Anchor::Start, &name);
@@ -133,31 +133,25 @@ impl Plot {
         self.line(("name", 14), title);
         let panel = Panel { x, y, top: self.bottom + 12, height };
         self.bottom = panel.top + height + 16;
+
         for &tick in &panel.x.ticks {
             let x = panel.x(tick);
             self.canvas.path(&format!("M{x} {}v{height}", panel.top), "grid", "");
             self.canvas.centred((x, self.bottom), "small dim", &(panel.x.text)(tick));
         }
+
         for &tick in &panel.y.ticks {
             let y = panel.y(tick);
             self.canvas.path(&format!("M{LEFT} {y}H{RIGHT}"), "grid", "");
-            self.canvas.text(
-                (LEFT - 8, y + 4),
-                ("small dim", 11),
-                Anchor::End,
-                &(panel.y.text)(tick),
-            );
+            let label = (panel.y.text)(tick);
+            self.canvas.text((LEFT - 8, y + 4), ("small dim", 11), Anchor::End, &label);
         }
         panel
     }
 
     fn into_svg(self, about: &str) -> String {
-        svg(
-            &self.title,
-            about,
-            include_str!("plot/style.css"),
-            (self.canvas, WIDTH, self.bottom + 18),
-        )
+        let picture = Picture { canvas: self.canvas, width: WIDTH, height: self.bottom + 18 };
+        svg(&self.title, about, include_str!("plot/style.css"), picture)
     }
 }
 

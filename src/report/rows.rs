@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::sweep::distributions::all_metrics;
 
-/// The keys of a row that are no metrics, besides the next two.
+/// The first keys of a row. All other keys are metrics, except the next two.
 const LEADING: [&str; 4] = ["seed", "verdict", "as-expected", "latency-of"];
 const COVERAGE: &str = "coverage";
 const LOWER_BOUNDS: &str = "lower-bounds";
@@ -23,14 +23,18 @@ pub fn row(run: &RunReport) -> Value {
         json!(run.metrics.service.latency_of),
     ];
     let mut row: Value = LEADING.into_iter().zip(leading).collect();
+
     let mut lower_bounds = Vec::new();
     for (key, measured) in run.metrics.by_key() {
         row[&key] = match measured.unit {
             MetricUnit::Nanoseconds => measured.value.into(),
             unit => unit.to_number(measured.value).into(),
         };
-        lower_bounds.extend(measured.is_lower_bound.then_some(key));
+        if measured.is_lower_bound {
+            lower_bounds.push(key);
+        }
     }
+
     row[COVERAGE] = json!(run.coverage);
     row[LOWER_BOUNDS] = lower_bounds.into();
     row
@@ -63,15 +67,9 @@ impl CsvColumns {
     /// The first line.
     #[must_use]
     pub fn heading(&self) -> String {
-        csv_line(
-            ["scenario", "system"]
-                .map(str::to_owned)
-                .iter()
-                .chain(&self.paths)
-                .chain(&self.keys)
-                .chain(&self.points)
-                .cloned(),
-        )
+        let first = ["scenario", "system"].map(str::to_owned);
+        let names = first.iter().chain(&self.paths).chain(&self.keys).chain(&self.points);
+        csv_line(names.cloned())
     }
 
     /// The line for a [`row`] of this sweep. A metric that the run lacks is empty.

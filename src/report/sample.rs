@@ -111,12 +111,14 @@ pub fn sweep() -> SweepReport {
         explanation: vec!["Violation: c0's write of <7> is lost (durability).".into()],
         diagnosis: Vec::new(),
     };
+
     let held = CheckerRuns { held: 80, ..CheckerRuns::default() };
     let failed = CheckerRuns { held: 77, failed: 2, ..CheckerRuns::default() };
     let why = Some("no request was repeated".to_owned());
     let idle =
         CheckerRuns { is_declared: true, nothing_to_check: 80, why, ..CheckerRuns::default() };
     let reason = "the run never reached raft.elected".to_owned();
+
     SweepReport {
         elara: "0.1.0".into(),
         scenario: "coast".into(),
@@ -216,7 +218,8 @@ fn health() -> Health {
 
     let mut health = Health::default();
     for (seconds, node, fact) in facts {
-        let (node, group) = (node.map(NodeId), GroupId::default());
+        let node = node.map(NodeId);
+        let group = GroupId::default();
         health.observe(&Event { at: at(seconds), number: 0, cause: 0, node, group, fact });
     }
     health.finish(at(90));
@@ -235,6 +238,7 @@ fn overview() -> Overview {
         let operations = OperationCounts { ok, fail, info };
         RunPhase { stage, from: at(from), to: at(to), operations }
     };
+
     let cut = Fault::Partition(Partition {
         shape: PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]),
         mode: PartitionMode::Cut,
@@ -250,6 +254,7 @@ fn overview() -> Overview {
         name: name.into(),
         nodes: nodes.iter().map(|&node| NodeId(node)).collect(),
     };
+
     let east = [1_000, 900, 900, 900, 500, 900, 900, 1_000, 1_000];
     let west = [100, 0, 0, 0, 0, 0, 0, 200, 200];
     let counts =
@@ -310,6 +315,7 @@ pub fn ablation() -> AblationReport {
         as_expected: true,
         ..AblationRow::default()
     };
+
     let not_needed = AblationRow {
         pattern: "pre-vote".into(),
         system: "raft-kv".into(),
@@ -327,6 +333,7 @@ pub fn ablation() -> AblationReport {
         also: ["progress".to_owned()].into(),
         ..AblationRow::default()
     };
+
     AblationReport {
         elara: "0.1.0".into(),
         rows: vec![needed, not_needed],
@@ -356,8 +363,8 @@ pub fn traced() -> RunReport {
 /// nanoseconds, and its cause.
 pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunReport {
     let event = |(number, (at, cause, fact))| {
-        let (at, node) = (Instant::from_nanos(at), Some(NodeId(1)));
-        Event { at, number, cause, node, group: GroupId(0), fact }
+        let at = Instant::from_nanos(at);
+        Event { at, number, cause, node: Some(NodeId(1)), group: GroupId(0), fact }
     };
     let mut run = split_brain();
     run.recording.trace = (1..).zip(facts).map(event).collect();
@@ -366,6 +373,7 @@ pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunRepor
 
 /// A step with a checker's remark at this nanosecond.
 pub fn step(at_ns: u64, remark: &str) -> elara_explanation::ExplanationStep {
-    let (words, at) = (elara_run::report::Words::default(), Instant::from_nanos(at_ns));
+    let words = elara_run::report::Words::default();
+    let at = Instant::from_nanos(at_ns);
     elara_explanation::ExplanationStep::of_evidence(&words, &remark.to_owned().into(), at)
 }

@@ -148,15 +148,22 @@ impl Scene {
     pub fn around(run: &RunReport, explanation: Option<&Explanation>, at: Option<Instant>) -> Self {
         let words = run.words();
         let mut scene = Self::outline_with(run, &words, explanation);
+
         scene.around_ns = at.map_or(scene.focus_ns, Instant::as_nanos);
         let window = Window::around(words.index(), scene.around_ns, explanation);
         let (events, missing) = window.events(words.index());
         scene.missing = missing;
-        scene.events = events::in_words((run, &words), &events, &scene);
+        scene.events = events::in_words(run, &words, &events, &scene);
+
         // A moment that the user asks for is among the events, and seldom among the steps.
-        let listed = explanation.filter(|explanation| explanation.lists_inputs && at.is_none());
-        scene.steps = listed.map(|explanation| StepTable::of(run, &words, explanation));
+        if at.is_none()
+            && let Some(explanation) = explanation
+            && explanation.lists_inputs
+        {
+            scene.steps = Some(StepTable::of(run, &words, explanation));
+        }
         events::rank(&mut scene);
+
         let numbers = scene.events.iter().map(|event| (event.number(), event.number()));
         scene.states = states::until_events(run, &words, numbers);
         scene.plot = (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run));
@@ -180,6 +187,7 @@ impl Scene {
             name: format!("c{number}"),
             group: overview.groups[group].clone(),
         });
+
         let first_fault = overview.faults.first().map(|fault| fault.from.as_nanos());
         let focus =
             explanation.map(|explanation| explanation.at.as_nanos()).or(first_fault).unwrap_or(0);
@@ -193,15 +201,23 @@ impl Scene {
             lane: step.node.map(NodeId::index),
             is_wrong: step.is_wrong(),
         });
+
         let violation = explained_violation(run, explanation);
-        let others =
-            run.violations.iter().filter(|it| violation.is_none_or(|of| of.checker != it.checker));
+        let others = run
+            .violations
+            .iter()
+            .filter(|other| violation.is_none_or(|explained| explained.checker != other.checker));
+        let also_violated = others.map(|other| {
+            (other.at_ns, format!("{}: {}", other.checker, words.resolve(&other.found.message)))
+        });
+
         // The name of a recorded failure often contains the patterns that were off.
         let off = run.without.iter().filter(|off| !run.scenario.contains(&**off));
         let without = match &off.map(|off| &**off).collect::<Vec<_>>()[..] {
             [] => String::new(),
             off => format!(" without {}", off.join(" and ")),
         };
+
         let mistake = explanation.and_then(Explanation::first_mistake);
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
         Self {
@@ -234,11 +250,7 @@ impl Scene {
             around_ns: focus,
             missing: Vec::new(),
             evidence: violation.map_or_else(Vec::new, |violation| evidence(words, violation)),
-            also_violated: others
-                .map(|it| {
-                    (it.at_ns, format!("{}: {}", it.checker, words.resolve(&it.found.message)))
-                })
-                .collect(),
+            also_violated: also_violated.collect(),
             events: Vec::new(),
             states: Vec::new(),
             state_gaps_ns: (run.recording.snapshot_gaps.iter())
@@ -273,10 +285,12 @@ fn explained_violation<'a>(
 
 /// The evidence of a violation, each fact with its event. For an operation, that is its last event.
 fn evidence(words: &Words<'_>, violation: &ViolationReport) -> Vec<(String, Option<u64>)> {
-    let end = |request| {
+    let last_event_of = |request| {
         let operation = words.index().operation(request)?;
         Some(operation.end.map_or(operation.begin, |(end, _)| end).number)
     };
     let facts = violation.found.evidence.iter();
-    facts.map(|it| (it.line(words), it.event.or_else(|| end(it.request?)))).collect()
+    facts
+        .map(|fact| (fact.line(words), fact.event.or_else(|| last_event_of(fact.request?))))
+        .collect()
 }

@@ -22,17 +22,19 @@ pub struct SavedRecord {
 pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     let colors = style.colors;
     let mut text = header(shrunk, colors);
+
     if style.detail != Detail::Quiet {
         text += &table(shrunk, colors);
         text += &format!("\n{}\n", colors.paint(TextColor::Bold, "What happens"));
         let explanation = &shrunk.explanation;
         let paragraphs =
             [&[explanation.summary(), explanation.step_lines()].concat(), &explanation.experiments];
-        for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
+        for paragraph in paragraphs.into_iter().filter(|paragraph| !paragraph.is_empty()) {
             text += &indented_paragraph(paragraph, style.width);
         }
         text += &state_text(&shrunk.report, Some(explanation), "  ");
     }
+
     if !shrunk.harsher.is_empty() {
         text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));
         text += &indented_paragraph(&shrunk.harsher, style.width);
@@ -40,6 +42,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     if let Some(stop) = &shrunk.report.stopped {
         text += &explanation_text(&[stop.to_string()], style.width);
     }
+
     let runs = shrunk.runs;
     let is_random = shrunk.scenario.workload.script.is_none() && shrunk.after.operations > 0;
     let end = match (shrunk.complete, is_random) {
@@ -58,6 +61,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
             rate.failed, rate.runs
         );
     }
+
     text += &format!("Written to {}\n", saved.file);
     text += &format!("Replay      {}\n", colors.paint(TextColor::Bold, &saved.replay));
     text
@@ -89,6 +93,7 @@ fn header(shrunk: &Shrunk, colors: ColorMode) -> String {
     if !scenario.without.is_empty() {
         parts.push(format!("without {}", scenario.without.join(", ")));
     }
+
     let mut text =
         format!("{}  {}\n", colors.paint(TextColor::Bold, &scenario.name), parts.join(" · "));
     text += &format!("{} is violated", colors.paint(TextColor::Red, &shrunk.checker));
@@ -100,16 +105,16 @@ fn header(shrunk: &Shrunk, colors: ColorMode) -> String {
 }
 
 fn table(shrunk: &Shrunk, colors: ColorMode) -> String {
-    let (before, after) = (rows(&shrunk.before), rows(&shrunk.after));
     let title = format!("{:<14}{:>12}{:>12}", "", "before", "after");
     let mut text = format!("\n{}\n", colors.paint(TextColor::Bold, &title));
+
     let steps = [shrunk.before.steps, shrunk.after.steps];
     if steps != [None, None] {
         let [before, after] =
             steps.map(|count| count.map_or("timed".into(), |count| count.to_string()));
         text += &format!("{:<14}{before:>12}{after:>12}\n", "steps");
     }
-    for ((name, before), (_, after)) in before.into_iter().zip(after) {
+    for ((name, before), (_, after)) in rows(&shrunk.before).into_iter().zip(rows(&shrunk.after)) {
         text += &format!("{name:<14}{before:>12}{after:>12}\n");
     }
     text
@@ -217,6 +222,7 @@ mod tests {
             replay: "elara replay short.json".into(),
             wall_ns: 4_200_000_000,
         };
+
         let report = text(&shrunk(), &saved, Style::default());
         let expected = "\
 coast  raft-kv · seed 57
@@ -243,6 +249,7 @@ Written to short.json
 Replay      elara replay short.json
 ";
         assert_eq!(report, expected, "\n{report}");
+
         let document: Value = serde_json::from_str(&json(&shrunk(), &saved)).expect("it is JSON");
         assert_eq!(
             (&document["before"]["faults"], &document["complete"]),

@@ -37,6 +37,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         }
         return page.text;
     }
+
     page.text = format!("{}\n", outcome(sweep, style));
     title(&sweep.title(), sweep, &mut page);
     searches_off([sweep], &mut page);
@@ -59,16 +60,19 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
             page.line(&page.colors.paint(TextColor::Yellow, &line));
         }
     }
+
     checkers(sweep, &mut page);
     let shown = distributions::all_metrics(slice::from_ref(sweep));
     page.field_lines("Metrics", &metrics::aligned(&distributions::cells(sweep, &shown)));
     notices::of_sweep(sweep, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
+
     if let Some(usage) = &sweep.usage {
         numbers::processor(usage, &mut page);
     }
-    let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));
+    let virtual_time = span(sweep.virtual_ns);
+    let events = with_thousands_separators(sweep.events);
     let wall = span(sweep.wall_ns);
     page.field("Sweep", &format!("{virtual_time} of virtual time in {wall}, {events} events"));
     page.text
@@ -77,12 +81,14 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
 /// The report of the settings of one scenario: the verdict, a row for each, and their problems.
 #[must_use]
 pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style) -> String {
-    let each = |detail| -> String {
+    let render_each = |detail| -> String {
         sweeps.iter().map(|sweep| render(sweep, Style { detail, ..style })).collect()
     };
-    let Some(first) = sweeps.first().filter(|_| style.detail != Detail::Quiet) else {
-        return each(Detail::Quiet);
+    let first = match sweeps.first() {
+        Some(first) if style.detail != Detail::Quiet => first,
+        _ => return render_each(Detail::Quiet),
     };
+
     let settings = count_of(sweeps.len() as u64, "setting");
     let has_failed =
         |sweep: &&SweepReport| !sweep.failures.is_empty() || !sweep.not_deterministic.is_empty();
@@ -96,6 +102,7 @@ pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style)
             (TextColor::Red, format!("Violation: runs failed with {failed} of {settings}."))
         }
     };
+
     let text = style.colors.paint(color, &verdict) + "\n";
     let mut page = Page { text, colors: style.colors, width: style.width };
     title(&first.scenario, first, &mut page);
@@ -103,8 +110,9 @@ pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style)
     searches_off(sweeps, &mut page);
     page.text += &format!("\n{}", distributions::settings_table(sweeps, columns, style.width));
     if style.detail == Detail::Verbose {
-        return page.text + &each(Detail::Verbose);
+        return page.text + &render_each(Detail::Verbose);
     }
+
     let is_clean = |sweep: &SweepReport| {
         sweep.as_expected()
             && sweep.unknown == 0
@@ -149,11 +157,13 @@ fn runs(sweep: &SweepReport, page: &mut Page) {
     for (name, runs) in &sweep.known {
         page.wrapped_line(&format!("known failure in {}: {name}", count_of(*runs, "run")));
     }
+
     if sweep.remembered.runs > 0 {
         let [runs, failures] =
             [sweep.remembered.runs, sweep.remembered.failures].map(with_thousands_separators);
         page.line(&format!("{runs} remembered seeds ran first: {failures} failed"));
     }
+
     if sweep.not_deterministic.is_empty() && sweep.run_twice > 0 {
         page.line(&format!("{} repeated: identical", count_of(sweep.run_twice, "run")));
     } else if !sweep.not_deterministic.is_empty() {
@@ -164,6 +174,7 @@ fn runs(sweep: &SweepReport, page: &mut Page) {
             format!("seed {seed}: {difference}").lines().for_each(|line| page.line(line));
         }
     }
+
     if let Some(stopped) = sweep.stopped {
         let reason = match stopped {
             Stopped::Time => "the time is up",
@@ -193,6 +204,7 @@ fn unknown_reasons(sweep: &SweepReport, page: &mut Page) {
         let text = format!("{reason} (runs: {runs}, first seed: {})", occurrences.first_seed);
         page.wrapped_field(if index == 0 { "Unknown" } else { "" }, &text);
     }
+
     let reasons = sweep.unknown_because.len();
     if reasons > LISTED_MAX {
         page.line(&format!("and {} more reasons", reasons - LISTED_MAX));
@@ -218,8 +230,10 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         let CauseReport { runs, example, first_broken, .. } = group;
         let name = if index == 0 { "Failures" } else { "" };
         let such_as = if *runs == 1 { "" } else { "; for example" };
-        let (count, needs) = (count_of(*runs, "run"), group.needs());
+        let count = count_of(*runs, "run");
+        let needs = group.needs();
         page.wrapped_field(name, &format!("{count}{such_as}{needs}: {}", group.headline()));
+
         if let [_headline, explanation @ ..] = &group.explanation[..]
             && !explanation.is_empty()
         {
@@ -235,6 +249,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
                 indented(&stop.to_string(), page);
             }
         }
+
         if let Some(shrunk) = &group.shrunk {
             page.line(&format!("  {}", style.colors.paint(TextColor::Bold, shrunk)));
         }
@@ -247,6 +262,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         }
         other_failures(sweep, group, page);
     }
+
     unshrunk(sweep, page);
     if sweep.causes.len() > LISTED_MAX {
         let more = sweep.causes.len() - LISTED_MAX;
@@ -254,7 +270,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
     }
 }
 
-/// Says how many failures are in their groups without an experiment, and names one that fits none.
+/// Counts the failures that were grouped without being shrunk, and names one that fits no group.
 fn unshrunk(sweep: &SweepReport, page: &mut Page) {
     let mut others = sweep
         .failures
@@ -264,10 +280,12 @@ fn unshrunk(sweep: &SweepReport, page: &mut Page) {
     if count == 0 || sweep.failures.iter().all(|failure| failure.needs.is_none()) {
         return;
     }
+
     let runs = count_of(count as u64, "run");
     page.wrapped_line(&format!(
         "Not shrunk: {runs}; a sweep shrinks {SAMPLE_SIZE} for each broken rule."
     ));
+
     let fits =
         |failure: &Failure| sweep.causes.iter().any(|group| may_belong(failure, &group.example));
     if let Some(Failure { seed, .. }) = others.find(|failure| !fits(failure)) {
@@ -280,13 +298,15 @@ fn unshrunk(sweep: &SweepReport, page: &mut Page) {
 /// The failures of a cause besides its example, each with the checkers that found violations.
 fn other_failures(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
     let position = |failure| group_of(failure, sweep.causes.iter().map(|other| &other.example));
-    let (own, seed) = (position(&group.example), group.example.seed);
+    let own = position(&group.example);
+    let seed = group.example.seed;
     let others =
         sweep.failures.iter().filter(|failure| failure.seed != seed && position(failure) == own);
     for failure in others.take(LISTED_MAX) {
         let checkers = comma_list([&failure.checker].into_iter().chain(&failure.also));
         indented(&format!("seed {}: {checkers}", failure.seed), page);
     }
+
     let more = (group.runs - 1).saturating_sub(LISTED_MAX as u64);
     if more > 0 {
         page.line(&format!(
@@ -352,9 +372,9 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         (TextColor::Green, format!("ok: all {total} runs passed"))
     };
 
-    let (color, mut text) = match reservation(sweep) {
-        Some(but) if sweep.as_expected() => {
-            (TextColor::Yellow, format!("{text}; but {}", one_line(&but)))
+    let (color, mut text) = match main_caveat(sweep) {
+        Some(caveat) if sweep.as_expected() => {
+            (TextColor::Yellow, format!("{text}; but {}", one_line(&caveat)))
         }
         _ => (color, text),
     };
@@ -366,7 +386,7 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
 }
 
 /// The most important reason why a sweep that has passed is worth less than it seems.
-fn reservation(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<String> {
+fn main_caveat(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<String> {
     if let Some((caveat, runs)) = caveats.iter().max_by_key(|(_, runs)| **runs) {
         Some(format!("in {}, {caveat}", count_of(*runs, "run")))
     } else if let Some(command) = exposure.failing_commands().next() {
@@ -404,11 +424,13 @@ mod tests {
         let cause = |runs, seed| CauseReport::new(runs, failure(seed), FailureText::default());
         sweep.causes =
             [cause(24, 1)].into_iter().chain((25..=50).map(|seed| cause(1, seed))).collect();
+
         let text = render(&sweep, Style::default());
         let replays = text.lines().filter(|line| line.contains("  run ")).count();
         assert_eq!(replays, 3, "{text}");
         assert!(text.contains("-v shows 24 more kinds of failure"), "{text}");
         assert!(!text.contains("seed 2:"), "{text}");
+
         let style = Style { detail: Detail::Verbose, ..Style::default() };
         let text = render(&sweep, style);
         assert!(text.contains("Failures     24 runs; ") && text.contains("and 7 more causes"));
@@ -424,12 +446,14 @@ mod tests {
         let expected = "coast seeds 1 to 100: 2 of 80 runs failed; for example: c0's write of <7> \
             is lost (durability)\n  replay: elara run coast.json --seed 7\n";
         assert_eq!(render(&sweep, style), expected);
+
         sweep.failures.clear();
         sweep.causes.clear();
         sweep.unknown_because.clear();
         sweep.unknown = 0;
         sweep.violations = 0;
         assert!(render(&sweep, style).ends_with("; but no run failed over to another leader\n"));
+
         sweep.exposure.leader_changes = Some(1);
         assert_eq!(render(&sweep, style), "coast seeds 1 to 100: ok: all 80 runs passed\n");
     }

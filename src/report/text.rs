@@ -129,6 +129,7 @@ pub fn render(
     style: Style,
 ) -> String {
     let Some(variations) = &run.variations else { return of_run(run, explanation, next, style) };
+
     let mut lines = variations.lines();
     lines[0] = style.colors.paint(color(run), &lines[0]);
     let text = lines.join("\n") + "\n";
@@ -147,12 +148,19 @@ fn of_run(
     if style.detail == Detail::Quiet {
         return quiet(run, explanation, style.colors);
     }
+
     let head = head(run, explanation, style);
-    let diagnosis = explanation.filter(|it| !it.experiments.is_empty());
-    let diagnosis = diagnosis.map(|it| explanation_text(&it.experiments, style.width) + "\n");
-    let tail = diagnosis.unwrap_or_default() + &tail(run, next, style);
+    let diagnosis = match explanation {
+        Some(Explanation { experiments, .. }) if !experiments.is_empty() => {
+            explanation_text(experiments, style.width) + "\n"
+        }
+        _ => String::new(),
+    };
+    let tail = diagnosis + &tail(run, next, style);
+
+    // The steps get the rows that the head and the tail leave.
     let middle = match explanation {
-        _ if style.detail == Detail::Verbose => everything(run, explanation, style),
+        _ if style.detail == Detail::Verbose => verbose_body(run, explanation, style),
         Some(explanation) => {
             let used = rows(&head, style.width) + rows(&tail, style.width);
             steps::render(explanation, ROWS_MAX.saturating_sub(used), style.width)
@@ -195,8 +203,9 @@ fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) 
             format!("ok, but {}", run.caveats.join("; "))
         }
         (RunVerdict::Ok, _) => format!("ok, {expected}"),
-        _ => format!("unknown, {expected}: {}", first_doubt(run)),
+        _ => format!("unknown, {expected}: {}", first_unknown_reason(run)),
     };
+
     let outcome = colors.paint(color(run), &one_line(&outcome));
     let mut text = format!("{} seed {}: {outcome}\n", run.scenario, run.seed);
     if !run.as_expected {
@@ -216,12 +225,12 @@ fn violation<'a>(
     from_explanation.or_else(|| first.map(|found| (&*found.checker, found.message.clone())))
 }
 
-fn first_doubt(run: &RunReport) -> String {
+fn first_unknown_reason(run: &RunReport) -> String {
     run.unknown_because.first().map_or("no reason is known", String::as_str).to_owned()
 }
 
 /// The verdict in one sentence.
-fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
+fn verdict_line(run: &RunReport, explanation: Option<&Explanation>) -> String {
     let checked = || {
         let operations = match run.operations.total() {
             0 => String::new(),
@@ -229,6 +238,7 @@ fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
         };
         format!("{} held{operations}", count_of(run.held.len() as u64, "check"))
     };
+
     one_line(&match (run.verdict, violation(run, explanation), &run.overview.expect) {
         (RunVerdict::Violation, Some((checker, problem)), _) => {
             let from_explanation =
@@ -246,12 +256,23 @@ fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
         }
         (RunVerdict::Ok, ..) if run.without.is_empty() => format!("Ok: {}.", checked()),
         (RunVerdict::Ok, ..) => format!("Ok: {}, {}.", checked(), expectation(run)),
-        _ => format!("Unknown: {}.", first_doubt(run)),
+        _ => format!("Unknown: {}.", first_unknown_reason(run)),
     })
 }
 
-/// The verdict, which run it was, and what the first line has no room for.
+/// The verdict, the identity of the run, and the notes.
 fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
+    format!(
+        "{}\n{}  {}\n{}\n",
+        style.colors.paint(color(run), &verdict_line(run, explanation)),
+        style.colors.paint(TextColor::Bold, &run.scenario),
+        run_properties(run, explanation).join(" · "),
+        explanation_text(&notes(run, explanation, style), style.width)
+    )
+}
+
+/// The system, its size, the seed, and all else that identifies a run.
+fn run_properties(run: &RunReport, explanation: Option<&Explanation>) -> Vec<String> {
     let cluster = &run.overview.cluster;
     let noun = if run.overview.host().has_client_programs { "server" } else { "node" };
     let mut parts = vec![run.system.clone(), count_of(cluster.size() as u64, noun)];
@@ -259,6 +280,7 @@ fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Str
     // Reports count from the first start, and the scenario from this time.
     parts.extend(run.setup_ns.map(|end| format!("set-up {}", span(end))));
     parts.extend(run.roles.iter().map(|(role, nodes)| format!("{role} is {}", nodes.join(", "))));
+
     // An explanation names the patterns that were off.
     if !run.without.is_empty() && explanation.is_none() {
         parts.push(format!("without {}", run.without.join(", ")));
@@ -267,50 +289,50 @@ fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Str
     {
         parts.push(expectation(run));
     }
+    parts
+}
+
+/// The sentences that the first line has no room for.
+fn notes(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Vec<String> {
     let mut notes = Vec::new();
     // These reasons explain an unknown verdict. After any other verdict they matter little, and
     // need -v.
     if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
-        let others =
-            run.unknown_because.iter().skip(usize::from(run.verdict == RunVerdict::Unknown));
+        // The first line has the first reason, if the verdict is unknown.
+        let already_shown = usize::from(run.verdict == RunVerdict::Unknown);
+        let others = run.unknown_because.iter().skip(already_shown);
         notes.extend(others.map(|reason| format!("Unknown: {reason}.")));
     } else if let Some(stop) = &run.stopped {
         notes.push(format!("Note: {stop}."));
     }
+
     if let Some(explanation) = explanation {
-        // The answer has the violation already, unless the run is unknown.
-        notes.extend(
-            explanation
-                .summary()
-                .into_iter()
-                .skip(usize::from(run.verdict == RunVerdict::Violation)),
-        );
+        // The first line has the violation already, unless the verdict is unknown.
+        let already_shown = usize::from(run.verdict == RunVerdict::Violation);
+        notes.extend(explanation.summary().into_iter().skip(already_shown));
     }
     if run.verdict == RunVerdict::Unknown {
         notes.extend(run.caveats.iter().map(|caveat| format!("Note: {caveat}.")));
     }
-    let all = run.violations.iter().chain(&run.withdrawn);
-    for ViolationReport { checker, message, status, .. } in
-        all.filter(|_| style.detail == Detail::Verbose)
-    {
-        match status {
-            ViolationStatus::Counts => {}
-            ViolationStatus::Known(name) => {
-                notes.push(format!("Known as {name}: {message} ({checker})."));
-            }
-            ViolationStatus::Excused(why) => {
-                notes.push(format!("Excused ({why}): {message} ({checker})."));
+
+    if style.detail == Detail::Verbose {
+        for ViolationReport { checker, message, status, .. } in
+            run.violations.iter().chain(&run.withdrawn)
+        {
+            match status {
+                ViolationStatus::Counts => {}
+                ViolationStatus::Known(name) => {
+                    notes.push(format!("Known as {name}: {message} ({checker})."));
+                }
+                ViolationStatus::Excused(why) => {
+                    notes.push(format!("Excused ({why}): {message} ({checker})."));
+                }
             }
         }
     }
+
     notes.extend(violation(run, explanation).and_then(|(checker, _)| also_violated(run, checker)));
-    format!(
-        "{}\n{}  {}\n{}\n",
-        style.colors.paint(color(run), &answer(run, explanation)),
-        style.colors.paint(TextColor::Bold, &run.scenario),
-        parts.join(" · "),
-        explanation_text(&notes, style.width)
-    )
+    notes
 }
 
 /// The timeline, the metrics, and the commands.
@@ -318,6 +340,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     let text = timeline::render(&run.overview, run.virtual_ns, style);
     let mut page = Page { text, colors: style.colors, width: style.width };
     let is_verbose = style.detail == Detail::Verbose;
+
     programs::symptoms(run, is_verbose, &mut page);
     notices::of_run(run, is_verbose, &mut page);
     if run.verdict != RunVerdict::Violation && !is_verbose {
@@ -329,6 +352,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     } else {
         programs::unreached_coverage_points(run, &mut page);
     }
+
     if run.verdict == RunVerdict::Ok && !run.exposure.faults.is_empty() {
         page.wrapped_field("Survived", &run.exposure.injected());
         // The course of the run shows who has led.
@@ -338,6 +362,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     if run.verdict != RunVerdict::Violation || is_verbose {
         page.wrapped_field("Not checked", run.overview.unchecked_property().unwrap_or_default());
     }
+
     // After a violation, the next command has all options of the run.
     if run.verdict != RunVerdict::Violation || is_verbose || next.is_none() {
         page.field("Replay", &run.replay);
@@ -349,9 +374,11 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
 }
 
 /// The whole explanation, the scenario, and all that happened in each phase.
-fn everything(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
-    let mut text =
-        explanation.map_or_else(String::new, |it| steps::render(it, usize::MAX, style.width));
+fn verbose_body(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
+    let mut text = explanation.map_or_else(String::new, |explanation| {
+        steps::render(explanation, usize::MAX, style.width)
+    });
+
     // A scenario describes the run that it expects, which is not this one.
     let is_ablated = !run.without.is_empty() && !run.as_expected;
     let label = if is_ablated { "The scenario expects this: " } else { "" };
@@ -359,6 +386,7 @@ fn everything(run: &RunReport, explanation: Option<&Explanation>, style: Style) 
         text += &wrapped(&format!("{label}{}", run.overview.about), style.width).join("\n");
         text += "\n\n";
     }
+
     text += &chaos::drawn(run, style.width);
     events::by_phase(run, style, &mut text);
     text
@@ -414,6 +442,7 @@ pub fn span(nanos: u64) -> String {
         1_000_000..1_000_000_000 => ("ms", 1_000_000),
         _ => ("s", 1_000_000_000),
     };
+
     let decimals = match nanos / size {
         0..10 => 2,
         10..100 => 1,

@@ -21,7 +21,8 @@ use crate::text::{ColorMode, Style, TextColor, count_of, span};
 const TICKS: u64 = 5;
 /// The minimal and the maximal width of the names. A longer name loses its middle, because names
 /// often differ at their ends.
-const NAME_WIDTHS: (usize, usize) = (10, 20);
+const NAME_WIDTH_MIN: usize = 10;
+const NAME_WIDTH_MAX: usize = 20;
 /// The maximal number of nodes with a row.
 const NODES_MAX: usize = 24;
 
@@ -34,17 +35,20 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     if length_ns == 0 {
         return String::new();
     }
+
     let colors = style.colors;
     let groups: Vec<String> = overview.groups.iter().map(|name| format!("ok {name}")).collect();
     let cuts = cuts(overview);
     let nodes = shown_nodes(overview, &cuts);
     let labels = nodes.iter().map(|node| &overview.cluster.names[node.index()]).chain(&groups);
     let longest = labels.map(|name| name.chars().count()).max().unwrap_or(0);
-    let name_width = longest.clamp(NAME_WIDTHS.0, NAME_WIDTHS.1);
+    let name_width = longest.clamp(NAME_WIDTH_MIN, NAME_WIDTH_MAX);
     // Each label has the same, even number of columns.
     let columns = (style.width - name_width - 3) as u64 / (2 * TICKS) * (2 * TICKS);
+
     let has_groups = overview.leaders.windows(2).any(|pair| pair[0].group != pair[1].group);
     let chart = Chart { overview, cuts, length_ns, colors, name_width, columns, has_groups };
+
     let mut text = colors.paint(TextColor::Bold, "Timeline");
     text.push('\n');
     text += &chart.axis();
@@ -52,6 +56,7 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     for &node in &nodes {
         text += &chart.row(&overview.name(node), |cell| chart.node(node, cell));
     }
+
     let others = (overview.cluster.size() - nodes.len()) as u64;
     if others > 0 {
         text += &match nodes.len() {
@@ -60,10 +65,12 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
             _ => format!("  and {others} more nodes, always up\n"),
         };
     }
+
     let count_max = chart.count_max();
     for (group, name) in groups.iter().enumerate() {
         text += &chart.row(name, |cell| chart.activity(group, cell, count_max));
     }
+
     let leads = match (has_groups, text.contains('+')) {
         (false, _) => "█ leads",
         (true, false) => "1 leads group 1",
@@ -81,10 +88,10 @@ type Cut = (Range<Instant>, Rc<[NodeId]>);
 fn cuts(overview: &Overview) -> Vec<Cut> {
     let members: Vec<NodeId> = overview.cluster.members().collect();
     // A flapping partition has the same links many times.
-    let mut known: SortedMap<&LinkSet, Rc<[NodeId]>> = SortedMap::new();
+    let mut cache: SortedMap<&LinkSet, Rc<[NodeId]>> = SortedMap::new();
     let mut cuts = Vec::new();
     for (period, links) in overview.health.cuts() {
-        let cut_off = known.entry(links).or_insert_with(|| {
+        let cut_off = cache.entry(links).or_insert_with(|| {
             members.iter().copied().filter(|node| links.cuts_off(*node, &members)).collect()
         });
         cuts.push((period, Rc::clone(cut_off)));
@@ -92,18 +99,21 @@ fn cuts(overview: &Overview) -> Vec<Cut> {
     cuts
 }
 
+/// The nodes that get a row: all, or in a large cluster those that led, were down or were cut off.
 fn shown_nodes(overview: &Overview, cuts: &[Cut]) -> Vec<NodeId> {
     if overview.cluster.size() <= NODES_MAX {
         return overview.cluster.nodes().collect();
     }
+
     let down = overview.health.downtimes().iter().map(|downtime| downtime.node);
     let leading = overview.leaders.iter().map(|leader| leader.node);
     let cut_off = cuts.iter().flat_map(|(_, nodes)| nodes.iter().copied());
+
     let mut seen = SortedSet::new();
-    let eventful =
+    let affected =
         leading.chain(down).chain(cut_off).filter(|node| node.index() < overview.cluster.size());
     let mut nodes: Vec<NodeId> =
-        eventful.filter(|node| seen.insert(*node)).take(NODES_MAX).collect();
+        affected.filter(|node| seen.insert(*node)).take(NODES_MAX).collect();
     nodes.sort_unstable();
     nodes
 }
@@ -128,9 +138,10 @@ fn elide_middle(name: &str, width: usize) -> String {
     if count <= width {
         return name.to_owned();
     }
-    let (head, tail) = ((width - 1) / 2, width / 2);
-    let head: String = name.chars().take(head).collect();
-    format!("{head}…{}", name.chars().skip(count - tail).collect::<String>())
+
+    let head: String = name.chars().take((width - 1) / 2).collect();
+    let tail: String = name.chars().skip(count - width / 2).collect();
+    format!("{head}…{tail}")
 }
 
 struct Chart<'a> {
@@ -197,6 +208,7 @@ impl Chart<'_> {
         if faults.iter().any(|fault| cell.contains(&fault.from.as_nanos())) {
             return ('▼', Some(TextColor::Yellow));
         }
+
         let lasting = faults.iter().any(|fault| overlaps(fault.from, fault.to, &cell));
         if lasting { ('═', Some(TextColor::Yellow)) } else { (' ', None) }
     }
@@ -204,36 +216,46 @@ impl Chart<'_> {
     fn node(&self, node: NodeId, cell: Range<u64>) -> Cell {
         let overview = self.overview;
         let downtimes = overview.health.downtimes_of(node);
-        let mut downtimes = downtimes.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
+        let mut downtimes =
+            downtimes.filter(|downtime| overlaps(downtime.from, downtime.to, &cell)).peekable();
         if downtimes.peek().is_some() {
             let down = downtimes.any(|downtime| !downtime.is_pause());
             return (if down { '·' } else { '░' }, Some(TextColor::Red));
         }
+
         let mut cuts =
             self.cuts.iter().filter(|(period, _)| overlaps(period.start, period.end, &cell));
         let is_cut_off = cuts.any(|(_, nodes)| nodes.contains(&node));
         match (is_cut_off, self.leadership(node, &cell)) {
-            (true, sign) => (sign.unwrap_or('╌'), Some(TextColor::Yellow)),
-            (false, Some(sign)) => (sign, Some(TextColor::Green)),
+            (true, symbol) => (symbol.unwrap_or('╌'), Some(TextColor::Yellow)),
+            (false, Some(symbol)) => (symbol, Some(TextColor::Green)),
             (false, None) => ('─', None),
         }
     }
 
-    /// The sign of a node that leads. For several groups it is `+`, unless one of them has a second
-    /// leader: that matters more.
+    /// The symbol of a node that leads. For several groups it is `+`, unless one of them has a
+    /// second leader: that matters more.
     fn leadership(&self, node: NodeId, cell: &Range<u64>) -> Option<char> {
-        let leaders = self.overview.leaders.iter().filter(|it| overlaps(it.from, it.to, cell));
-        let (own, others): (Vec<&LeaderSpan>, Vec<_>) = leaders.partition(|it| it.node == node);
-        let first = own.first()?.group;
+        let leaders =
+            self.overview.leaders.iter().filter(|leader| overlaps(leader.from, leader.to, cell));
+        let (own, others): (Vec<&LeaderSpan>, Vec<_>) =
+            leaders.partition(|leader| leader.node == node);
+        let first_group = own.first()?.group;
+        if !self.has_groups {
+            return Some('█');
+        }
+
         let digit = |group: GroupId| char::from_digit(group.0, 36).unwrap_or('+');
-        let has_rival = |own: &&&LeaderSpan| {
-            others.iter().any(|it| it.group == own.group && it.from < own.to && own.from < it.to)
+        if own.iter().all(|leader| leader.group == first_group) {
+            return Some(digit(first_group));
+        }
+
+        let has_rival = |own: &&LeaderSpan| {
+            others
+                .iter()
+                .any(|other| other.group == own.group && other.from < own.to && own.from < other.to)
         };
-        Some(match () {
-            () if !self.has_groups => '█',
-            () if own.iter().all(|it| it.group == first) => digit(first),
-            () => own.iter().find(has_rival).map_or('+', |it| digit(it.group)),
-        })
+        Some(own.into_iter().find(has_rival).map_or('+', |leader| digit(leader.group)))
     }
 
     fn activity(&self, group: usize, cell: Range<u64>, count_max: u64) -> Cell {
@@ -269,7 +291,6 @@ fn overlaps(from: Instant, to: Instant, cell: &Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
-
     use elara_run::report::{Event, Fact, Health, RunReport, Stop};
 
     use super::*;
@@ -279,8 +300,10 @@ mod tests {
     fn a_time_in_which_clients_only_wait_is_an_outage() {
         let mut run = sample::split_brain();
         let render = |run: &RunReport| render(&run.overview, run.virtual_ns, Style::default());
+
         run.overview.timeline[0][1..3].fill(TimelineStep::default());
         assert!(render(&run).contains("ok east    ███████             ███"));
+
         run.overview.timeline[0][1].has_waited = true;
         assert!(render(&run).contains("ok east    ███████×××××××      ███"), "{}", render(&run));
     }
@@ -295,12 +318,16 @@ mod tests {
             signs.dedup();
             String::from_iter(signs)
         };
+
         assert_eq!([row(&run, "e1"), row(&run, "w1")], ["█", "─╌█─·"]);
+
         let west = run.overview.leaders[1];
         run.overview.leaders[1].group = GroupId(2);
         assert_eq!([row(&run, "e1"), row(&run, "w1")], ["0", "─╌2─·"]);
+
         run.overview.leaders.push(LeaderSpan { group: GroupId(1), ..west });
         assert_eq!(row(&run, "w1"), "─╌+─·");
+
         // A split brain in one group is not hidden by the others.
         run.overview.leaders.push(west);
         assert_eq!([row(&run, "e1"), row(&run, "w1")], ["0", "─╌0─·"]);
@@ -314,11 +341,13 @@ mod tests {
         run.overview.health = Health::default();
         let more = [3, 13, 900].into_iter().chain(100..200);
         for node in more {
-            let (at, node) = (Instant::from_nanos(run.virtual_ns), Some(NodeId(node)));
+            let at = Instant::from_nanos(run.virtual_ns);
+            let node = Some(NodeId(node));
             let fact = Fact::Stopped(Stop::PowerFailure);
             let event = Event { at, number: 0, cause: 0, node, group: GroupId(0), fact };
             run.overview.health.observe(&event);
         }
+
         for width in 60..=160 {
             let style = Style { width, ..Style::default() };
             let text = render(&run.overview, run.virtual_ns, style);

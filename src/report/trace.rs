@@ -38,6 +38,7 @@ pub fn json_lines(run: &RunReport) -> String {
 impl Record {
     pub fn of(event: &Event, run: &RunReport) -> Self {
         let mut all = vec![("event", event.number.into()), ("at-ns", event.at.as_nanos().into())];
+
         if event.cause != 0 {
             all.push(("cause", event.cause.into()));
         }
@@ -47,20 +48,24 @@ impl Record {
         if event.group.0 != 0 {
             all.push(("group", event.group.0.into()));
         }
+
         all.push(("kind", kind(&event.fact).into()));
         all.append(&mut fields(event, run));
         Self(all)
     }
 
-    /// The same, and the node's description of a message or a timer, or a claim in words.
+    /// Like [`of`](Self::of), with the node's description of a message or timer, or a claim's text.
     pub fn with_text(event: &Event, run: &RunReport, words: &Words<'_>) -> Self {
         let text = match event.fact {
             Fact::Claimed(_) => Some(words.predicate(&event.fact).to_string()),
             _ => run.recording.texts.get(&event.number).cloned(),
         };
-        let mut record = Self::of(event, run);
-        record.0.extend(text.map(|text| ("text", text.into())));
-        record
+
+        let Self(mut fields) = Self::of(event, run);
+        if let Some(text) = text {
+            fields.push(("text", text.into()));
+        }
+        Self(fields)
     }
 }
 
@@ -162,8 +167,11 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         }
         Fact::Requested(request) => vec![("request", json!(request.to_string()))],
         Fact::Replied { to, reply, .. } => {
-            let reply = reply.get().map(|reply| ("reply", reply_name(reply).into()));
-            [("to", name_of(*to))].into_iter().chain(reply).collect()
+            let mut fields = vec![("to", name_of(*to))];
+            if let Some(reply) = reply.get() {
+                fields.push(("reply", reply_name(reply).into()));
+            }
+            fields
         }
         fact @ (Fact::Disk { .. } | Fact::DiskLost { .. }) => disk_fields(fact),
         Fact::Claimed(claim) => claims::fields(*claim, &run.overview),
@@ -190,13 +198,10 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         }
         Fact::PhaseBegan(phase) => vec![("phase", json!(phase.name()))],
         Fact::History(history) => operation_fields(history),
-        Fact::Incident(it) => vec![("incident", json!(it.kind)), ("text", json!(it.text))],
-        Fact::Note(note) => {
-            let known = if let NoteKind::Knows(node) = note.kind { Some(node) } else { None };
-            let known_node = known.map(|node| ("knows-of", json!(run.overview.name(node))));
-            let text = json!(run.overview.words().predicate(&event.fact).clause);
-            known_node.into_iter().chain([("text", text)]).collect()
+        Fact::Incident(incident) => {
+            vec![("incident", json!(incident.kind)), ("text", json!(incident.text))]
         }
+        Fact::Note(note) => note_fields(note.kind, &event.fact, run),
         Fact::Paused
         | Fact::Resumed
         | Fact::Wiped
@@ -205,6 +210,15 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         | Fact::TimerFired { .. } => Vec::new(),
         _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
+}
+
+fn note_fields(kind: NoteKind, note: &Fact, run: &RunReport) -> Fields {
+    let mut fields = Vec::new();
+    if let NoteKind::Knows(node) = kind {
+        fields.push(("knows-of", json!(run.overview.name(node))));
+    }
+    fields.push(("text", json!(run.overview.words().predicate(note).clause)));
+    fields
 }
 
 fn command_fields(end: CommandEnd) -> Vec<(&'static str, Value)> {
@@ -237,10 +251,16 @@ fn disk_fields(fact: &Fact) -> Fields {
             let mut fields = vec![("action", json!(action)), ("bytes", json!(bytes))];
             if let Some(DiskFile { path, length, new_path, .. }) = file.get() {
                 fields.push(("file", json!(path)));
-                fields.extend(length.map(|length| ("length", json!(length))));
-                fields.extend(new_path.as_ref().map(|path| ("new-file", json!(path))));
+                if let Some(length) = length {
+                    fields.push(("length", json!(length)));
+                }
+                if let Some(new_path) = new_path {
+                    fields.push(("new-file", json!(new_path)));
+                }
             }
-            fields.extend(error.map(|error| ("error", json!(error.to_string()))));
+            if let Some(error) = error {
+                fields.push(("error", json!(error.to_string())));
+            }
             fields
         }
         Fact::DiskLost { lost, survived, torn, changes, was_reported_durable, details } => {

@@ -52,35 +52,48 @@ impl Divergence {
         let cause = events.clone().map(|event| event.cause).max().unwrap_or(0);
         let mut cause = runs[0].recording.event(cause);
         let words = runs.map(RunReport::words);
+
+        // For each run, the consequences of the cause that the other run does not have.
         let all = runs.map(|run| consequences(run, cause, number));
         let only = [0, 1].map(|side| {
-            let is_own = |it: &&Event| !all[1 - side].iter().any(|other| are_alike(it, other));
-            all[side].iter().copied().filter(is_own).collect::<Vec<_>>()
+            let is_unique =
+                |event: &&Event| !all[1 - side].iter().any(|other| are_alike(event, other));
+            all[side].iter().copied().filter(is_unique).collect::<Vec<_>>()
         });
-        let top =
-            only.each_ref().map(|all| all.iter().map(|it| weight(&it.fact)).max().unwrap_or(0));
+
+        // Only the most important ones are named.
+        let top = only
+            .each_ref()
+            .map(|events| events.iter().map(|event| importance(&event.fact)).max().unwrap_or(0));
         let mut then = [0, 1].map(|side| {
             // A coverage point is not worth showing if the other run does something.
-            let is_shown =
-                |it: &&Event| weight(&it.fact) == top[side] && (top[side] > 0 || top == [0, 0]);
-            in_words(&only[side].iter().copied().filter(is_shown).collect::<Vec<_>>(), &words[side])
+            if top[side] == 0 && top[1 - side] > 0 {
+                return String::new();
+            }
+            let is_top = |event: &&Event| importance(&event.fact) == top[side];
+            let shown: Vec<&Event> = only[side].iter().copied().filter(is_top).collect();
+            in_words(&shown, &words[side])
         });
+
         if then[0] == then[1] {
             then = differing_events(runs, first, &words);
             // The cause of only one of the two events does not explain the other one.
             cause = cause.filter(|cause| events.clone().all(|event| event.cause == cause.number));
-        } else if let Some(silent) = then.iter().position(String::is_empty) {
+        } else if let Some(idle) = then.iter().position(String::is_empty) {
+            // One run does nothing special here. It may do later what the other run does now.
+            let mut later = runs[idle].recording.events_from(number).iter();
+            let delayed =
+                later.find(|event| only[1 - idle].iter().any(|step| catches_up(event, step)));
             let actor = cause.and_then(|cause| words[0].endpoint_of(cause));
             let actor = actor.map_or_else(|| "the node".into(), |actor| words[0].endpoint(actor));
-            let mut later = runs[silent].recording.events_from(number).iter();
-            let same = later.find(|it| only[1 - silent].iter().any(|step| catches_up(it, step)));
-            then[silent] = match same {
-                Some(same) => {
-                    format!("{} only at {}", brief(same, &words[silent]), span(same.at.as_nanos()))
+            then[idle] = match delayed {
+                Some(event) => {
+                    format!("{} only at {}", brief(event, &words[idle]), span(event.at.as_nanos()))
                 }
                 None => format!("{actor} does not do what it does in the other run"),
             };
         }
+
         Some(Self {
             at_ns: events.map(|event| event.at.as_nanos()).min()?,
             same_events: number - 1,
@@ -114,8 +127,8 @@ fn are_alike(one: &Event, other: &Event) -> bool {
         }
         (
             Fact::Disk { action, bytes, error, .. },
-            Fact::Disk { action: did, bytes: size, error: failed, .. },
-        ) => (action, bytes, error) == (did, size, failed),
+            Fact::Disk { action: other_action, bytes: other_bytes, error: other_error, .. },
+        ) => (action, bytes, error) == (other_action, other_bytes, other_error),
         (Fact::History(one), Fact::History(other)) => {
             (one.client, one.phase, &one.operation) == (other.client, other.phase, &other.operation)
         }
@@ -142,7 +155,7 @@ fn catches_up(later: &Event, step: &Event) -> bool {
 }
 
 /// Decisions are the most important events, coverage points the least.
-fn weight(fact: &Fact) -> u8 {
+fn importance(fact: &Fact) -> u8 {
     match fact {
         Fact::Covered(_) => 0,
         Fact::Note(note) if note.state.is_some() => 1,
@@ -160,20 +173,24 @@ fn weight(fact: &Fact) -> u8 {
 
 /// The first of these consequences, as a sentence. The same message to several nodes is one clause.
 fn in_words(events: &[&Event], words: &Words<'_>) -> String {
-    let message = |event: &Event| match event.fact {
-        Fact::Sent { from, to, kind, .. } => Some(((from, kind), to)),
-        _ => None,
+    // The receivers of all these messages that have one sender and one type.
+    let receivers_of = |sender: Endpoint, message_kind: &str| -> SortedSet<Endpoint> {
+        let receiver = |event: &&Event| match event.fact {
+            Fact::Sent { from, to, kind, .. } if from == sender && kind == message_kind => Some(to),
+            _ => None,
+        };
+        events.iter().filter_map(receiver).collect()
     };
+
     let mut shown: Vec<Sentence> = Vec::new();
     for event in events {
         let mut sentence = brief(event, words);
-        if let Some((sent, _)) = message(event) {
-            let all = events.iter().filter_map(|it| message(it)).filter(|(it, _)| *it == sent);
-            let receivers: SortedSet<Endpoint> = all.map(|(_, to)| to).collect();
-            sentence.clause = words.sends(event, sent.1, &Vec::from_iter(receivers));
+        if let Fact::Sent { from, kind, .. } = event.fact {
+            sentence.clause = words.sends(event, kind, &Vec::from_iter(receivers_of(from, kind)));
         } else if let Fact::TimerFired { .. } = event.fact {
             sentence.clause += &format!(" at {}", span(event.at.as_nanos()));
         }
+
         if !shown.contains(&sentence) {
             shown.push(sentence);
         }
@@ -181,9 +198,10 @@ fn in_words(events: &[&Event], words: &Words<'_>) -> String {
             break;
         }
     }
-    let texts = shown.iter().enumerate().map(|(index, it)| {
-        let has_same_subject = index > 0 && shown[index - 1].subject == it.subject;
-        if has_same_subject { it.clause.clone() } else { it.to_string() }
+
+    let texts = shown.iter().enumerate().map(|(index, sentence)| {
+        let has_same_subject = index > 0 && shown[index - 1].subject == sentence.subject;
+        if has_same_subject { sentence.clause.clone() } else { sentence.to_string() }
     });
     texts.collect::<Vec<_>>().join("; ")
 }
@@ -195,9 +213,10 @@ fn differing_events(
     words: &[Words<'_>; 2],
 ) -> [String; 2] {
     let text = |side: usize, event: &Event| words[side].sentence(event).to_string();
-    let texts =
-        [0, 1].map(|side| events[side].map_or_else(|| "the run ends".into(), |it| text(side, it)));
+    let texts = [0, 1]
+        .map(|side| events[side].map_or_else(|| "the run ends".into(), |event| text(side, event)));
     let [Some(one), Some(other)] = events else { return texts };
+
     if texts[0] != texts[1] {
         return texts;
     }
@@ -205,12 +224,14 @@ fn differing_events(
         let at = [one, other].map(|event| span(event.at.as_nanos()));
         return [0, 1].map(|side| format!("{} after {}", texts[side], at[side]));
     }
+
     let contents = [content(runs[0], &words[0], one), content(runs[1], &words[1], other)];
     if contents[0] != contents[1] {
         return [0, 1].map(|side| {
             format!("{}: {}", texts[side], excerpt(&contents[side], &contents[1 - side]))
         });
     }
+
     // The difference cannot be seen here, but in its consequences.
     let later = words[0].index().after(one.number).iter().zip(words[1].index().after(other.number));
     let later = later.filter(|(one, other)| one != other).take(COMPARED_MAX);
@@ -227,20 +248,25 @@ fn content(run: &RunReport, words: &Words<'_>, event: &Event) -> String {
         .unwrap_or_default()
 }
 
-/// The words of a text around the first one in which it differs from the other text. The texts are
-/// the nodes' own, of any form.
+/// The words of a text around the first one in which it differs from the other text. Nodes write
+/// these texts, so they can have any form.
 fn excerpt(text: &str, other: &str) -> String {
     let words: Vec<&str> = text.split(' ').collect();
     let same = words.iter().zip(other.split(' ')).take_while(|(one, other)| *one == other).count();
+
     // The word before may say what differs.
-    let from =
-        same.checked_sub(1).filter(|it| words[*it].contains(char::is_alphabetic)).unwrap_or(same);
+    let from = match same.checked_sub(1) {
+        Some(before) if words[before].contains(char::is_alphabetic) => before,
+        _ => same,
+    };
+
     let mut length = 0;
     let fitting = words[from..].iter().take_while(|word| {
         length += word.len() + 1;
         length <= EXCERPT_MAX
     });
     let to = (from + fitting.count()).max(same + 1).min(words.len());
+
     let dots = |is_cut: bool| if is_cut { "…" } else { "" };
     format!("{}{}{}", dots(from > 0), words[from..to].join(" "), dots(to < words.len()))
 }
@@ -279,8 +305,9 @@ mod tests {
 
     #[test]
     fn a_divergence_names_the_shared_cause_and_what_only_one_run_does() {
-        let (with, without) =
-            (run(vec![delivered(), sync(), commit()]), run(vec![delivered(), commit()]));
+        let with = run(vec![delivered(), sync(), commit()]);
+        let without = run(vec![delivered(), commit()]);
+
         let divergence = Divergence::of([&with, &without]).expect("they differ");
         assert_eq!((divergence.at_ns, divergence.same_events), (2_000_000, 1));
         assert_eq!(divergence.cause, "e2 receives message append-reply from e1");
@@ -305,10 +332,20 @@ mod tests {
     #[test]
     fn one_message_to_several_nodes_is_one_clause() {
         let sent = |to| {
-            let (from, to) = (Endpoint(1), Endpoint(to));
-            (1, Fact::Sent { from, to, number: 1, kind: "hand to and", digest: 0 })
+            (
+                1,
+                Fact::Sent {
+                    from: Endpoint(1),
+                    to: Endpoint(to),
+                    number: 1,
+                    kind: "hand to and",
+                    digest: 0,
+                },
+            )
         };
-        let (one, other) = (run(vec![delivered(), sent(0), sent(2)]), run(vec![delivered()]));
+        let one = run(vec![delivered(), sent(0), sent(2)]);
+        let other = run(vec![delivered()]);
+
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         assert_eq!(divergence.then[0], "e2 sends message hand to and to e1 and w1");
     }
@@ -316,22 +353,25 @@ mod tests {
     #[test]
     fn events_with_different_causes_share_none() {
         let paused = (0, Fact::Paused);
-        let (one, other) = (run(vec![delivered(), sync()]), run(vec![delivered(), paused, sync()]));
+        let one = run(vec![delivered(), sync()]);
+        let other = run(vec![delivered(), paused, sync()]);
+
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         assert_eq!((divergence.same_events, &*divergence.cause), (1, ""));
         assert_eq!(divergence.then, ["e2 syncs a file", "e2 is paused"]);
     }
 
     #[test]
-    fn events_with_the_same_words_are_told_apart_by_their_content() {
+    fn events_with_the_same_words_are_distinguished_by_their_content() {
         let sent = |digest| {
-            let (from, to) = (Endpoint(1), Endpoint(0));
-            (1, Fact::Sent { from, to, number: 1, kind: "vote", digest })
+            (1, Fact::Sent { from: Endpoint(1), to: Endpoint(0), number: 1, kind: "vote", digest })
         };
-        let (mut one, mut other) =
-            (run(vec![delivered(), sent(1)]), run(vec![delivered(), sent(2)]));
+        let mut one = run(vec![delivered(), sent(1)]);
+        let mut other = run(vec![delivered(), sent(2)]);
+
         one.recording.texts.insert(2, "Vote(Request { round: 1, wants: ChangesAfter(7) })".into());
         other.recording.texts.insert(2, "Vote(Request { round: 1, wants: Nothing })".into());
+
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         let expected = [
             "e2 sends message vote to e1: …wants changes after 7)",

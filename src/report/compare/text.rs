@@ -14,7 +14,7 @@ use crate::text::{
 };
 
 /// The width of the first column, which has names and times, and the space after it.
-const NAMES: usize = 11;
+const NAME_WIDTH: usize = 11;
 const GAP: usize = 2;
 /// Between the columns of the two runs. A line without it is about both.
 const SEPARATOR: &str = " │ ";
@@ -24,6 +24,7 @@ const SEPARATOR: &str = " │ ";
 pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
     let Comparison { runs, divergence, .. } = comparison;
     let table = Table { style };
+
     let mut text = table.heading(runs);
     text += &table.results(runs);
     if style.detail != Detail::Quiet {
@@ -32,6 +33,7 @@ pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
         }
     }
     text.push('\n');
+
     let Some(divergence) = divergence else {
         text += "The two runs are the same: all events and their times.\n";
         return text;
@@ -40,6 +42,7 @@ pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
     if style.detail != Detail::Quiet && !comparison.steps.is_empty() {
         text += &table.steps(comparison);
     }
+
     for run in runs {
         let name = style.colors.paint(TextColor::Bold, &format!("Replay {}", run.label));
         text += &format!("{name}\n  {}\n", run.report.replay);
@@ -73,7 +76,7 @@ struct Table {
 impl Table {
     /// The width of a column.
     fn column(&self) -> usize {
-        (self.style.width - NAMES - GAP - SEPARATOR.chars().count()) / 2
+        (self.style.width - NAME_WIDTH - GAP - SEPARATOR.chars().count()) / 2
     }
 
     fn heading(&self, runs: &[RunSummary<'_>; 2]) -> String {
@@ -88,14 +91,11 @@ impl Table {
         } else {
             format!("{} and {}", first.scenario, second.scenario)
         };
+
         let names = self.style.colors.paint(TextColor::Bold, &names);
         let title = format!("{names}  {} · {seed}\n\n", first.system);
-        title
-            + &self.row(
-                "",
-                &runs.each_ref().map(|run| run.label.clone()),
-                [Some(TextColor::Bold); 2],
-            )
+        let labels = runs.each_ref().map(|run| run.label.clone());
+        title + &self.row("", &labels, [Some(TextColor::Bold); 2])
     }
 
     fn results(&self, runs: &[RunSummary<'_>; 2]) -> String {
@@ -108,16 +108,20 @@ impl Table {
         let width = self.column();
         let columns = values.each_ref().map(|value| wrapped(value, width));
         let count = columns.iter().map(Vec::len).max().unwrap_or(0);
+
         let lines = (0..count).map(|line| {
             let cell = |side: usize| {
                 let text = columns[side].get(line).map_or("", String::as_str);
                 let space = " ".repeat(width.saturating_sub(text.chars().count()));
-                let colour = colours[side].filter(|_| !text.is_empty());
-                let painted = colour.map(|colour| self.style.colors.paint(colour, text));
-                painted.unwrap_or_else(|| text.to_owned()) + &space
+                match colours[side] {
+                    Some(colour) if !text.is_empty() => {
+                        self.style.colors.paint(colour, text) + &space
+                    }
+                    _ => text.to_owned() + &space,
+                }
             };
             let name = if line == 0 { name } else { "" };
-            let line = format!("{name:<NAMES$}  {}{SEPARATOR}{}", cell(0), cell(1));
+            let line = format!("{name:<NAME_WIDTH$}  {}{SEPARATOR}{}", cell(0), cell(1));
             line.trim_end().to_owned() + "\n"
         });
         lines.collect()
@@ -129,10 +133,11 @@ impl Table {
         let text = if *same_events == 0 {
             "The runs differ from the beginning:".to_owned()
         } else {
-            let long = if *at_ns == 0 { "at first".into() } else { format!("for {time}") };
+            let how_long = if *at_ns == 0 { "at first".into() } else { format!("for {time}") };
             let until = if cause.is_empty() { String::new() } else { format!(", until {cause}") };
-            format!("The runs are the same {long}{until}. Then")
+            format!("The runs are the same {how_long}{until}. Then")
         };
+
         let mut text = wrapped(&text, self.style.width).join("\n") + "\n";
         for (run, then) in runs.iter().zip(then) {
             text += &hanging(&format!("{}: {then}", run.label), "  ", self.style.width);
@@ -145,21 +150,24 @@ impl Table {
     fn steps(&self, comparison: &Comparison<'_>) -> String {
         let mut text = self.style.colors.paint(TextColor::Bold, "What happened") + "\n";
         for steps in comparison.steps.chunk_by(|one, next| one.at_ns == next.at_ns) {
+            // Only the first line shows the time, because `take` leaves it empty.
             let mut time = precise(Instant::from_nanos(steps[0].at_ns));
-            let of = |run| steps.iter().filter(move |step| step.run == run);
-            for step in of(Side::Both) {
-                let lines = wrapped(&sentence(step), self.style.width - NAMES - GAP);
-                let space = format!("\n{}", " ".repeat(NAMES + GAP));
-                text += &format!("{:<NAMES$}  {}\n", take(&mut time), lines.join(&space));
+            let steps_of = |side| steps.iter().filter(move |step| step.run == side);
+            for step in steps_of(Side::Both) {
+                let lines = wrapped(&sentence(step), self.style.width - NAME_WIDTH - GAP);
+                let space = format!("\n{}", " ".repeat(NAME_WIDTH + GAP));
+                text += &format!("{:<NAME_WIDTH$}  {}\n", take(&mut time), lines.join(&space));
             }
-            let (mut first, mut second) = (of(Side::First), of(Side::Second));
+
+            let mut first = steps_of(Side::First);
+            let mut second = steps_of(Side::Second);
             loop {
                 let pair = [first.next(), second.next()];
                 if pair == [None; 2] {
                     break;
                 }
-                let is_wrong = pair.map(|step| step.is_some_and(|step| step.is_wrong));
-                let colours = is_wrong.map(|it| it.then_some(TextColor::Red));
+                let colours = pair
+                    .map(|step| step.is_some_and(|step| step.is_wrong).then_some(TextColor::Red));
                 let sentences = pair.map(|step| step.map(sentence).unwrap_or_default());
                 text += &self.row(&take(&mut time), &sentences, colours);
             }

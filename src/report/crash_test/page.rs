@@ -13,21 +13,24 @@ use crate::xml::escaped;
 pub fn render(report: &CrashReport) -> String {
     let verdict = verdict_name(report.verdict());
     let title = capitalized(&finding(report));
-    let (subject, conditions) = (escaped(&subject(report)), conditions(report));
+    let subject = escaped(&subject(report));
+    let conditions = conditions(report);
     let mut body = format!(
         "<header class=\"{verdict}\">\n\
          <p class=\"verdict\"><strong>{verdict}</strong> · <code>{subject}</code> \
          {conditions}</p>\n\
          <h1>{}</h1>\n\
          </header>\n",
-        marked(&title)
+        with_code_tags(&title)
     );
+
     body += &figures(report);
     body += &list("At risk", report.at_risk.as_deref().unwrap_or_default());
     body += &list("Not checked", &report.doubts);
     body += &list("Known", &known(report));
     body += &list("Notes", &report.remarks);
     body.extend(report.groups.iter().map(mistake));
+
     format!(
         "<!DOCTYPE html>\n\
          <html lang=\"en\">\n\
@@ -51,6 +54,7 @@ fn figures(report: &CrashReport) -> String {
     if report.at_risk.is_some() {
         return String::new();
     }
+
     let share = |Covered { tested, of }| [tested, of].map(with_thousands_separators).join(" of ");
     let figures = [
         ("crash points", Some(share(report.points))),
@@ -61,6 +65,7 @@ fn figures(report: &CrashReport) -> String {
         ("checked after one crash", report.untried_states.map(|_| report.states_of_run())),
         ("failed states", Some(with_thousands_separators(report.failed_states))),
     ];
+
     let row = |(name, value): (&str, Option<String>)| {
         Some(format!("<div><dt>{name}</dt><dd>{}</dd></div>\n", value?))
     };
@@ -79,12 +84,18 @@ fn list(title: &str, sentences: &[String]) -> String {
 fn mistake(group: &FailureGroup) -> String {
     let (before, after) = sentences(group);
     let (conclusion, notes) = after.split_first().expect("a finding has a conclusion");
+
     let mut text = paragraphs(&before);
     let output: Vec<String> = check_output(group).collect();
     if !output.is_empty() {
         text += &format!("<pre>{}</pre>\n", escaped(&output.join("\n")));
     }
-    text += &format!("<p class=\"conclusion\">{}</p>\n{}", marked(conclusion), paragraphs(notes));
+    text += &format!(
+        "<p class=\"conclusion\">{}</p>\n{}",
+        with_code_tags(conclusion),
+        paragraphs(notes)
+    );
+
     format!(
         "<section class=\"part\">\n\
          <h2>{}</h2>\n\
@@ -105,7 +116,9 @@ fn steps(steps: &[ShownStep]) -> String {
     let row = |class: &str, number: &str, text: &str| {
         format!("<li class=\"{class}\"><small>{number}</small><span>{text}</span></li>\n")
     };
-    let (mut rows, mut previous) = (String::new(), 0);
+
+    let mut rows = String::new();
+    let mut previous = 0;
     for ShownStep { number, clause, is_lost, follows_missing_sync } in steps {
         if *number != previous + 1 {
             rows += &row("gap", "⋮", "");
@@ -114,23 +127,25 @@ fn steps(steps: &[ShownStep]) -> String {
             rows += &row("absent", "", "the fsync belongs here");
         }
         let (class, mark) = if *is_lost { ("undone", " <b>lost</b>") } else { ("kept", "") };
-        rows += &row(class, &number.to_string(), &(marked(&safe(clause)) + mark));
+        rows += &row(class, &number.to_string(), &(with_code_tags(&safe(clause)) + mark));
         previous = *number;
     }
+
     format!("<ol>\n{rows}{}</ol>\n", row("outage", "", "Power fails."))
 }
 
 fn paragraphs(sentences: &[String]) -> String {
-    sentences.iter().map(|sentence| ["<p>", &marked(sentence), "</p>\n"].concat()).collect()
+    sentences.iter().map(|sentence| ["<p>", &with_code_tags(sentence), "</p>\n"].concat()).collect()
 }
 
 /// A sentence as HTML, with the names between backticks as code.
-fn marked(sentence: &str) -> String {
+fn with_code_tags(sentence: &str) -> String {
     let parts: Vec<String> = sentence.split('`').map(escaped).collect();
     // A backtick without a partner is part of a program's text.
     if parts.len().is_multiple_of(2) {
         return escaped(sentence);
     }
+
     let tagged = |(index, part): (usize, &String)| match index % 2 {
         0 => part.clone(),
         _ => format!("<code>{part}</code>"),

@@ -24,7 +24,7 @@ pub(crate) struct Canvas {
     /// The areas of texts.
     pub texts: Vec<Area>,
     covered: Vec<Area>,
-    /// Whether red is drawn as amber, because the run has come to no harm.
+    /// Whether red is drawn as amber, because the run has no violation.
     pub is_calm: bool,
 }
 
@@ -54,7 +54,8 @@ impl Canvas {
             Anchor::Middle => " text-anchor=\"middle\"",
             Anchor::End => " text-anchor=\"end\"",
         };
-        let (class, text) = (self.class(class), escaped(text));
+        let class = self.class(class);
+        let text = escaped(text);
         self.push(format_args!(
             "<text x=\"{x}\" y=\"{y}\" class=\"{class}\"{anchor}>{text}</text>"
         ));
@@ -77,6 +78,7 @@ impl Canvas {
         if width(text, SMALL - 1) <= width_max {
             return self.label((x, y), class, text);
         }
+
         let lines = wrapped(text, SMALL - 2, width_max, 2);
         let top = if lines.len() == 1 { y } else { y - 7 };
         for (row, line) in (0..).zip(&lines) {
@@ -99,9 +101,9 @@ impl Canvas {
     /// Draws a rounded rectangle with its left, top, width and height. The title may be empty.
     pub fn rect(&mut self, [x, y, width, height]: [i32; 4], class: &str, title: &str) {
         let radius = (width.min(height) / 4).min(6);
-        let place =
+        let geometry =
             format!("x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\" rx=\"{radius}\"");
-        self.element("rect", &place, class, title);
+        self.element("rect", &geometry, class, title);
     }
 
     /// Draws a path. The title may be empty.
@@ -109,6 +111,7 @@ impl Canvas {
         self.element("path", &format!("d=\"{commands}\""), class, title);
     }
 
+    /// The CSS classes to write. On a calm canvas, red ones become amber.
     fn class(&self, class: &str) -> String {
         let calm = |name| match name {
             "lost" if self.is_calm => "info",
@@ -119,12 +122,12 @@ impl Canvas {
         class.split(' ').map(calm).collect::<Vec<_>>().join(" ")
     }
 
-    fn element(&mut self, tag: &str, place: &str, class: &str, title: &str) {
+    fn element(&mut self, tag: &str, geometry: &str, class: &str, title: &str) {
         let class = self.class(class);
         match title {
-            "" => self.push(format_args!("<{tag} {place} class=\"{class}\"/>")),
+            "" => self.push(format_args!("<{tag} {geometry} class=\"{class}\"/>")),
             _ => self.push(format_args!(
-                "<{tag} {place} class=\"{class}\"><title>{}</title></{tag}>",
+                "<{tag} {geometry} class=\"{class}\"><title>{}</title></{tag}>",
                 escaped(title)
             )),
         }
@@ -156,8 +159,10 @@ pub(crate) fn area((x, y): (i32, i32), size: i32, anchor: Anchor, text: &str) ->
 }
 
 /// Whether two areas share more than their edges.
-pub(crate) fn overlap(a: &Area, b: &Area) -> bool {
-    a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]
+pub(crate) fn overlap(one: &Area, other: &Area) -> bool {
+    let [left, top, right, bottom] = one;
+    let [other_left, other_top, other_right, other_bottom] = other;
+    left < other_right && other_left < right && top < other_bottom && other_top < bottom
 }
 
 /// An upper bound for the width of a text. Character widths are those of a wide font, in hundredths
@@ -190,6 +195,7 @@ pub(crate) fn wrapped(text: &str, size: i32, width_max: i32, lines_max: usize) -
             _ => lines.push(word),
         }
     }
+
     if lines.len() > lines_max {
         lines.truncate(lines_max);
         let last = lines.last_mut().expect("there is at least one line");
@@ -203,6 +209,7 @@ pub(crate) fn truncate_to(text: &str, size: i32, width_max: i32) -> String {
     if width(text, size) <= width_max {
         return text.to_owned();
     }
+
     // No character is narrower than a pixel.
     let mut shorter: String = text.chars().take(width_max.unsigned_abs() as usize).collect();
     while shorter.pop().is_some() && width(&shorter, size) + size > width_max {}

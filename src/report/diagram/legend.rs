@@ -25,11 +25,13 @@ impl Legend {
 
     /// Draws the legend below `top`. Returns the position of its last line.
     pub fn draw(&self, canvas: &mut Canvas, top: i32, picture_width: i32) -> i32 {
-        let (mut x, mut y) = (EDGE, top);
+        let mut x = EDGE;
+        let mut y = top;
         for (symbol, meaning) in self.symbols.values() {
             let needed = SAMPLE_WIDTH + width(meaning, 11) + 16;
             if x + needed > picture_width - EDGE {
-                (x, y) = (EDGE, y + LINE_HEIGHT);
+                x = EDGE;
+                y += LINE_HEIGHT;
             }
             canvas.push(format_args!(
                 "<g transform=\"translate({} {})\">{symbol}</g>",
@@ -39,6 +41,7 @@ impl Legend {
             canvas.text((x + SAMPLE_WIDTH, y), ("small dim", 11), Anchor::Start, meaning);
             x += needed;
         }
+
         for (index, note) in self.notes.iter().enumerate() {
             y += if index == 0 { LINE_HEIGHT } else { NOTE_LINE_HEIGHT };
             canvas.text((EDGE, y), ("small dim", 11), Anchor::Start, note);

@@ -36,6 +36,7 @@ fn explained(name: &str) -> (RunReport, Explanation) {
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file))
         .expect("shipped");
     let scenario = Scenario::parse(&file, &bytes, &[]).expect("it is valid");
+
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
     let replay = explain(system, &scenario, checker).expect("it fails");
@@ -43,7 +44,7 @@ fn explained(name: &str) -> (RunReport, Explanation) {
 }
 
 /// A long run with many clients, a partition, and two leaders.
-fn long(events: u64) -> Scene {
+fn long_scene(events: u64) -> Scene {
     let lane = |name: String, group: &str| Lane { name, group: group.into() };
     let nodes = (0..7).map(|node| lane(format!("node-with-a-name-{node}"), ""));
     let clients = (0..40).map(|client| lane(format!("c{client}"), "somewhere far away"));
@@ -51,12 +52,14 @@ fn long(events: u64) -> Scene {
     let interval = 10_000_000;
     let fact = |number: u64| {
         let [from, to] = [0, 1].map(|next| Endpoint((number / 2 + next) as u32 % 7));
-        let (at, kind) = (number * interval, "a <message> & more");
+        let at = number * interval;
+        let kind = "a <message> & more";
         match number % 2 {
             1 => (at, 0, Fact::Sent { from, to, number, kind, digest: 0 }),
             _ => (at, number - 1, Fact::Delivered { from, number, kind }),
         }
     };
+
     let length = events * interval;
     let operation = |index: u64| SceneOperation {
         lane: 7 + index as usize % 40,
@@ -91,6 +94,7 @@ fn long(events: u64) -> Scene {
         from_ns,
         to_ns: length,
     };
+
     Scene {
         title: "long".into(),
         lanes: nodes.chain(clients).collect(),
@@ -115,15 +119,16 @@ fn check(name: &str, picture: &str) {
 
 fn check_overview(name: &str, scene: &Scene) {
     let drawn = overview::draw(scene);
-    for (index, text) in drawn.0.texts.iter().enumerate() {
-        let other = drawn.0.texts[..index].iter().find(|other| overlap(text, other));
+    for (index, text) in drawn.canvas.texts.iter().enumerate() {
+        let other = drawn.canvas.texts[..index].iter().find(|other| overlap(text, other));
         assert_eq!(other, None, "{name}: two texts share {text:?}");
     }
-    check(name, &framed(scene, drawn));
+
+    check(name, &scene_svg(scene, drawn));
 }
 
 #[test]
-fn pictures_are_small_and_the_same_each_time_and_have_every_step() {
+fn pictures_are_small_and_deterministic_and_have_every_step() {
     for name in FAILURES {
         let [picture, again] = [(); 2].map(|()| {
             let (run, explanation) = explained(name);
@@ -144,21 +149,22 @@ fn a_picture_marks_no_mistake_if_the_explanation_has_none() {
     let (run, mut explanation) = explained("durable-vote");
     let is_marked = |explanation: &Explanation| {
         let scene = Scene::of(&run, Some(explanation));
-        let overview = overview::draw(&scene).0.into_body();
+        let overview = overview::draw(&scene).canvas.into_body();
         [render(&run, &scene).contains("the first mistake is here"), overview.contains(">mistake<")]
     };
+
     assert_eq!(is_marked(&explanation), [true; 2]);
     explanation.steps.retain(|step| !step.is_wrong());
     assert_eq!(is_marked(&explanation), [false; 2]);
 }
 
 #[test]
-fn only_a_run_that_passed_is_said_to_have_passed() {
-    let says_so = |verdict| {
-        overview::draw(&Scene { verdict, ..Scene::default() }).0.into_body().contains("passed")
+fn the_heading_says_passed_only_if_the_verdict_is_ok() {
+    let mentions_passed = |verdict| {
+        overview::draw(&Scene { verdict, ..Scene::default() }).canvas.into_body().contains("passed")
     };
     let verdicts = [RunVerdict::Ok, RunVerdict::Unknown, RunVerdict::Violation];
-    assert_eq!(verdicts.map(says_so), [true, false, false]);
+    assert_eq!(verdicts.map(mentions_passed), [true, false, false]);
 }
 
 #[test]
@@ -172,9 +178,11 @@ fn the_leaders_of_several_groups_are_distinguishable() {
     }"#;
     let scenario = Scenario::parse("groups", scenario, &[]).expect("it is valid");
     let run = run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() });
+
     let scene = Scene::of(&run.expect("it runs"), None);
     check_overview("groups", &scene);
-    let overview = overview::draw(&scene).0.into_body();
+
+    let overview = overview::draw(&scene).canvas.into_body();
     for group in 0..3 {
         assert!(overview.contains(&format!(">leads group {group}, generation 1<")), "{overview}");
     }
@@ -182,8 +190,8 @@ fn the_leaders_of_several_groups_are_distinguishable() {
 
 #[test]
 fn a_long_run_has_a_small_picture() {
-    let scene = long(4_000);
-    assert!(is_long(&scene));
+    let scene = long_scene(4_000);
+    assert!(needs_overview(&scene));
     check_overview("overview", &scene);
 }
 
@@ -192,7 +200,8 @@ fn pictures_and_pages_have_the_same_colours() {
     let page = include_str!("../page/style.css");
     let colours = STYLE.split('#').skip(1).filter_map(|rest| rest.split([';', '}']).next());
     let colours: Vec<&str> = colours.filter(|colour| colour.len() == 6).collect();
-    let others: Vec<_> = colours.iter().filter(|it| !page.contains(&format!("#{it}"))).collect();
+    let others: Vec<_> =
+        colours.iter().filter(|colour| !page.contains(&format!("#{colour}"))).collect();
     assert!(colours.len() > 40 && others.is_empty(), "{others:?} of {}", colours.len());
 }
 
@@ -218,6 +227,7 @@ fn well_formed(text: &str) -> Result<(), String> {
     for (index, part) in text.split('<').enumerate() {
         let (tag, content) =
             if index == 0 { ("", part) } else { part.split_once('>').ok_or(part)? };
+
         let entities = ["amp;", "lt;", "gt;", "quot;"];
         let escaped = |text: &str| {
             text.split('&')
@@ -230,6 +240,7 @@ fn well_formed(text: &str) -> Result<(), String> {
         {
             return Err(format!("not escaped: {part}"));
         }
+
         let name = tag.split([' ', '/']).find(|name| !name.is_empty()).unwrap_or_default();
         if tag.starts_with('/') {
             if open.pop() != Some(name) {
@@ -238,7 +249,7 @@ fn well_formed(text: &str) -> Result<(), String> {
         } else if index > 0 {
             let quotes: Vec<&str> = tag.split('"').collect();
             let outside = quotes.iter().step_by(2);
-            let named = outside.clone().filter(|it| it.ends_with('=')).count();
+            let named = outside.clone().filter(|text| text.ends_with('=')).count();
             if quotes.len().is_multiple_of(2) || named != quotes.len() / 2 {
                 return Err(format!("attributes are not quoted: {tag}"));
             }

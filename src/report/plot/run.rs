@@ -32,6 +32,7 @@ impl Point {
 pub fn of_run(run: &RunReport) -> String {
     let summary = metrics::service(&run.metrics);
     let mut plot = Plot::new(&format!("{}, seed {}", run.scenario, run.seed), &summary);
+
     let points = points(run);
     if points.is_empty() {
         plot.line(("step", 13), "No measured operation has ended.");
@@ -43,14 +44,14 @@ pub fn of_run(run: &RunReport) -> String {
     plot.into_svg("Latency and throughput over time. Faults are shaded.")
 }
 
+/// The operations of clients that were due in the measured window, and have ended.
 fn points(run: &RunReport) -> Vec<Point> {
-    let (mut pending, mut points) = (SortedMap::new(), Vec::new());
-    for event in run
-        .recording
-        .history
-        .iter()
-        .filter(|event| event.client.index() < run.overview.clients.len())
-    {
+    let mut pending = SortedMap::new();
+    let mut points = Vec::new();
+    for event in &run.recording.history {
+        if event.client.index() >= run.overview.clients.len() {
+            continue;
+        }
         if event.phase == Phase::Invoke {
             pending.insert(event.client, event.due());
         } else if let Some(due) = pending.remove(&event.client) {
@@ -77,6 +78,7 @@ fn latency(run: &RunReport, points: &[Point], plot: &mut Plot) {
     };
     let panel = plot.panel(title, time_axis(run), axis, 240);
     shade_faults(run, &panel, plot);
+
     for (index, (phase, name)) in OUTCOMES.into_iter().enumerate() {
         // Dots that cover each other are drawn once, so a long run makes no larger file.
         let pixel =
@@ -92,6 +94,7 @@ fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
     let interval = round_numbers()
         .find(|interval| run.virtual_ns / interval <= INTERVALS_MAX)
         .unwrap_or(u64::MAX);
+
     let series = OUTCOMES.map(|(phase, _)| {
         // A last, partial interval would look like a drop.
         let mut counts = vec![0_u64; (run.virtual_ns / interval) as usize];
@@ -105,6 +108,7 @@ fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
             .map(|count| (count * 1_000_000_000).div_ceil(interval))
             .collect::<Vec<_>>()
     });
+
     let max = series.iter().flatten().copied().max().unwrap_or(0);
     let title = format!("Operations that end per second, in intervals of {}", span(interval));
     let panel = plot.panel(
@@ -114,14 +118,17 @@ fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
         140,
     );
     shade_faults(run, &panel, plot);
-    for (index, rates) in
-        series.iter().enumerate().rev().filter(|(_, rates)| rates.iter().any(|rate| *rate > 0))
-    {
+
+    for (index, rates) in series.iter().enumerate().rev() {
+        if rates.iter().all(|rate| *rate == 0) {
+            continue;
+        }
         let mut path = format!("M{} {}", panel.x(0), panel.y(rates[0]));
         for (number, rate) in (1..).zip(rates) {
             path += &format!("V{}H{}", panel.y(*rate), panel.x(number * interval));
         }
-        plot.canvas.path(&path, &format!("curve {}", series_class(index)), OUTCOMES[index].1);
+        let (_, name) = OUTCOMES[index];
+        plot.canvas.path(&path, &format!("curve {}", series_class(index)), name);
     }
 }
 
@@ -135,12 +142,15 @@ fn shade_faults(run: &RunReport, panel: &Panel, plot: &mut Plot) {
             right.max(left + 2),
             panel.height
         ));
-        let (position, kind) = ((left + 4, panel.top + 12), fault.kind.name());
-        let needed = area(position, 11, Anchor::Start, kind);
-        if needed[2] <= RIGHT && plot.canvas.is_free(needed) {
+
+        let position = (left + 4, panel.top + 12);
+        let kind = fault.kind.name();
+        let needed @ [_, _, label_right, _] = area(position, 11, Anchor::Start, kind);
+        if label_right <= RIGHT && plot.canvas.is_free(needed) {
             plot.canvas.label(position, "small dim", kind);
         }
     }
+
     // One path, so that faults which overlap do not get ever darker.
     let path: String = bands.into_iter().collect();
     plot.canvas.draw_below(format_args!("<path d=\"{path}\" class=\"shade\"/>"));

@@ -20,6 +20,7 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
         paths => format!("seeds {}, for each value of {paths}", first.seeds),
     });
     let mut plot = Plot::new(&scenarios.join(", "), &subtitle.unwrap_or_default());
+
     let name = |sweep: &SweepReport| match scenarios.len() {
         _ if sweeps.iter().any(|other| other.system != sweep.system) => {
             format!("{}/{} {}", sweep.system, sweep.scenario, setting_label(sweep))
@@ -31,7 +32,9 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
     if names.len() > 1 {
         plot.legend(&names);
     }
-    let (empty_height, mut has_lower_bounds) = (plot.bottom, false);
+
+    let empty_height = plot.bottom;
+    let mut has_lower_bounds = false;
     for swept @ SweptMetric { key, label, .. } in &main_metrics(sweeps) {
         let curves = sweeps
             .iter()
@@ -42,6 +45,7 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
             .flat_map(|(_, runs)| [0, 100].map(|percent| runs.percentile_measurement(percent)));
         let times = ends.filter(|end| end.unit == MetricUnit::Nanoseconds).map(|end| end.value);
         let Some((min, max)) = times.clone().min().zip(times.max()) else { continue };
+
         let x = if min > 0 && max / min >= 20 {
             Axis::logarithmic(min, max, span)
         } else {
@@ -49,19 +53,17 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
         };
         let y = Axis::linear(WHOLE, 5, |share| format!("{}%", share * 100 / WHOLE));
         let among = if swept.is_partial(sweeps) { ", among those that have one" } else { "" };
-        let panel = plot.panel(
-            &format!("{label}: the share of runs with at most this time{among}"),
-            x,
-            y,
-            200,
-        );
+        let title = format!("{label}: the share of runs with at most this time{among}");
+        let panel = plot.panel(&title, x, y, 200);
+
         for (index, runs) in curves {
             has_lower_bounds |= runs.lower_bounds() > 0;
-            for (path, kind) in steps(runs, &panel).iter().zip(["curve", "curve open"]) {
+            for (path, kind) in staircase_paths(runs, &panel).iter().zip(["curve", "curve open"]) {
                 plot.canvas.path(path, &format!("{kind} {}", series_class(index)), &names[index]);
             }
         }
     }
+
     if has_lower_bounds {
         plot.line(
             ("step dim", 13),
@@ -74,21 +76,26 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
 }
 
 /// The staircase of a distribution: its certain part, and that from the first lower bound on.
-fn steps(all: &MetricDistribution, panel: &Panel) -> [String; 2] {
+fn staircase_paths(all: &MetricDistribution, panel: &Panel) -> [String; 2] {
     let mut paths = [String::new(), String::new()];
-    let mut last = (panel.x(all.percentile_measurement(0).value), panel.y(0));
+    let mut last_x = panel.x(all.percentile_measurement(0).value);
+    let mut last_y = panel.y(0);
     let mut seen = 0_u64;
+
     for (measured, runs) in all.buckets() {
         seen = seen.saturating_add(runs);
-        let next =
-            (panel.x(measured.value), panel.y(seen.saturating_mul(WHOLE) / all.runs().max(1)));
+        let x = panel.x(measured.value);
+        let y = panel.y(seen.saturating_mul(WHOLE) / all.runs().max(1));
+
         let path = &mut paths[usize::from(measured.is_lower_bound)];
         if path.is_empty() {
-            *path = format!("M{} {}", last.0, last.1);
+            *path = format!("M{last_x} {last_y}");
         }
-        if std::mem::replace(&mut last, next) != next {
-            *path += &format!("H{}V{}", next.0, next.1);
+        if (x, y) != (last_x, last_y) {
+            *path += &format!("H{x}V{y}");
         }
+        last_x = x;
+        last_y = y;
     }
     paths
 }

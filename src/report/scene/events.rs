@@ -65,19 +65,21 @@ pub(crate) fn position(events: &[SceneEvent], number: u64) -> Option<usize> {
     (events.get(position)?.number() == number).then_some(position)
 }
 
-/// These events in words. Only a run with a violation says which claims were not synced.
+/// Describes these events in words. [`rank`] ranks them later.
 pub(super) fn in_words(
-    (run, words): (&RunReport, &Words<'_>),
+    run: &RunReport,
+    words: &Words<'_>,
     events: &[&Event],
     scene: &Scene,
 ) -> Vec<SceneEvent> {
     let faults: SortedMap<u32, &String> =
-        scene.faults.iter().map(|it| (it.index, &it.text)).collect();
+        scene.faults.iter().map(|fault| (fault.index, &fault.text)).collect();
     let in_words = |&event: &&Event| {
         let mut sentence = words.sentence(event);
         if let Some((node, Claim::Role { .. })) = event.claim() {
             sentence.subject = words.replica(node, event.group);
         }
+
         let detail = match &event.fact {
             Fact::Sent { .. } => {
                 run.recording.texts.get(&event.number).map(|text| words.plain(text))
@@ -91,6 +93,7 @@ pub(super) fn in_words(
         if sentence.detail.len() > DETAIL_MAX {
             sentence.detail = sentence.detail.chars().take(DETAIL_MAX).chain(['…']).collect();
         }
+
         let lane = words.endpoint_of(event).map(|endpoint| endpoint.0 as usize);
         SceneEvent {
             event: event.clone(),
@@ -100,9 +103,18 @@ pub(super) fn in_words(
             is_late: false,
         }
     };
+
     let mut events: Vec<SceneEvent> = events.iter().map(in_words).collect();
     follow_messages(&mut events);
     events
+}
+
+/// A delivered message.
+struct Transit {
+    delay_ns: u64,
+    /// The positions of the events in which it was sent, and in which it arrived.
+    sent: usize,
+    arrival: usize,
 }
 
 /// Marks the messages that took much longer than others on the same link, and says at each sending
@@ -110,44 +122,69 @@ pub(super) fn in_words(
 fn follow_messages(events: &mut [SceneEvent]) {
     let mut losses = vec![None; events.len()];
     let mut arrivals = vec![0; events.len()];
-    let mut links: SortedMap<_, Vec<(u64, [usize; 2])>> = SortedMap::new();
-    for (index, it) in events.iter().enumerate() {
-        let sent = || position(events, it.event.cause);
-        if let Fact::Lost { reason, .. } = it.event.fact
+    let mut links: SortedMap<_, Vec<Transit>> = SortedMap::new();
+    for (index, end) in events.iter().enumerate() {
+        let sent = || position(events, end.event.cause);
+        if let Fact::Lost { reason, .. } = end.event.fact
             && let Some(sent) = sent()
         {
             losses[sent] = Some(reason);
-        } else if let Fact::Delivered { from, .. } = it.event.fact
+        } else if let Fact::Delivered { from, .. } = end.event.fact
             && let Some(sent) = sent()
         {
             arrivals[sent] += 1;
-            let delay = it.at_ns() - events[sent].at_ns();
-            links.entry((from, it.lane)).or_default().push((delay, [sent, index]));
+            let delay_ns = end.at_ns() - events[sent].at_ns();
+            links.entry((from, end.lane)).or_default().push(Transit {
+                delay_ns,
+                sent,
+                arrival: index,
+            });
         }
     }
+
     let mut late_by = vec![None; events.len()];
-    let usual_delay = median(links.values().flatten());
+    let overall_delay = median_delay(links.values().flatten());
     for link in links.values() {
-        let usual_delay = if link.len() < LINK_SAMPLES_MIN { usual_delay } else { median(link) };
-        for &(delay, [sent, arrival]) in link.iter().filter(|it| it.0 > LATE_FACTOR * usual_delay) {
-            let delay = Duration::from_nanos(delay);
-            late_by[sent] = Some(delay);
-            events[arrival].is_late = true;
-            events[arrival].sentence.clause += &pictures::lateness(delay);
+        let usual_delay =
+            if link.len() < LINK_SAMPLES_MIN { overall_delay } else { median_delay(link) };
+        for &Transit { delay_ns, sent, arrival } in link {
+            if delay_ns > LATE_FACTOR * usual_delay {
+                let delay = Duration::from_nanos(delay_ns);
+                late_by[sent] = Some(delay);
+                events[arrival].is_late = true;
+                events[arrival].sentence.clause += &pictures::lateness(delay);
+            }
         }
     }
-    for (index, it) in events.iter_mut().enumerate() {
-        if matches!(it.event.fact, Fact::Sent { .. }) {
-            it.sentence.clause +=
-                &pictures::delivery_remark(losses[index], late_by[index], arrivals[index] > 1);
+
+    for (index, SceneEvent { event, sentence, .. }) in events.iter_mut().enumerate() {
+        if matches!(event.fact, Fact::Sent { .. }) {
+            let is_duplicated = arrivals[index] > 1;
+            sentence.clause += &pictures::delivery_remark(losses[index], late_by[index], is_duplicated);
         }
     }
 }
 
-fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, [usize; 2])>) -> u64 {
-    let mut delays: Vec<u64> = delays.into_iter().map(|(took, _)| *took).collect();
+fn median_delay<'a>(transits: impl IntoIterator<Item = &'a Transit>) -> u64 {
+    let mut delays: Vec<u64> = transits.into_iter().map(|transit| transit.delay_ns).collect();
     delays.sort_unstable();
     delays.get(delays.len() / 2).copied().unwrap_or(0)
+}
+
+/// The events of one category are frequent or rare together.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum EventCategory {
+    Message(&'static str),
+    Other(&'static str),
+}
+
+fn category(event: &Event) -> Option<EventCategory> {
+    match event.fact {
+        Fact::Sent { kind, .. } => Some(EventCategory::Message(kind)),
+        Fact::Claimed(claim) => Some(EventCategory::Other(crate::trace::claims::topic(claim))),
+        Fact::History(_) => Some(EventCategory::Other(kind(&event.fact))),
+        _ => None,
+    }
 }
 
 /// Ranks the events. The key ones are those of the explanation and of the evidence.
@@ -166,20 +203,15 @@ pub(super) fn rank(scene: &mut Scene) {
         }
     }
 
-    let group = |event: &Event| match event.fact {
-        Fact::Sent { kind, .. } => Some((true, kind)),
-        Fact::Claimed(claim) => Some((false, crate::trace::claims::topic(claim))),
-        Fact::History(_) => Some((false, kind(&event.fact))),
-        _ => None,
-    };
-    let mut counts: SortedMap<(bool, &str), usize> = SortedMap::new();
-    for group in scene.events.iter().filter_map(|it| group(&it.event)) {
-        *counts.entry(group).or_default() += 1;
+    let mut counts: SortedMap<EventCategory, usize> = SortedMap::new();
+    for category in scene.events.iter().filter_map(|shown| category(&shown.event)) {
+        *counts.entry(category).or_default() += 1;
     }
-    for it in &mut scene.events {
-        let count = group(&it.event).map_or(0, |group| counts[&group]);
-        let is_key = key.contains(&it.number());
-        it.rank = if is_key { Rank::Key } else { usual_rank(&it.event.fact, count) };
+
+    for SceneEvent { event, rank, .. } in &mut scene.events {
+        let count = category(event).map_or(0, |category| counts[&category]);
+        let is_key = key.contains(&event.number);
+        *rank = if is_key { Rank::Key } else { usual_rank(&event.fact, count) };
     }
 }
 
@@ -208,7 +240,7 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
         | Fact::Replied { .. }
         | Fact::Covered(_) => Rank::Detail,
         // The stop that follows says the same.
-        Fact::Incident(it) if it.precedes_stop() => Rank::Detail,
+        Fact::Incident(incident) if incident.precedes_stop() => Rank::Detail,
         Fact::Note(note) if note.kind == NoteKind::Log => Rank::Routine,
         _ => Rank::Notable,
     }
@@ -224,19 +256,23 @@ mod tests {
     #[test]
     fn a_message_is_late_if_others_on_the_same_link_are_faster() {
         let message = |number: u64, from, took: u64| {
-            let (from, to, kind, at) =
-                (Endpoint(from), Endpoint(0), "ping", number * 1_000_000_000);
+            let from = Endpoint(from);
+            let to = Endpoint(0);
+            let kind = "ping";
+            let at = number * 1_000_000_000;
             let sent = Fact::Sent { from, to, number, kind, digest: 0 };
             [
                 (at, 0, sent),
                 (at + took * 1_000_000, 2 * number - 1, Fact::Delivered { from, number, kind }),
             ]
         };
+
         // All messages from afar take long, and one from nearby.
         let near = (1..=6).flat_map(|number| message(number, 1, if number == 4 { 50 } else { 10 }));
         let far = (7..=12).flat_map(|number| message(number, 2, 90));
+
         let Scene { events, .. } = Scene::of(&sample::with_trace(near.chain(far)), None);
-        let late = events.iter().filter(|it| it.is_late).map(SceneEvent::number);
+        let late = events.iter().filter(|event| event.is_late).map(SceneEvent::number);
         assert_eq!(late.collect::<Vec<u64>>(), [8]);
         assert_eq!(events[6].sentence.clause, "sends message ping to e1 (arrives 50 ms later)");
     }

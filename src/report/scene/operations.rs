@@ -32,7 +32,7 @@ pub struct SceneOperation {
     /// Its part in the violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proves: Option<Proof>,
-    /// The harm that it came to.
+    /// The harm that a violation does to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub harm: Option<Harm>,
     /// The numbers of the events of its invocation and of its end; only the first if it never
@@ -75,20 +75,22 @@ pub(crate) fn harms(run: &RunReport, index: &TraceIndex<'_>) -> SortedMap<Reques
     for violation in &run.violations {
         for (position, request) in violation.found.requests.iter().enumerate() {
             let Some(operation) = index.operation(*request) else { continue };
-            let harm =
-                match (violation.severity(), operation.succeeded().map(|end| end.at.as_nanos())) {
-                    // The loss of a write shows after its acknowledgement, perhaps in the answer to
-                    // a read.
-                    (Severity::DataLoss, Some(end)) if end < violation.at_ns => {
-                        (Harm::Lost, violation.at_ns)
-                    }
-                    (Severity::DataLoss, Some(end)) => (Harm::Wrong, end),
-                    (Severity::WrongAnswer, Some(end)) if position == 0 => (Harm::Wrong, end),
-                    (Severity::NoAnswer, None) => (Harm::Unanswered, violation.at_ns),
-                    _ => continue,
-                };
-            if harm.0 == Harm::Lost || !harms.contains_key(request) {
-                harms.insert(*request, harm);
+            let succeeded_at = operation.succeeded().map(|end| end.at.as_nanos());
+            let (harm, since) = match (violation.severity(), succeeded_at) {
+                // The loss of a write shows after its acknowledgement, perhaps in the answer to a
+                // read.
+                (Severity::DataLoss, Some(end)) if end < violation.at_ns => {
+                    (Harm::Lost, violation.at_ns)
+                }
+                (Severity::DataLoss, Some(end)) => (Harm::Wrong, end),
+                (Severity::WrongAnswer, Some(end)) if position == 0 => (Harm::Wrong, end),
+                (Severity::NoAnswer, None) => (Harm::Unanswered, violation.at_ns),
+                _ => continue,
+            };
+
+            // A loss overrides any other harm.
+            if harm == Harm::Lost || !harms.contains_key(request) {
+                harms.insert(*request, (harm, since));
             }
         }
     }
@@ -115,48 +117,63 @@ pub(super) fn operations(
     focus: u64,
     violation: Option<&ViolationReport>,
 ) -> Vec<SceneOperation> {
-    let (all, harms) = (index.operations(), harms(run, index));
+    let all = index.operations();
+    let harms = harms(run, index);
+
     let mut proofs: SortedMap<RequestId, Proof> = SortedMap::new();
     if let Some(ViolationReport { found, .. }) = violation {
-        proofs.extend(found.evidence.iter().filter_map(|it| Some((it.request?, Proof::Evidence))));
+        proofs.extend(
+            found.evidence.iter().filter_map(|fact| Some((fact.request?, Proof::Evidence))),
+        );
         proofs.extend(found.requests.iter().map(|request| (*request, Proof::Involved)));
         proofs.extend(found.requests.first().map(|request| (*request, Proof::Named)));
     }
-    let after = all.partition_point(|it| it.begin.at.as_nanos() <= focus);
+
+    // Three quarters of the window are before the focus.
+    let after = all.partition_point(|operation| operation.begin.at.as_nanos() <= focus);
     let from =
         if all.len() > OPERATIONS_MAX { after.saturating_sub(OPERATIONS_MAX * 3 / 4) } else { 0 };
-    let shown =
-        all.iter().enumerate().filter_map(|(index, TracedOperation { begin, invoked, end })| {
-            let proves = proofs.get(&invoked.request).copied();
-            let is_shown = proves.is_some() || (from..from + OPERATIONS_MAX).contains(&index);
-            is_shown.then(|| SceneOperation {
-                lane: run.overview.client(invoked.client).0 as usize,
-                request: invoked.request,
-                key: invoked.operation.key.clone(),
-                asked: short_request(&invoked.operation),
-                outcome: end.map(|(_, ended)| ended.phase),
-                result: end
-                    .map(|(_, ended)| pictures::outcome(&invoked.operation, ended))
-                    .unwrap_or_default(),
-                proves,
-                harm: harms.get(&invoked.request).map(|(harm, _)| *harm),
-                events: end
-                    .map_or_else(|| vec![begin.number], |(end, _)| vec![begin.number, end.number]),
-                from_ns: begin.at.as_nanos(),
-                to_ns: end.map_or(run.virtual_ns, |(end, _)| end.at.as_nanos()),
-            })
+    let window = from..from + OPERATIONS_MAX;
+
+    let mut shown = Vec::new();
+    for (position, TracedOperation { begin, invoked, end }) in all.iter().enumerate() {
+        let proves = proofs.get(&invoked.request).copied();
+        if proves.is_none() && !window.contains(&position) {
+            continue;
+        }
+
+        shown.push(SceneOperation {
+            lane: run.overview.client(invoked.client).0 as usize,
+            request: invoked.request,
+            key: invoked.operation.key.clone(),
+            asked: short_request(&invoked.operation),
+            outcome: end.map(|(_, ended)| ended.phase),
+            result: end
+                .map(|(_, ended)| pictures::outcome(&invoked.operation, ended))
+                .unwrap_or_default(),
+            proves,
+            harm: harms.get(&invoked.request).map(|(harm, _)| *harm),
+            events: match end {
+                Some((end, _)) => vec![begin.number, end.number],
+                None => vec![begin.number],
+            },
+            from_ns: begin.at.as_nanos(),
+            to_ns: end.map_or(run.virtual_ns, |(end, _)| end.at.as_nanos()),
         });
-    shown.collect()
+    }
+    shown
 }
 
+/// Counts the acknowledged writes and the lost ones, for each group of clients and each step.
 pub(super) fn activity(run: &RunReport, index: &TraceIndex<'_>) -> Activity {
-    let (all, harms) = (index.operations(), harms(run, index));
+    let harms = harms(run, index);
     let overview = &run.overview;
     let step_ns = nanos(overview.step);
     let mut changes: Vec<Vec<u64>> =
         overview.timeline.iter().map(|steps| vec![0; steps.len()]).collect();
     let mut lost = changes.clone();
-    for operation in all {
+
+    for operation in index.operations() {
         let Some(ended) = operation.succeeded() else { continue };
         let step = (ended.at.as_nanos() / step_ns.max(1)) as usize;
         if !functions::is_read(&ended.operation.function)
@@ -164,8 +181,9 @@ pub(super) fn activity(run: &RunReport, index: &TraceIndex<'_>) -> Activity {
             && let Some(count) = changes[group].get_mut(step)
         {
             *count += 1;
-            lost[group][step] +=
-                u64::from(matches!(harms.get(&ended.request), Some((Harm::Lost, _))));
+            if let Some((Harm::Lost, _)) = harms.get(&ended.request) {
+                lost[group][step] += 1;
+            }
         }
     }
     Activity { step_ns, groups: overview.groups.clone(), changes, lost }

@@ -96,12 +96,12 @@ pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
 }
 
 pub(super) fn absences(run: &RunReport) -> Vec<SceneAbsence> {
-    let absences = run.overview.health.downtimes().iter().map(|it| SceneAbsence {
-        lane: it.node.index(),
-        is_pause: it.is_pause(),
-        text: it.reason.name().replace('-', " "),
-        from_ns: it.from.as_nanos(),
-        to_ns: it.to.as_nanos(),
+    let absences = run.overview.health.downtimes().iter().map(|downtime| SceneAbsence {
+        lane: downtime.node.index(),
+        is_pause: downtime.is_pause(),
+        text: downtime.reason.name().replace('-', " "),
+        from_ns: downtime.from.as_nanos(),
+        to_ns: downtime.to.as_nanos(),
     });
     absences.collect()
 }
@@ -113,23 +113,30 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
         (node, &Claim::Role { generation, role, .. }) => Some((node, generation, role)),
         _ => None,
     };
-    let (mut groups, mut generations) = (SortedSet::new(), SortedSet::new());
+
+    let mut groups = SortedSet::new();
+    let mut generations = SortedSet::new();
     // For each node and each of its groups, the position of its current role.
     let mut nodes: SortedMap<NodeId, SortedMap<GroupId, Option<usize>>> = SortedMap::new();
     for event in events {
         let Some((node, generation, _)) = role_of(event) else { continue };
         nodes.entry(node).or_default().insert(event.group, None);
         groups.insert(event.group);
-        generations.extend((generation.0 > 0).then_some(generation));
+        if generation.0 > 0 {
+            generations.insert(generation);
+        }
     }
     let generations: Vec<Generation> = generations.into_iter().collect();
+
     let words = run.overview.words();
     let mut roles: Vec<SceneRole> = Vec::new();
     for event in events {
         let Some(own) = event.node.and_then(|node| nodes.get_mut(&node)) else { continue };
         let from_ns = event.at.as_nanos();
         if let Fact::Stopped(_) = event.fact {
-            own.values_mut().filter_map(Option::take).for_each(|it| roles[it].to_ns = from_ns);
+            for current in own.values_mut().filter_map(Option::take) {
+                roles[current].to_ns = from_ns;
+            }
         } else if let Some((node, generation, role)) = role_of(event) {
             if let Some(Some(previous)) = own.insert(event.group, Some(roles.len())) {
                 roles[previous].to_ns = from_ns;
@@ -141,7 +148,7 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
                 generation,
                 group,
                 part: (own.range(..event.group).count(), own.len()),
-                colour: generations.partition_point(|it| *it <= generation) % COLOURS,
+                colour: generations.partition_point(|other| *other <= generation) % COLOURS,
                 text: pictures::role(&words, role, generation, group),
                 leader_labels: pictures::leader_labels(&words, generation, group),
                 from_ns,
@@ -149,9 +156,13 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
             });
         }
     }
+
     // The log of a server need not show that it steps down.
-    let leaders =
-        roles.iter_mut().filter(|it| it.role == Role::Leader && run.overview.host().is_black_box());
-    leaders.zip(&run.overview.leaders).for_each(|(role, span)| role.to_ns = span.to.as_nanos());
+    if run.overview.host().is_black_box() {
+        let leaders = roles.iter_mut().filter(|role| role.role == Role::Leader);
+        for (role, span) in leaders.zip(&run.overview.leaders) {
+            role.to_ns = span.to.as_nanos();
+        }
+    }
     roles
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::animation::AnimationFrame;
 
-/// The number of characters of a value.
+/// The maximal number of characters of a value.
 const VALUE_MAX: usize = 400;
 
 /// The fields of a node that have changed at an event.
@@ -61,31 +61,41 @@ pub(crate) fn of_frames(
 fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<StateChange> {
     let mut snapshots = run.recording.snapshots.iter().peekable();
     // For each node, its states since the last sample. `None`: it has stopped.
-    let mut unseen: SortedMap<NodeId, Vec<Option<&NodeSnapshot>>> = SortedMap::new();
-    let mut known: SortedMap<NodeId, SortedMap<String, String>> = SortedMap::new();
-    let (mut changes, mut seen) = (Vec::new(), 0);
+    let mut pending: SortedMap<NodeId, Vec<Option<&NodeSnapshot>>> = SortedMap::new();
+    let mut last_fields: SortedMap<NodeId, SortedMap<String, String>> = SortedMap::new();
+    let mut changes = Vec::new();
+    let mut seen = 0;
+
     for sample in samples {
         for event in run.recording.trace.iter().take(sample.events).skip(seen) {
-            if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
-                unseen.insert(node, vec![None]);
+            if matches!(event.fact, Fact::Stopped(_))
+                && let Some(node) = event.node
+            {
+                pending.insert(node, vec![None]);
             }
             while let Some(snapshot) = snapshots.next_if(|next| next.after <= event.number) {
-                unseen.entry(snapshot.node).or_default().push(Some(snapshot));
+                pending.entry(snapshot.node).or_default().push(Some(snapshot));
             }
         }
         seen = sample.events;
-        for (&node, states) in &mut unseen {
+
+        for (&node, states) in &mut pending {
             let reached = states.partition_point(|state| {
                 state.is_none_or(|state| state.at.as_nanos() <= sample.ns)
             });
             let Some(snapshot) = states.drain(..reached).next_back() else { continue };
+
             let new = snapshot.map(|snapshot| fields_of(snapshot, words)).unwrap_or_default();
-            let mut old = known.insert(node, new.iter().cloned().collect()).unwrap_or_default();
-            let changed =
-                new.into_iter().filter(|(path, value)| old.remove(path).as_ref() != Some(value));
-            let mut fields: Vec<_> = changed
-                .map(|(path, value)| (path, Some(printable_line(&value, VALUE_MAX))))
-                .collect();
+            let mut old =
+                last_fields.insert(node, new.iter().cloned().collect()).unwrap_or_default();
+
+            // The paths that remain in `old` afterwards are gone.
+            let mut fields = Vec::new();
+            for (path, value) in new {
+                if old.remove(&path).as_ref() != Some(&value) {
+                    fields.push((path, Some(printable_line(&value, VALUE_MAX))));
+                }
+            }
             fields.extend(old.into_iter().map(|(path, _)| (path, None)));
             if !fields.is_empty() {
                 changes.push(StateChange { event: sample.id, lane: node.index(), fields });

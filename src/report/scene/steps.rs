@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::scene::states::{self, StateChange};
 
-/// A fold with more steps than these stays one row.
+/// A folded step that stands for more steps than this stays one row.
 const UNFOLDED_MAX: usize = 200;
 
 /// The data of the page of a counterexample.
@@ -124,14 +124,11 @@ fn arrow(end: &Event, earlier: &[StepRow], run: &RunReport, words: &Words<'_>) -
     // A timed row ends with its input, and a row of a list with all that follows from its input.
     let next = earlier.partition_point(|row| row.end < sent.number);
     let is_sender = |row: &StepRow| row.lane == Some(from.0 as usize);
+    let is_next_sender =
+        earlier.get(next).is_some_and(|row| is_sender(row) && row.at_ns <= sent.at.as_nanos());
     let sent_row = match earlier.iter().position(|row| row.end == sent.cause && is_sender(row)) {
         Some(position) => position as f64,
-        None if earlier
-            .get(next)
-            .is_some_and(|row| is_sender(row) && row.at_ns <= sent.at.as_nanos()) =>
-        {
-            next as f64
-        }
+        None if is_next_sender => next as f64,
         None => next as f64 - 0.5,
     };
 

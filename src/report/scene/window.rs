@@ -51,13 +51,16 @@ impl Window {
         // Most of the events are before the focus.
         let after = trace.partition_point(|event| event.at.as_nanos() <= focus);
         let from = (after + AROUND_FOCUS / 4).min(trace.len()).saturating_sub(AROUND_FOCUS);
+
         let steps = explanation.iter().flat_map(|explanation| explanation.steps.iter().rev());
         let positions = steps.flat_map(|step| {
             let first = trace.partition_point(|event| event.at < step.at);
             step.events.iter().map(|number| index.before(*number).len()).chain([first])
         });
-        let around_steps =
-            positions.take(STEPS_MAX).map(|it| (it.saturating_sub(AROUND_STEP), it + AROUND_STEP));
+        let around_steps = positions
+            .take(STEPS_MAX)
+            .map(|position| (position.saturating_sub(AROUND_STEP), position + AROUND_STEP));
+
         let parts = around_steps.chain([(from, from + AROUND_FOCUS)]);
         let mut parts: Vec<_> = parts.map(|(from, to)| from..to.min(trace.len())).collect();
         parts.sort_by_key(|part| part.start);
@@ -73,13 +76,20 @@ impl Window {
         let landmarks = landmarks.into_iter().filter(|event| is_landmark(event));
         let landmarks = landmarks.map(|event| index.before(event.number).len());
         let landmarks = landmarks.filter(|position| !is_inside(position)).take(LANDMARKS_MAX);
-        let mut parts: Vec<(Range<usize>, bool)> =
-            landmarks.map(|it| (it..it + 1, false)).collect();
+
+        // Each part to show, and whether it is a complete part rather than a single landmark.
+        let mut parts: Vec<(Range<usize>, bool)> = Vec::new();
+        for position in landmarks {
+            parts.push((position..position + 1, false));
+        }
         parts.extend(self.0.iter().map(|part| (part.clone(), true)));
         parts.sort_by_key(|(part, _)| part.start);
-        let (mut events, mut missing) = (Vec::new(), Vec::new());
+
+        let mut events = Vec::new();
+        let mut missing = Vec::new();
         // The end of what is shown so far, and of the last complete part.
-        let (mut shown, mut complete) = (0, 0);
+        let mut shown = 0;
+        let mut complete = 0;
         for (Range { start, end }, is_complete) in parts {
             if start > shown {
                 missing.push((trace[start].number, (start - shown) as u64));
@@ -91,6 +101,7 @@ impl Window {
             events.extend(&trace[start.max(shown).min(end)..end]);
             shown = shown.max(end);
         }
+
         missing.extend(trace.last().map(|last| (last.number + 1, (trace.len() - shown) as u64)));
         missing.retain(|(_, skipped)| *skipped >= MISSING_MIN);
         events.sort_by_key(|event| event.number);
@@ -115,16 +126,19 @@ mod tests {
                 20_001 => Fact::Started { incarnation: 2 },
                 _ => Fact::Claimed(Claim::Commit { index: LogIndex(number) }),
             };
-            let (at, node) = (Instant::from_nanos(number), Some(NodeId(0)));
-            Event { at, number, cause: 0, node, group: GroupId(0), fact }
+            let at = Instant::from_nanos(number);
+            Event { at, number, cause: 0, node: Some(NodeId(0)), group: GroupId(0), fact }
         };
+
         let trace: Vec<Event> = (1..=100_000).map(event).collect();
         let mut step = crate::sample::step(10_000, "");
         step.events.push(10_000);
         let explanation = Explanation { steps: vec![step], ..Explanation::default() };
         let index = TraceIndex::new(&trace);
+
         let (events, missing) = Window::around(&index, 90_000, Some(&explanation)).events(&index);
         let numbers: Vec<u64> = events.iter().map(|event| event.number).collect();
+
         let first_of_focus = 96_250 - 25_000 + 1;
         let expected = [9_749, 9_750, 10_249, 20_000, 20_001, first_of_focus - 1, first_of_focus];
         let has = |number: &u64| numbers.contains(number);

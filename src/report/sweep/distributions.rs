@@ -51,16 +51,19 @@ impl SweptMetric {
 pub fn all_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     let keys: SortedSet<&String> = sweeps.iter().flat_map(|sweep| sweep.metrics.keys()).collect();
     let groups: SortedSet<Option<&str>> =
-        keys.iter().map(|key| Some(key.rsplit_once('.')?.0)).collect();
+        keys.iter().map(|key| key.rsplit_once('.').map(|(group, _)| group)).collect();
     let first = sweeps.first().map(|sweep| sweep.latency_of);
     let scope = first.filter(|scope| sweeps.iter().all(|sweep| sweep.latency_of == *scope));
+
     let mut all = Vec::new();
     for group in groups {
         let prefix = |separator| group.map(|name| format!("{name}{separator}")).unwrap_or_default();
         for metric in METRICS {
             let key = prefix(".") + metric.name;
             let label = prefix(": ").replacen(named::FUNCTIONS, "", 1) + &label(metric, scope);
-            all.extend(keys.contains(&&key).then_some(SweptMetric { key, label, metric }));
+            if keys.contains(&&key) {
+                all.push(SweptMetric { key, label, metric });
+            }
         }
     }
     all
@@ -77,6 +80,7 @@ fn has_load(sweep: &SweepReport) -> bool {
 pub fn main_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     let mut all = all_metrics(sweeps);
     let find = |metric: Metric| all.iter().find(|swept| swept.key == metric.name);
+
     let mut keys = vec![named::FAILOVER];
     if find(named::FAILOVER).is_none() || sweeps.iter().any(has_load) {
         keys.extend([named::OUTAGE, named::AVAILABILITY, named::P99]);
@@ -84,12 +88,15 @@ pub fn main_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     if find(named::LEADERLESS).is_none() {
         keys.extend(DETECTION);
     }
+
     let total_ns = find(named::OUTAGE).map_or(0, |outage| outage.max(sweeps));
+    // The longest outage of writes is only shown if it is much longer than that of all operations.
     let of_writes = all.iter().filter(|swept| swept.metric.name == named::WRITE_OUTAGE.name);
     let worst = of_writes.max_by_key(|writes| writes.max(sweeps));
     let worst = worst
         .filter(|writes| stands_out(writes.max(sweeps), total_ns))
         .map(|writes| writes.key.clone());
+
     all.retain(|SweptMetric { key, .. }| {
         keys.iter().any(|main| main.name == key) || worst.as_ref() == Some(key)
     });
@@ -118,14 +125,19 @@ fn differing_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
 
 /// The distributions of one sweep as rows of cells, under a heading; empty without any.
 pub fn cells(sweep: &SweepReport, metrics: &[SweptMetric]) -> Vec<Vec<String>> {
-    let heading = ["", "runs", "min", "median", "p99", "max"].map(str::to_owned).to_vec();
-    let rows = metrics.iter().map(|SweptMetric { key, label, .. }| {
+    if metrics.is_empty() {
+        return Vec::new();
+    }
+
+    let heading = ["", "runs", "min", "median", "p99", "max"];
+    let mut rows = vec![heading.map(str::to_owned).to_vec()];
+    for SweptMetric { key, label, .. } in metrics {
         let all = &sweep.metrics[key];
-        let values =
-            [0, 50, 99, 100].map(|percent| value_text(all.percentile_measurement(percent)));
-        [label.clone(), with_thousands_separators(all.runs())].into_iter().chain(values).collect()
-    });
-    (!metrics.is_empty()).then_some(heading).into_iter().chain(rows).collect()
+        let mut row = vec![label.clone(), with_thousands_separators(all.runs())];
+        row.extend([0, 50, 99, 100].map(|percent| value_text(all.percentile_measurement(percent))));
+        rows.push(row);
+    }
+    rows
 }
 
 /// The values of a sweep's setting, without their paths and quotation marks.
@@ -143,8 +155,9 @@ pub fn varied_paths(sweep: &SweepReport) -> String {
 /// A row for each setting. Columns that do not fit the width continue in another table. `columns`
 /// names metrics and coverage points; without any, the table has the metrics that differ.
 pub fn settings_table(sweeps: &[SweepReport], columns: &[String], width: usize) -> String {
-    let (mut text, mut names) =
-        (String::new(), sweeps.iter().map(setting_label).collect::<Vec<_>>());
+    let mut text = String::new();
+
+    let mut names: Vec<String> = sweeps.iter().map(setting_label).collect();
     if names.iter().any(|name| name.chars().count() > SETTING_WIDTH_MAX) {
         for (number, name) in (1..).zip(&mut names) {
             text += &format!("#{number}  {name}\n");
@@ -152,12 +165,17 @@ pub fn settings_table(sweeps: &[SweepReport], columns: &[String], width: usize) 
         }
         text.push('\n');
     }
+
     let name_width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    // The first two lines of a table are the titles and the headings of its blocks.
     let names = ["", ""].into_iter().chain(names.iter().map(String::as_str));
     let names: Vec<String> = names.map(|name| format!("{name:<name_width$}")).collect();
+
     let failed =
         sweeps.iter().map(|sweep| vec![format!("{}/{}", sweep.failures.len(), sweep.runs)]);
     let mut blocks = vec![block("", &["failed"], failed)];
+
+    // A column that is not a metric may be a coverage point.
     let mut metrics = all_metrics(sweeps);
     metrics.retain(|swept| columns.contains(&swept.key));
     for point in columns.iter().filter(|name| metrics.iter().all(|swept| swept.key != **name)) {
@@ -177,30 +195,48 @@ pub fn settings_table(sweeps: &[SweepReport], columns: &[String], width: usize) 
 
     let statistics: &[Statistic] =
         if metrics.len() <= 2 { &[MEDIAN, MEAN, WORST] } else { &[MEDIAN, WORST] };
-    for swept @ SweptMetric { key, label, .. } in &metrics {
-        let is_partial = swept.is_partial(sweeps);
-        let heading: Vec<&str> = is_partial
-            .then_some("runs")
-            .into_iter()
-            .chain(statistics.iter().map(|(name, _)| *name))
-            .collect();
-        let rows = sweeps.iter().map(|sweep| {
-            let cell =
-                |(_, of): &Statistic| sweep.metrics.get(key).map(of).map_or("-".into(), value_text);
-            let runs = is_partial.then(|| swept.runs(sweep).to_string());
-            runs.into_iter().chain(statistics.iter().map(cell)).collect()
-        });
-        blocks.push(block(label, &heading, rows));
+    for swept in &metrics {
+        blocks.push(metric_block(swept, sweeps, statistics));
     }
-    let mut tables = vec![names.clone()];
+    text + &side_by_side(&names, blocks, width)
+}
+
+/// The statistics of one metric for each sweep. If some runs lack the metric, a first column counts
+/// those that have it.
+fn metric_block(
+    swept: &SweptMetric,
+    sweeps: &[SweepReport],
+    statistics: &[Statistic],
+) -> Vec<String> {
+    let is_partial = swept.is_partial(sweeps);
+    let mut heading = if is_partial { vec!["runs"] } else { Vec::new() };
+    heading.extend(statistics.iter().map(|(name, _)| *name));
+
+    let rows = sweeps.iter().map(|sweep| {
+        let mut row = if is_partial { vec![swept.runs(sweep).to_string()] } else { Vec::new() };
+        for (_, statistic) in statistics {
+            row.push(sweep.metrics.get(&swept.key).map(statistic).map_or("-".into(), value_text));
+        }
+        row
+    });
+    block(&swept.label, &heading, rows)
+}
+
+/// Joins blocks into tables of at most `width` columns. Each table begins with the column `names`.
+fn side_by_side(names: &[String], blocks: Vec<Vec<String>>, width: usize) -> String {
+    let mut tables = vec![names.to_vec()];
     for block in blocks {
         let used = tables[tables.len() - 1][0].chars().count();
         if used + block[0].chars().count() > width {
-            tables.push(names.clone());
+            tables.push(names.to_vec());
         }
         let lines = tables.last_mut().expect("there is a first table");
-        lines.iter_mut().zip(block).for_each(|(line, more)| *line += &more);
+        for (line, block_line) in lines.iter_mut().zip(block) {
+            *line += &block_line;
+        }
     }
+
+    let mut text = String::new();
     for lines in tables {
         text.extend(lines.iter().flat_map(|line| [line.trim_end(), "\n"]));
         text.push('\n');
@@ -213,6 +249,7 @@ fn block(title: &str, heading: &[&str], rows: impl Iterator<Item = Vec<String>>)
     let heading = heading.iter().map(ToString::to_string).collect();
     let rows = [heading].into_iter().chain(rows).map(|row| [vec![String::new()], row].concat());
     let lines = [vec![format!("  {title}")], aligned(&rows.collect::<Vec<_>>())].concat();
+
     let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0);
     lines.iter().map(|line| format!("{line:>width$}")).collect()
 }

@@ -18,15 +18,17 @@ pub(super) fn of_run(run: &RunReport, is_verbose: bool, page: &mut Page) {
         RunVerdict::Violation => 1,
         RunVerdict::Ok | RunVerdict::Unknown => REASONS_MAX,
     };
+
     let mut texts = Vec::new();
     for reasons in run.notices.chunk_by(|one, next| one.kind == next.kind) {
         let (shown, others) = reasons.split_at(reasons.len().min(reasons_max));
         texts.extend(shown.iter().map(describe));
         if let [NoticeReport { kind, .. }, ..] = others {
-            let times = count_of(others.iter().map(|it| it.count).sum(), "more time");
+            let times = count_of(others.iter().map(|notice| notice.count).sum(), "more time");
             texts.push(format!("{kind}: {times} (-v shows the reasons)"));
         }
     }
+
     let mut lines = Vec::new();
     for text in texts {
         lines.extend(hanging(&text, "", page.value_width()).lines().map(str::to_owned));

@@ -15,6 +15,7 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
     page.field_lines("Held back", &chaos::held_back(run, page.value_width()));
     page.field_lines("Recovery phase", chaos::healed_nodes(run).as_slice());
     coverage(run, page);
+
     // The real duration is unknown if the run was one of many.
     let wall = if run.wall_ns == 0 { String::new() } else { format!(" in {}", span(run.wall_ns)) };
     let events = with_thousands_separators(run.events);
@@ -24,6 +25,7 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
     if let Some(usage) = &run.usage {
         processor(usage, page);
     }
+
     for (index, violation) in run.violations.iter().enumerate() {
         evidence(violation, if index == 0 { "Evidence" } else { "" }, page);
     }
@@ -40,6 +42,7 @@ pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
     let parts = usage.times.iter().filter(|(_, time)| !time.is_zero());
     let parts = comma_list(parts.map(|&(name, time)| format!("{name} {}", span(nanos(time)))));
     page.wrapped_field("CPU time", &format!("{total}: {parts}"));
+
     let [stops, steps] = [usage.stops, usage.single_steps].map(with_thousands_separators);
     page.line(&format!("{stops} stops of programs, {steps} of them single steps"));
 }
@@ -47,12 +50,14 @@ pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
 fn statistics(run: &RunReport, page: &mut Page) {
     page.field("Operations", &operations::outcome_counts(run.operations));
     page.wrapped_line(&operations::failure_reasons(run));
+
     let window = run.metrics.service.measured;
     if window.length_ns > 0 {
         let [from, to] = [window.start(), window.end()].map(|time| span(time.as_nanos()));
         page.field("Measured", &format!("from {from} to {to}"));
     }
     page.field_lines("Metrics", &metrics::aligned(&metrics::cells(&run.metrics)));
+
     let messages = run.messages;
     let [sent, delivered, lost, cut] =
         [messages.sent, messages.delivered, messages.lost, messages.cut]
@@ -62,6 +67,7 @@ fn statistics(run: &RunReport, page: &mut Page) {
         &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions"),
     );
     page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
+
     let disk = run.disk;
     let [writes, syncs, bytes] =
         [disk.writes, disk.syncs, disk.bytes].map(with_thousands_separators);
@@ -71,6 +77,7 @@ fn statistics(run: &RunReport, page: &mut Page) {
         with_thousands_separators(disk.lost_sectors),
         with_thousands_separators(disk.torn_sectors)
     ));
+
     page.wrapped_field("Faults", &names_with_counts(&run.faults));
 }
 

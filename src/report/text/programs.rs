@@ -1,5 +1,5 @@
-//! The fields of a report that runs of programs have: the last words of a broken node, and the
-//! measurements.
+//! The fields of a report that only runs of programs have: the last output of a broken node, and
+//! the measurements.
 
 use elara_base::words::join_list;
 use elara_run::report::{
@@ -15,38 +15,45 @@ const COVERAGE_POINTS_MAX: usize = 5;
 /// report has the lines of them all.
 pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     let mut nodes: Vec<&NodeSymptoms> = run.symptoms.iter().collect();
-    // Silence without a word is normal in a partition.
-    nodes.retain(|it| {
-        run.verdict != RunVerdict::Ok || is_verbose || !it.symptoms.standard_error.is_empty()
-    });
+    // In a partition, it is normal that a node is silent and has logged no error.
+    if run.verdict == RunVerdict::Ok && !is_verbose {
+        nodes.retain(|node| !node.symptoms.standard_error.is_empty());
+    }
+
     // A node that has ended may be the reason why the others are silent.
     let last_exit = |node: &str| {
-        let mut exits = run.overview.health.downtimes().iter().filter(|it| it.is_exit());
+        let mut exits =
+            run.overview.health.downtimes().iter().filter(|downtime| downtime.is_exit());
         exits.rfind(|downtime| run.overview.name(downtime.node) == node)
     };
-    nodes.sort_by_key(|it| (last_exit(&it.node).is_none(), it.symptoms.standard_error.is_empty()));
+    nodes.sort_by_key(|NodeSymptoms { node, symptoms }| {
+        (last_exit(node).is_none(), symptoms.standard_error.is_empty())
+    });
     let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
+
     for NodeSymptoms { node, symptoms } in shown {
         let Symptoms { state, standard_error, hint, threads, .. } = symptoms;
         let restart = last_exit(node).map(|exit| exit.to.as_nanos());
-        let is_back =
+        let is_restarted =
             run.overview.host().is_supervised && restart.is_some_and(|at| at < run.virtual_ns);
         let state = match restart {
-            Some(at) if is_back => format!("exited, and was restarted at {}", span(at)),
+            Some(at) if is_restarted => format!("exited, and was restarted at {}", span(at)),
             _ => state.clone(),
         };
-        let lines = match standard_error[..] {
+
+        let intro = match standard_error[..] {
             [] if run.overview.host().is_black_box() => "",
-            _ if is_back => "From its log:",
+            _ if is_restarted => "From its log:",
             _ if run.overview.host().is_black_box() => "From the end of its log:",
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",
         };
-        page.wrapped_field("Node", &format!("{node} {state}. {lines}"));
+        page.wrapped_field("Node", &format!("{node} {state}. {intro}"));
         for line in standard_error {
             page.line(&format!("| {line}"));
         }
         page.wrapped_line(hint);
+
         let threads = if run.verdict == RunVerdict::Ok && !is_verbose { &[] } else { &threads[..] };
         for ThreadBacktrace { state, backtrace } in threads {
             page.line(state);
@@ -55,15 +62,16 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
             }
         }
     }
+
     if !others.is_empty() {
-        let names = join_list(others.iter().map(|it| it.node.clone()).collect());
+        let names = join_list(others.iter().map(|other| other.node.clone()).collect());
         page.wrapped_line(&format!("-v also shows {names}."));
     }
 }
 
 fn frame_line(StackFrame { file, address, is_guess, source }: &StackFrame) -> String {
-    let place = source.clone().unwrap_or_else(|| format!("{file}+{address:#x}"));
-    format!("  at {place}{}", if *is_guess { " (probably)" } else { "" })
+    let location = source.clone().unwrap_or_else(|| format!("{file}+{address:#x}"));
+    format!("  at {location}{}", if *is_guess { " (probably)" } else { "" })
 }
 
 /// The measurements of the checkers.
@@ -79,6 +87,7 @@ pub(super) fn unreached_coverage_points(run: &RunReport, page: &mut Page) {
     if !run.overview.has_declared_coverage_points || run.never_reached.is_empty() {
         return;
     }
+
     let (shown, others) =
         run.never_reached.split_at(run.never_reached.len().min(COVERAGE_POINTS_MAX));
     let more = match others.len() {

@@ -10,7 +10,7 @@ use crate::text::{count_of, rows};
 const ROWS_MIN: usize = 10;
 
 /// The steps that fit in `rows_max` rows, the number of the others, and an empty line. The least
-/// relevant go first.
+/// relevant steps are dropped first.
 pub(super) fn render(explanation: &Explanation, rows_max: usize, width: usize) -> String {
     let mut shown = explanation.clone();
     loop {

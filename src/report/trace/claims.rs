@@ -26,10 +26,11 @@ trait FieldValue {
 }
 
 macro_rules! field_values {
-    ($overview:ident; $($type:ty: $it:pat => $value:expr,)*) => {
+    ($overview:ident; $($type:ty: $binding:pat => $value:expr,)*) => {
         $(impl FieldValue for $type {
             fn value(self, $overview: &Overview) -> Value {
-                let ($it, _) = (self, $overview);
+                let $binding = self;
+                let _ = $overview; // Most types do not need it.
                 $value
             }
         })*
@@ -40,26 +41,26 @@ macro_rules! field_values {
 struct Hex(u64);
 
 field_values! { overview;
-    u64: it => number(it),
-    u32: it => it.into(),
-    &'static str: it => it.into(),
-    Hex: Hex(it) => format!("{it:016x}").into(),
-    elara_base::primitives::ids::LogIndex: it => number(it.0),
-    elara_base::primitives::ids::Generation: it => number(it.0),
-    elara_base::primitives::time::WallTime: it => number(it.as_nanos()),
-    NodeId: it => overview.name(it).into(),
-    RequestId: it => it.to_string().into(),
+    u64: value => number(value),
+    u32: value => value.into(),
+    &'static str: text => text.into(),
+    Hex: Hex(digest) => format!("{digest:016x}").into(),
+    elara_base::primitives::ids::LogIndex: index => number(index.0),
+    elara_base::primitives::ids::Generation: generation => number(generation.0),
+    elara_base::primitives::time::WallTime: time => number(time.as_nanos()),
+    NodeId: node => overview.name(node).into(),
+    RequestId: request => request.to_string().into(),
     VersionId: VersionId { actor, counter } =>
         json!({ "actor": actor, "counter": number(counter) }),
     KeyRange: KeyRange { first, last } => json!({ "first": number(first), "last": number(last) }),
-    Stamp: it @ Stamp { wall, counter } => json!({
-        "wall-ns": wall.value(overview), "counter": number(counter), "text": it.to_string()
+    Stamp: stamp @ Stamp { wall, counter } => json!({
+        "wall-ns": wall.value(overview), "counter": number(counter), "text": stamp.to_string()
     }),
 }
 
 impl<T: FieldValue> FieldValue for Option<T> {
     fn value(self, overview: &Overview) -> Value {
-        self.map_or(Value::Null, |it| it.value(overview))
+        self.map_or(Value::Null, |inner| inner.value(overview))
     }
 }
 
@@ -90,64 +91,68 @@ const fn protocol(claim: Claim) -> Option<&'static str> {
 pub(crate) fn topic(claim: Claim) -> &'static str {
     match claim {
         Claim::Custom { name, .. } | Claim::Gauge { resource: name, .. } => name,
-        _ => protocol(claim).unwrap_or_else(|| named(claim, &Overview::default()).0),
+        _ => protocol(claim).unwrap_or_else(|| {
+            let (name, _) = named(claim, &Overview::default());
+            name
+        }),
     }
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn named(claim: Claim, run: &Overview) -> Named {
+fn named(claim: Claim, overview: &Overview) -> Named {
     match claim {
         Claim::Role { generation, role, reason } => {
             let (reason, leader) = reason.map(role_reason).unzip();
-            let (role, leader) = (role.name(), leader.flatten());
-            named!(run, "role", generation, role, reason, leader)
+            let role = role.name();
+            let leader = leader.flatten();
+            named!(overview, "role", generation, role, reason, leader)
         }
-        Claim::Vote { generation, candidate } => named!(run, "vote", generation, candidate),
+        Claim::Vote { generation, candidate } => named!(overview, "vote", generation, candidate),
         Claim::Append { index, generation, digest } => {
             let digest = Hex(digest);
-            named!(run, "append", generation, index, digest)
+            named!(overview, "append", generation, index, digest)
         }
-        Claim::Truncate { from: index } => named!(run, "truncate", index),
-        Claim::Durable { index } => named!(run, "durable", index),
+        Claim::Truncate { from: index } => named!(overview, "truncate", index),
+        Claim::Durable { index } => named!(overview, "durable", index),
         Claim::Snapshot { index, generation, state } => {
             let state = Hex(state);
-            named!(run, "snapshot", generation, index, state)
+            named!(overview, "snapshot", generation, index, state)
         }
-        Claim::Commit { index } => named!(run, "commit", index),
+        Claim::Commit { index } => named!(overview, "commit", index),
         Claim::Apply { index, digest, request } => {
             let digest = Hex(digest);
-            named!(run, "apply", index, digest, request)
+            named!(overview, "apply", index, digest, request)
         }
-        Claim::Recovering => named!(run, "recovering"),
+        Claim::Recovering => named!(overview, "recovering"),
         Claim::Recovered { last: index, applied, state } => {
             let state = Hex(state);
-            named!(run, "recovered", index, applied, state)
+            named!(overview, "recovered", index, applied, state)
         }
-        Claim::LeaseHeld { resource, token } => named!(run, "lease-held", resource, token),
-        Claim::LeaseEnded { resource, token } => named!(run, "lease-ended", resource, token),
+        Claim::LeaseHeld { resource, token } => named!(overview, "lease-held", resource, token),
+        Claim::LeaseEnded { resource, token } => named!(overview, "lease-ended", resource, token),
         Claim::TokenAccepted { resource, token, holder } => {
-            named!(run, "token-accepted", resource, token, holder)
+            named!(overview, "token-accepted", resource, token, holder)
         }
-        Claim::Custom { name, a, b } => named!(run, "custom", name, a, b),
+        Claim::Custom { name, a, b } => named!(overview, "custom", name, a, b),
         Claim::Shown { index, digest, mark } => {
             let digest = Hex(digest);
-            named!(run, "shown", index, digest, mark)
+            named!(overview, "shown", index, digest, mark)
         }
         Claim::Holds { object, digest } => {
             let digest = Hex(digest);
-            named!(run, "holds", object, digest)
+            named!(overview, "holds", object, digest)
         }
         Claim::Stamped { stamp, after, clock } => {
-            let (name, mut fields) = named!(run, "stamp", stamp, after);
-            fields.push(("clock-ns", clock.value(run)));
+            let (name, mut fields) = named!(overview, "stamp", stamp, after);
+            fields.push(("clock-ns", clock.value(overview)));
             (name, fields)
         }
-        Claim::Gauge { resource: name, value, cap } => named!(run, "gauge", name, value, cap),
-        Claim::Agreement(claim) => agreement(claim, run),
-        Claim::Versioning(claim) => versioning(claim, run),
-        Claim::Membership(claim) => membership(claim, run),
-        Claim::Ownership(claim) => ownership(claim, run),
-        Claim::Delivery(claim) => delivery(claim, run),
+        Claim::Gauge { resource: name, value, cap } => named!(overview, "gauge", name, value, cap),
+        Claim::Agreement(claim) => agreement(claim, overview),
+        Claim::Versioning(claim) => versioning(claim, overview),
+        Claim::Membership(claim) => membership(claim, overview),
+        Claim::Ownership(claim) => ownership(claim, overview),
+        Claim::Delivery(claim) => delivery(claim, overview),
         _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
 }
@@ -168,56 +173,58 @@ const fn role_reason(reason: RoleEvent) -> (&'static str, Option<NodeId>) {
     (name, None)
 }
 
-fn agreement(claim: Agreement, run: &Overview) -> Named {
+fn agreement(claim: Agreement, overview: &Overview) -> Named {
     match claim {
         Agreement::Began { transaction, participants } => {
-            named!(run, "began", transaction, participants)
+            named!(overview, "began", transaction, participants)
         }
         Agreement::Voted { transaction, participant, vote } => {
             let vote = match vote {
                 CommitVote::Yes => "yes",
                 CommitVote::No => "no",
             };
-            named!(run, "voted", transaction, participant, vote)
+            named!(overview, "voted", transaction, participant, vote)
         }
         Agreement::Decided { transaction, participant, decision } => {
             let decision = match decision {
                 Decision::Commit => "commit",
                 Decision::Abort => "abort",
             };
-            named!(run, "decided", transaction, participant, decision)
+            named!(overview, "decided", transaction, participant, decision)
         }
         Agreement::Proposed { instance, value } => {
             let digest = Hex(value);
-            named!(run, "proposed", instance, digest)
+            named!(overview, "proposed", instance, digest)
         }
         Agreement::Accepted { instance, generation, value } => {
             let digest = Hex(value);
-            named!(run, "accepted", instance, generation, digest)
+            named!(overview, "accepted", instance, generation, digest)
         }
         Agreement::Chosen { instance, value } => {
             let digest = Hex(value);
-            named!(run, "chosen", instance, digest)
+            named!(overview, "chosen", instance, digest)
         }
-        Agreement::CaughtUp { through } => named!(run, "caught-up", through),
+        Agreement::CaughtUp { through } => named!(overview, "caught-up", through),
     }
 }
 
-fn versioning(claim: Versioning, run: &Overview) -> Named {
+fn versioning(claim: Versioning, overview: &Overview) -> Named {
     match claim {
-        Versioning::Wrote { object, dot, request } => named!(run, "wrote", object, dot, request),
+        Versioning::Wrote { object, dot, request } => {
+            named!(overview, "wrote", object, dot, request)
+        }
         Versioning::Supersedes { object, newer, older } => {
-            named!(run, "supersedes", object, newer, older)
+            named!(overview, "supersedes", object, newer, older)
         }
-        Versioning::Discarded { object, dot, by } => named!(run, "discarded", object, dot, by),
+        Versioning::Discarded { object, dot, by } => named!(overview, "discarded", object, dot, by),
         Versioning::Answered { object, request, siblings } => {
-            named!(run, "answered", object, request, siblings)
+            named!(overview, "answered", object, request, siblings)
         }
-        Versioning::Returned { request, dot } => named!(run, "returned", request, dot),
+        Versioning::Returned { request, dot } => named!(overview, "returned", request, dot),
     }
 }
 
-fn membership(claim: Membership, run: &Overview) -> Named {
+fn membership(claim: Membership, overview: &Overview) -> Named {
     match claim {
         Membership::Thinks { of, opinion } => {
             let opinion = match opinion {
@@ -225,44 +232,45 @@ fn membership(claim: Membership, run: &Overview) -> Named {
                 Opinion::Suspects => "suspects",
                 Opinion::Ignores => "ignores",
             };
-            named!(run, "thinks", of, opinion)
+            named!(overview, "thinks", of, opinion)
         }
         Membership::Viewed { view, leader } => {
             let view = Hex(view);
-            named!(run, "viewed", view, leader)
+            named!(overview, "viewed", view, leader)
         }
-        Membership::Left { member } => named!(run, "left", member),
-        Membership::WatchesAll => named!(run, "watches-all"),
+        Membership::Left { member } => named!(overview, "left", member),
+        Membership::WatchesAll => named!(overview, "watches-all"),
     }
 }
 
-fn ownership(claim: Ownership, run: &Overview) -> Named {
+fn ownership(claim: Ownership, overview: &Overview) -> Named {
     match claim {
-        Ownership::Owns { range, epoch } => named!(run, "owns", range, epoch),
-        Ownership::Disowns { range } => named!(run, "disowns", range),
-        Ownership::WriteAccepted { key, epoch } => named!(run, "write-accepted", key, epoch),
-        Ownership::Mapped { key, partition } => named!(run, "mapped", key, partition),
+        Ownership::Owns { range, epoch } => named!(overview, "owns", range, epoch),
+        Ownership::Disowns { range } => named!(overview, "disowns", range),
+        Ownership::WriteAccepted { key, epoch } => named!(overview, "write-accepted", key, epoch),
+        Ownership::Mapped { key, partition } => named!(overview, "mapped", key, partition),
         Ownership::Placed { partition, on: node, epoch } => {
-            named!(run, "placed", partition, node, epoch)
+            named!(overview, "placed", partition, node, epoch)
         }
     }
 }
 
-fn delivery(claim: Delivery, run: &Overview) -> Named {
+fn delivery(claim: Delivery, overview: &Overview) -> Named {
     let frame = |name, ChannelFrame { channel, epoch, sequence, digest }| {
         let digest = Hex(digest);
-        (name, named!(run, "", channel, epoch, sequence, digest).1)
+        let (_, fields) = named!(overview, "", channel, epoch, sequence, digest);
+        (name, fields)
     };
     match claim {
         Delivery::FrameSent(sent) => frame("frame-sent", sent),
         Delivery::FrameDelivered(delivered) => frame("frame-delivered", delivered),
-        Delivery::Changed { object, revision } => named!(run, "changed", object, revision),
+        Delivery::Changed { object, revision } => named!(overview, "changed", object, revision),
         Delivery::Watches { watcher, object, from: revision } => {
-            named!(run, "watches", watcher, object, revision)
+            named!(overview, "watches", watcher, object, revision)
         }
         Delivery::Notified { watcher, object, revision } => {
-            named!(run, "notified", watcher, object, revision)
+            named!(overview, "notified", watcher, object, revision)
         }
-        Delivery::WatchEnded { watcher } => named!(run, "watch-ended", watcher),
+        Delivery::WatchEnded { watcher } => named!(overview, "watch-ended", watcher),
     }
 }

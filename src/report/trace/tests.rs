@@ -24,11 +24,13 @@ fn event(number: u64, cause: u64, node: Option<NodeId>, fact: Fact) -> Event {
 #[test]
 fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
     let mut run = sample::split_brain();
-    let (from, to) = (Endpoint(2), Endpoint(4));
+    let from = Endpoint(2);
+    let to = Endpoint(4);
     let sent = Fact::Sent { from, to, number: 5, kind: "reply", digest: 1 };
     let delivered = Fact::Delivered { from, number: 5, kind: "reply" };
     run.recording.trace = vec![event(1, 0, Some(NodeId(2)), sent), event(2, 1, None, delivered)];
     run.recording.texts.insert(1, "Ok(7)".into());
+
     let lines = json_lines(&run).replace('"', "'");
     let expected = "\
 {'event':1,'at-ns':9,'on':'w1','kind':'sent','from':'w1','to':'c1',\
@@ -43,7 +45,10 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
 /// breaks this `match`: describe it in `docs/reference/traces.md`.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn next_fact(fact: &Fact) -> Option<Fact> {
-    let (from, to, number, kind, digest) = (Endpoint(0), Endpoint(1), 0, "append", 0);
+    let [from, to] = [0, 1].map(Endpoint);
+    let [number, digest] = [0; 2];
+    let kind = "append";
+
     Some(match fact {
         Fact::Started { .. } => Fact::Stopped(Stop::Exit("the disk failed")),
         Fact::Stopped(_) => Fact::Paused,
@@ -53,10 +58,11 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::DiskSuspect => Fact::StopRequested,
         Fact::StopRequested => Fact::Upgraded("next"),
         Fact::Upgraded(_) => Fact::Restored(Instant::ZERO),
-        Fact::Restored(_) => {
-            let (path, kind) = ("wal".into(), DamageKind::Flip);
-            Fact::Damaged(Box::new(DamagedFile { path, kind, bytes: 0..1 }))
-        }
+        Fact::Restored(_) => Fact::Damaged(Box::new(DamagedFile {
+            path: "wal".into(),
+            kind: DamageKind::Flip,
+            bytes: 0..1,
+        })),
         Fact::Damaged(_) => Fact::CommandEnded(CommandEnd::Failed("it exited with the code 1")),
         Fact::CommandEnded(_) => Fact::Intervened(InterventionResult::Killed("worker")),
         Fact::Intervened(InterventionResult::Killed(process)) => {
@@ -88,8 +94,8 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
                 new_path: Some("b".into()),
                 ..DiskFile::default()
             };
-            let (error, file) = (Some(DiskError::Full), Traced::when(true, || file));
-            Fact::Disk { action: DiskAction::Sync, bytes: 0, error, file }
+            let file = Traced::when(true, || file);
+            Fact::Disk { action: DiskAction::Sync, bytes: 0, error: Some(DiskError::Full), file }
         }
         Fact::Disk { .. } => Fact::DiskLost {
             lost: 0,
@@ -123,11 +129,10 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             let note = Note::from("a note").kind(NoteKind::Knows(NodeId(1)));
             Fact::Note(Box::new(note))
         }
-        Fact::Note(_) => Fact::Incident(Box::new(Incident::new(
-            IncidentKind::Log,
-            "panic".into(),
-            String::new(),
-        ))),
+        Fact::Note(_) => {
+            let incident = Incident::new(IncidentKind::Log, "panic".into(), String::new());
+            Fact::Incident(Box::new(incident))
+        }
         Fact::Incident(_) | Fact::Claimed(_) => return None,
         _ => unreachable!("the lint on this function finds a variant without an arm"),
     })
@@ -135,12 +140,20 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
 
 /// A claim of each kind, with all fields that it can have.
 fn claims() -> Vec<Claim> {
-    let (index, generation, digest, state) = (LogIndex(1), Generation(1), 0, 0);
+    let index = LogIndex(1);
+    let generation = Generation(1);
+    let epoch = generation;
+    let [digest, state] = [0; 2];
     let [resource, token, object, transaction, participant, instance, value, key, partition] =
         [1; 9];
-    let (node, request, epoch, watcher, revision) = (NodeId(0), REQUEST, generation, 1, 1);
-    let (dot, range) = (VersionId::default(), KeyRange { first: 0, last: u64::MAX });
+    let watcher = 1;
+    let revision = 1;
+    let node = NodeId(0);
+    let request = REQUEST;
+    let dot = VersionId::default();
+    let range = KeyRange { first: 0, last: u64::MAX };
     let frame = ChannelFrame { channel: 1, epoch: 1, sequence: 1, digest };
+
     vec![
         Claim::Role {
             generation,
@@ -216,14 +229,17 @@ fn table(heading: &str) -> SortedMap<String, SortedSet<String>> {
 fn the_document_describes_every_kind_and_field_and_no_others() {
     let run = sample::split_brain();
     let facts = std::iter::successors(Some(Fact::Started { incarnation: 1 }), next_fact);
-    let (mut kinds, mut described_claims) = (SortedMap::new(), SortedMap::new());
+    let mut kinds = SortedMap::new();
+    let mut described_claims = SortedMap::new();
     let common = ["event", "at-ns", "cause", "on", "group", "kind", "text"];
+
     for fact in facts.chain(claims().into_iter().map(Fact::Claimed)) {
         let event = Event { group: GroupId(1), ..event(2, 1, Some(NodeId(0)), fact) };
         let Record(all) = Record::of(&event, &run);
         let fields: SortedMap<&str, Value> = all.iter().cloned().collect();
         assert_eq!(fields.len(), all.len(), "two fields have one name: {all:?}");
         assert!(common.iter().all(|name| *name == "text" || fields.contains_key(name)), "{all:?}");
+
         let name = |field| fields[field].as_str().expect("a name").to_owned();
         let own = fields.keys().filter(|name| !common.contains(name)).map(|&name| name.to_owned());
         let (of_all_claims, mut own): (SortedSet<_>, SortedSet<_>) =
@@ -238,6 +254,7 @@ fn the_document_describes_every_kind_and_field_and_no_others() {
         }
         kinds.entry(name("kind")).or_insert_with(SortedSet::new).extend(own);
     }
+
     let documented: SortedSet<String> = table("## JSON Lines").into_keys().collect();
     assert_eq!(documented, common.into_iter().map(str::to_owned).collect());
     assert_eq!(table("### Kinds"), kinds);
@@ -249,6 +266,7 @@ fn a_number_that_javascript_would_round_is_a_string() {
     let claim = Ownership::Disowns { range: KeyRange { first: 1 << 53, last: u64::MAX } };
     let event = event(1, 0, Some(NodeId(0)), Fact::Claimed(claim.into()));
     let line = serde_json::to_string(&Record::of(&event, &sample::split_brain())).expect("JSON");
+
     assert!(
         line.ends_with(r#"{"first":9007199254740992,"last":"18446744073709551615"}}"#),
         "{line}"
