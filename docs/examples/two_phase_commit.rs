@@ -1,7 +1,7 @@
 //! The smallest test: a protocol that knows nothing of elara, its adapter, and one invariant.
 
 /// One two-phase commit. Peer 0 is the coordinator, and peers 1 and 2 are the participants.
-pub mod protocol {
+mod protocol {
     use std::collections::BTreeSet;
 
     const COORDINATOR: u32 = 0;

@@ -65,6 +65,7 @@ impl<N> Described<N> {
         Self { description, factory: Arc::new(factory), checker: None }
     }
 
+    #[must_use]
     pub fn checker(self, build: fn() -> Box<dyn Checker>) -> Self {
         Self { checker: Some(build), ..self }
     }

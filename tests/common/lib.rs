@@ -5,6 +5,7 @@
     clippy::must_use_candidate,
     reason = "only our own tests call these helpers"
 )]
+#![allow(clippy::new_without_default, reason = "a default must not create a folder")]
 #![allow(clippy::missing_errors_doc, reason = "the error is the message of a failed test")]
 
 pub mod builder;

@@ -160,7 +160,8 @@ fn follow_messages(events: &mut [SceneEvent]) {
     for (index, SceneEvent { event, sentence, .. }) in events.iter_mut().enumerate() {
         if matches!(event.fact, Fact::Sent { .. }) {
             let is_duplicated = arrivals[index] > 1;
-            sentence.clause += &pictures::delivery_remark(losses[index], late_by[index], is_duplicated);
+            sentence.clause +=
+                &pictures::delivery_remark(losses[index], late_by[index], is_duplicated);
         }
     }
 }
