@@ -27,11 +27,14 @@ pub fn side_by_side(runs: [(&Scenario, &RunReport); 2]) -> [Explanation; 2] {
 
     let [(_, left_run), (_, right_run)] = runs;
     let [left, right] = &explanations;
-    [with_twins(left_run, left, right_run, right), with_twins(right_run, right, left_run, left)]
+    [
+        with_shared_events(left_run, left, right_run, right),
+        with_shared_events(right_run, right, left_run, left),
+    ]
 }
 
 /// The same event in another run, if it happens there at the same time.
-fn twin<'a>(event: &Event, other: &'a RunReport) -> Option<&'a Event> {
+fn same_event_in<'a>(event: &Event, other: &'a RunReport) -> Option<&'a Event> {
     let trace = &other.recording.trace;
     let later = trace[trace.partition_point(|other| other.at < event.at)..].iter();
     let mut simultaneous = later.take_while(|other| other.at == event.at);
@@ -61,7 +64,7 @@ fn shown_events<'a>(run: &'a RunReport, explanation: &Explanation) -> Vec<&'a Ev
 }
 
 /// Adds the events of the other explanation that happen in this run too.
-fn with_twins(
+fn with_shared_events(
     run: &RunReport,
     explanation: &Explanation,
     other_run: &RunReport,
@@ -71,8 +74,9 @@ fn with_twins(
     let mut selection = Selection::until(run, words, explanation.at);
     let is_new =
         |event: &&Event| explanation.steps.iter().all(|step| !step.events.contains(&event.number));
-    let twins = shown_events(other_run, other).into_iter().filter_map(|event| twin(event, run));
-    selection.pick(twins.filter(is_new), Relevance::Nearby);
+    let shared =
+        shown_events(other_run, other).into_iter().filter_map(|event| same_event_in(event, run));
+    selection.pick(shared.filter(is_new), Relevance::Nearby);
 
     let renderer = Renderer::new(run, words, other.at);
     let mut explanation = explanation.clone();
@@ -96,17 +100,19 @@ fn without_violation(
     let mut operations = Vec::new();
     for event in &failure_events {
         if let Fact::History(line) = &event.fact
-            && let Some(own) = words.index().operation(line.request)
-            && own.invoked.client == line.client
-            && own.invoked.operation == line.operation
+            && let Some(same_operation) = words.index().operation(line.request)
+            && same_operation.invoked.client == line.client
+            && same_operation.invoked.operation == line.operation
         {
-            operations.push(own);
+            operations.push(same_operation);
         }
     }
 
     let mut end = Instant::from_nanos(run.virtual_ns);
     if let Some((other, explanation)) = failed {
-        let last = operations.iter().map(|own| own.ended().unwrap_or(own.invoked).at).max();
+        let end_times =
+            operations.iter().map(|operation| operation.ended().unwrap_or(operation.invoked).at);
+        let last = end_times.max();
         // A deadline is missed long after the answer that this run has given.
         let is_late = other.violations.iter().all(|found| found.severity() == Severity::NoAnswer);
         end = end.min(match last {
@@ -117,7 +123,7 @@ fn without_violation(
     }
 
     let mut selection = Selection::until(run, words, end);
-    selection.summarize(&operations);
+    selection.pick_for_passed_run(&operations);
 
     let mut informed = SortedSet::new();
     let learners = words.index().notes().iter().copied().filter(|event| {
@@ -129,7 +135,7 @@ fn without_violation(
 
     // The failure decides which of the common events are worth a step.
     if let Some((other, _)) = failed {
-        selection.events.retain(|_, (event, _)| twin(event, other).is_none());
+        selection.events.retain(|_, (event, _)| same_event_in(event, other).is_none());
     }
 
     let renderer = Renderer::new(run, words, end);

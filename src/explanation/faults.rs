@@ -77,9 +77,10 @@ fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     }
 
     span.nodes.iter().all(|node| {
-        let own = overview.health.downtimes_of(*node);
-        let mut own = own.filter(|downtime| downtime.from < span.to && span.from < downtime.to);
-        own.next().is_none_or(|downtime| downtime.to <= span.to) && own.next().is_none()
+        let downtimes = overview.health.downtimes_of(*node);
+        let mut overlapping =
+            downtimes.filter(|downtime| downtime.from < span.to && span.from < downtime.to);
+        overlapping.next().is_none_or(|first| first.to <= span.to) && overlapping.next().is_none()
     })
 }
 

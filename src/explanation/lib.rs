@@ -1,6 +1,6 @@
-//! Explains how a run came to a violation, in sentences that no heuristic has worded.
+//! Explains how a run came to a violation. Heuristics select the sentences, but never write them.
 //!
-//! | sentence | who words it |
+//! | sentence | written by |
 //! |---|---|
 //! | an *event* of the trace | `render`, from that event and those that it refers to |
 //! | a *finding*, or a piece of its evidence | the checker, or the node that flags its own note |
@@ -8,10 +8,10 @@
 //!
 //! Only a finding calls a step wrong.
 //!
-//! `selection` guesses which events and findings matter. It returns references and has no words,
-//! and nothing can edit the sentence of an [`ExplanationStep`]. So a bad guess makes an explanation
-//! irrelevant, but not false. For a stepped run and for a user's own nodes, `listing` shows the
-//! messages and the timers, each with the fields that it has changed.
+//! `selection` guesses which events and findings matter. It returns only references, and nothing
+//! can edit the sentence of an [`ExplanationStep`]. So a bad guess makes an explanation irrelevant,
+//! but not false. For a stepped run and for a user's own nodes, `listing` shows the messages and
+//! the timers, each with the fields that it has changed.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -109,7 +109,7 @@ impl Explanation {
         };
         let proof = prove(&history, violation.property, found);
         let rules = broken_rules(scenario, run);
-        selection.explain(violation, &proof, &rules, is_reduced);
+        selection.pick_for_violation(violation, &proof, &rules, is_reduced);
         if is_reduced && scenario.workload.script.is_some() {
             selection.pick_all_operations_if_few(violation);
         }
@@ -147,11 +147,11 @@ impl Explanation {
         };
 
         if explanation.lists_inputs {
-            let listed = listing::of(explanation.steps, violation, &selection, &renderer);
+            let listed = listing::list_inputs(explanation.steps, violation, &selection, &renderer);
             explanation.steps = listed.steps;
             explanation.other_inputs = listed.other_inputs;
         }
-        // A list has all faults among its steps.
+        // In a stepped run, every fault is one of the listed steps.
         if run.overview.played.steps.is_some() {
             explanation.other_faults = 0;
         }
@@ -274,12 +274,12 @@ fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a Vi
         return found;
     }
 
-    // If a list of steps breaks a rule, the harm in the recovery phase adds nothing to that.
+    // If a stepped run breaks a rule before its recovery phase, later violations are ignored.
     let recovery = run.overview.health.recovery_since().map_or(u64::MAX, Instant::as_nanos);
-    let is_listed = run.overview.played.steps.is_some() && found.at_ns <= recovery;
+    let is_among_steps = run.overview.played.steps.is_some() && found.at_ns <= recovery;
 
     let seen = run.conclusive_violations().filter(|other| {
-        other.severity() <= Severity::WrongAnswer && (!is_listed || other.at_ns <= recovery)
+        other.severity() <= Severity::WrongAnswer && (!is_among_steps || other.at_ns <= recovery)
     });
     seen.min_by_key(|other| other.severity()).unwrap_or(found)
 }

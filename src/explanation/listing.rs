@@ -1,4 +1,4 @@
-//! The explanation of a stepped run is its list: each step, and what it has changed.
+//! Explains a stepped run by listing each step and its effects.
 //!
 //! ```text
 //!   7. 545 ms: n1 receives Vote { term: 1 } from n3 (stale: sent in step 2, in term 1)
@@ -39,7 +39,7 @@ pub(crate) struct ListedSteps {
 
 /// Lists the steps of a run until a violation. After the last one, or if the run has
 /// none, it lists the timed inputs, together with the heuristically `selected` steps.
-pub(crate) fn of(
+pub(crate) fn list_inputs(
     selected: Vec<ExplanationStep>,
     violation: &ViolationReport,
     selection: &Selection<'_>,
@@ -53,20 +53,22 @@ pub(crate) fn of(
         let trace = renderer.words.index().events();
         let recovery = trace.iter().find(|event| event.fact == Fact::PhaseBegan(Stage::Recovery));
         end = recovery.map_or(u64::MAX, |event| event.number);
-        steps = folding::folded(&Listing { steps: played, end, selection, renderer }, &selected);
+        let listing = Listing { steps: played, end, selection, renderer };
+        steps = folding::fold_routine_steps(&listing, &selected);
         if let Some(last) = steps.last_mut() {
             add_panic(last, violation, renderer);
         }
 
+        // The list goes on into the recovery phase only if the violation happens there.
         let recovery = recovery.filter(|event| {
             event.at < renderer.end || decisive_event(&violation.found) > Some(end)
         });
         has_timed_part = recovery.is_some();
-        steps.extend(recovery.map(|event| {
+        if let Some(event) = recovery {
             let action = "the list ends, and from now on messages and timers come in time".into();
             let step = ExplanationStep::listed(event.at, StepSource::Event, action, Vec::new());
-            ExplanationStep { events: vec![event.number], ..step }
-        }));
+            steps.push(ExplanationStep { events: vec![event.number], ..step });
+        }
     }
 
     let mut later = ListedSteps { steps: Vec::new(), other_inputs: 0 };
@@ -74,10 +76,11 @@ pub(crate) fn of(
         later = timed::inputs(end, violation, &selected, selection, renderer);
     }
 
-    let last = steps.last().map_or(Instant::ZERO, |step| step.at);
+    // Add the selected steps that the list does not cover.
+    let last_time = steps.last().map_or(Instant::ZERO, |step| step.at);
     let is_later = |step: &ExplanationStep| match step.events.first() {
         Some(&event) => event > end,
-        None => step.at >= last,
+        None => step.at >= last_time,
     };
     // A finding has no event, and its time may be after that of the step that has caused it.
     let is_listed = |step: &ExplanationStep| {
@@ -91,7 +94,8 @@ pub(crate) fn of(
     ListedSteps { steps, ..later }
 }
 
-/// Says that a handler has panicked in this step, if one has. It may be that of deferred work.
+/// Adds the panic of a handler, or of deferred work, to the effects of the step in which it
+/// happens.
 fn add_panic(step: &mut ExplanationStep, violation: &ViolationReport, renderer: &Renderer<'_>) {
     let input = violation.found.dump.as_ref().and_then(|dump| dump.input);
     let input = input.filter(|input| *input <= step.last_event);
@@ -119,7 +123,8 @@ impl<'a> Listing<'a> {
     fn step(&self, position: usize) -> ExplanationStep {
         let step = &self.steps[position].step;
         let events = self.events_of(position);
-        let mut candidates = self.own_events(position).filter(|event| is_main_event(step, event));
+        let mut candidates =
+            self.direct_events(position).filter(|event| is_main_event(step, event));
         let main = match step {
             // Of several ticks, the last one has the effect. Of several losses, it is the newest.
             Step::Timer { .. } | Step::Lose(_) => candidates.next_back(),
@@ -131,7 +136,7 @@ impl<'a> Listing<'a> {
         let changes = step.node().and_then(|node| self.renderer.state_changes(node, period));
         let is_effect =
             |event: &&Event| Some(*event) != main && !matches!(step, Step::Lose(Some(_)));
-        let mut effects = effects(changes, events.iter().filter(is_effect), self.renderer);
+        let mut effects = describe_effects(changes, events.iter().filter(is_effect), self.renderer);
         let source = self.add_findings(position, &mut effects);
 
         let at = main
@@ -151,7 +156,7 @@ impl<'a> Listing<'a> {
     /// A remark on the timers that have fired in a step before its last one; empty if none has.
     fn earlier_firings(&self, position: usize) -> String {
         let mut names = Vec::new();
-        for event in self.own_events(position) {
+        for event in self.direct_events(position) {
             if matches!(event.fact, Fact::TimerFired { .. }) {
                 names.push(self.renderer.sentence(event).subject);
             }
@@ -177,7 +182,7 @@ impl<'a> Listing<'a> {
             main.map(|event| self.renderer.sentence(event).to_string()).unwrap_or_default();
 
         match self.steps[position].step {
-            Step::Deliver(_) => match main.and_then(|arrival| self.origin(arrival)) {
+            Step::Deliver(_) => match main.and_then(|arrival| self.describe_origin(arrival)) {
                 Some(origin) => format!("{sentence} ({origin})"),
                 None => sentence,
             },
@@ -199,7 +204,7 @@ impl<'a> Listing<'a> {
             Step::Restart { node, after_disk_waits, .. } => {
                 let stops = main.map(|stop| words.sentence(stop).clause).unwrap_or_default();
                 let moment = if after_disk_waits.is_some() {
-                    self.interruption(node, position)
+                    self.describe_interruption(node, position)
                 } else {
                     None
                 };
@@ -219,7 +224,7 @@ impl<'a> Listing<'a> {
                 (_, None, _) => "no message is in flight".to_owned(),
                 (None, ..) => format!("all messages in flight are lost: {sentence}"),
                 (_, Some(loss), count) => {
-                    let origin = step_name(self.number_of(loss.cause));
+                    let origin = step_phrase(self.step_number_of(loss.cause));
                     let earlier = count_of(count as u64 - 1, "earlier one");
                     match count {
                         1 => format!("{sentence} (sent {origin})"),
@@ -238,29 +243,29 @@ impl<'a> Listing<'a> {
 
     /// Says when a message was sent, and whether it is a copy, stale or overtaken. `None` for an
     /// ordinary message from the step before.
-    fn origin(&self, arrival: &Event) -> Option<String> {
+    fn describe_origin(&self, arrival: &Event) -> Option<String> {
         let words = self.renderer.words;
         let sent = words.index().event(arrival.cause)?;
         let Fact::Delivered { from, number, .. } = arrival.fact else { return None };
 
         let earlier = words.index().before(arrival.number);
         let number_on_link = |event: &Event| match event.fact {
-            Fact::Delivered { from: end, number, .. }
-                if (end, event.node) == (from, arrival.node) =>
+            Fact::Delivered { from: sender, number, .. }
+                if sender == from && event.node == arrival.node =>
             {
                 Some(number)
             }
             _ => None,
         };
         if let Some(first) = earlier.iter().find(|event| number_on_link(event) == Some(number)) {
-            let step = self.number_of(first.number);
+            let step = self.step_number_of(first.number);
             return Some(format!("a copy: it first arrived in step {step}"));
         }
 
-        let sent_in = self.number_of(sent.number);
-        let arrives_in = self.number_of(arrival.number);
+        let sent_in = self.step_number_of(sent.number);
+        let arrives_in = self.step_number_of(arrival.number);
         let is_delayed = sent_in + 1 < arrives_in;
-        let origin = format!("sent {}", step_name(sent_in));
+        let origin = format!("sent {}", step_phrase(sent_in));
 
         // Nodes of different kinds may count different things as their generations.
         let cluster = &self.renderer.run.overview.cluster;
@@ -279,20 +284,23 @@ impl<'a> Listing<'a> {
         }
 
         if let Some(newer) = earlier.iter().find(|event| number_on_link(event) > Some(number)) {
-            return Some(format!("{origin}, overtaken in step {}", self.number_of(newer.number)));
+            return Some(format!(
+                "{origin}, overtaken in step {}",
+                self.step_number_of(newer.number)
+            ));
         }
         is_delayed.then_some(origin)
     }
 
     /// If a restart interrupts the node's previous step, says how far its disk had got by then.
-    fn interruption(&self, node: NodeId, position: usize) -> Option<String> {
+    fn describe_interruption(&self, node: NodeId, position: usize) -> Option<String> {
         let previous = position.checked_sub(1)?;
         if self.steps[previous].step.node() != Some(node) {
             return None;
         }
 
-        let own = self.events_of(previous).iter().filter(|event| event.node == Some(node));
-        let done = own.filter(|event| matches!(event.fact, Fact::Disk { .. }));
+        let of_node = self.events_of(previous).iter().filter(|event| event.node == Some(node));
+        let done = of_node.filter(|event| matches!(event.fact, Fact::Disk { .. }));
         let done: Vec<String> = done.map(|event| self.renderer.sentence(event).clause).collect();
         Some(match &done[done.len().saturating_sub(EFFECTS_MAX)..] {
             [] => format!(" inside step {position}, before any disk operation completes,"),
@@ -300,13 +308,18 @@ impl<'a> Listing<'a> {
         })
     }
 
-    /// Adds what checkers say about a step, and returns the first that objects to it.
+    /// Adds the evidence and the findings of checkers to a step's effects. Returns the first
+    /// checker with a finding as the step's source.
     fn add_findings(&self, position: usize, effects: &mut Vec<String>) -> StepSource {
         let words = self.renderer.words;
-        let is_own = |event: Option<u64>| {
-            event.is_some_and(|number| number < self.end && self.number_of(number) == position + 1)
+        let is_in_step = |event: Option<u64>| {
+            event.is_some_and(|number| {
+                number < self.end && self.step_number_of(number) == position + 1
+            })
         };
-        for (evidence, _) in self.selection.evidence.iter().filter(|(fact, _)| is_own(fact.event)) {
+        for (evidence, _) in
+            self.selection.evidence.iter().filter(|(fact, _)| is_in_step(fact.event))
+        {
             effects.push(match &evidence.observation {
                 Observation::Breaks(name) => format!("`{name}` is false"),
                 _ => ExplanationStep::of_evidence(words, evidence, self.renderer.end).sentence(),
@@ -314,7 +327,7 @@ impl<'a> Listing<'a> {
         }
 
         let findings =
-            self.selection.findings.iter().filter(|(_, found)| is_own(decisive_event(found)));
+            self.selection.findings.iter().filter(|(_, found)| is_in_step(decisive_event(found)));
         effects.extend(findings.clone().map(|(_, found)| words.resolve(&found.message)));
         let mut checkers = findings.map(|(property, _)| StepSource::Checker(property.name));
         checkers.next().unwrap_or(StepSource::Event)
@@ -334,7 +347,7 @@ impl<'a> Listing<'a> {
     }
 
     /// The number of the step in which an event happens, or 0 before the first step.
-    fn number_of(&self, event: u64) -> usize {
+    fn step_number_of(&self, event: u64) -> usize {
         self.steps.partition_point(|step| step.first_event <= event)
     }
 
@@ -347,7 +360,7 @@ impl<'a> Listing<'a> {
     }
 
     /// The events of a step, without the deferred work that has followed a timer by itself.
-    fn own_events(&self, position: usize) -> impl DoubleEndedIterator<Item = &'a Event> {
+    fn direct_events(&self, position: usize) -> impl DoubleEndedIterator<Item = &'a Event> {
         let is_timer = matches!(self.steps[position].step, Step::Timer { .. });
         let is_work = |event: &Event| event.fact.is_deferred_work();
         self.events_of(position).iter().filter(move |event| !(is_timer && is_work(event)))
@@ -359,13 +372,13 @@ impl<'a> Listing<'a> {
 }
 
 /// The step with this number, as the end of a phrase. Number 0 is the start of the nodes.
-fn step_name(number: usize) -> String {
+fn step_phrase(number: usize) -> String {
     if number == 0 { "at the start".to_owned() } else { format!("in step {number}") }
 }
 
 /// Describes the effects of an input: the fields that it has changed, if the run shows them, and
 /// the notable ones of its events.
-fn effects<'a>(
+fn describe_effects<'a>(
     changes: Option<Vec<String>>,
     events: impl Iterator<Item = &'a Event>,
     renderer: &Renderer<'_>,

@@ -58,14 +58,14 @@ impl<'a> Renderer<'a> {
             return vec![event.cause, event.number];
         }
 
-        let end = self.begun_by(event).and_then(|operation| self.shown_end(operation));
+        let end = self.operation_invoked_by(event).and_then(|operation| self.shown_end(operation));
         [event.number].into_iter().chain(end.map(|(end, _)| end.number)).collect()
     }
 
     /// Describes an event, together with the events that belong to it.
     pub fn sentence(&self, event: &Event) -> Sentence {
-        if let Some(operation) = self.begun_by(event) {
-            return self.operation(operation);
+        if let Some(operation) = self.operation_invoked_by(event) {
+            return self.describe_operation(operation);
         }
 
         let words = self.words;
@@ -78,7 +78,10 @@ impl<'a> Renderer<'a> {
 
         let clause = match &event.fact {
             Fact::FaultBegan { index, .. } => {
-                return Sentence { clause: self.fault(event, *index), ..Sentence::default() };
+                return Sentence {
+                    clause: self.describe_fault(event, *index),
+                    ..Sentence::default()
+                };
             }
             Fact::History(ended) if self.is_command(ended) && ended.phase == Phase::Fail => {
                 subject += "'s command";
@@ -92,12 +95,12 @@ impl<'a> Renderer<'a> {
                     None => clause,
                 }
             }
-            Fact::Delivered { from, .. } => match self.content(event.cause) {
+            Fact::Delivered { from, .. } => match self.debug_text(event.cause) {
                 Some(message) => format!("receives {message} from {}", words.endpoint(*from)),
                 None => clause,
             },
             Fact::Lost { to, .. } => {
-                if let Some((message, from)) = self.content(event.cause).zip(event.node) {
+                if let Some((message, from)) = self.debug_text(event.cause).zip(event.node) {
                     let sender = words.node(from);
                     let receiver = words.endpoint(*to);
                     subject = format!("{message} from {sender} to {receiver}");
@@ -105,10 +108,10 @@ impl<'a> Renderer<'a> {
                 clause
             }
             Fact::TimerFired { .. } => {
-                subject = self.timer(event).unwrap_or(subject);
+                subject = self.timer_name(event).unwrap_or(subject);
                 clause
             }
-            Fact::DiskLost { .. } => self.losses(event),
+            Fact::DiskLost { .. } => self.describe_losses(event),
             Fact::Disk { file, .. } => {
                 match file.get().map(|file| (shown_path(&file.path), &file.new_path)) {
                     Some((path, Some(new))) => format!("{clause} ({path} to {})", shown_path(new)),
@@ -130,7 +133,7 @@ impl<'a> Renderer<'a> {
             },
             Fact::Claimed(Claim::Role { generation, role: Role::Leader, .. }) => {
                 detail.clear();
-                clause + &self.votes(event, *generation).unwrap_or_default()
+                clause + &self.votes_phrase(event, *generation).unwrap_or_default()
             }
             Fact::Claimed(Claim::Recovered { last, .. })
                 if words.index().follows_restart(event) =>
@@ -149,7 +152,7 @@ impl<'a> Renderer<'a> {
                 | Claim::Append { .. }
                 | Claim::Role { role: Role::Follower, .. }
                 | Claim::Membership(Membership::Thinks { .. }),
-            ) => clause + &self.input(event).unwrap_or_default(),
+            ) => clause + &self.input_phrase(event).unwrap_or_default(),
             _ => clause,
         };
         Sentence { subject, clause, detail }
@@ -164,7 +167,9 @@ impl<'a> Renderer<'a> {
             Fact::Claimed(_) => {
                 Sentence { detail: String::new(), ..self.words.sentence(event) }.to_string()
             }
-            Fact::History(ended) => self.words.sentence(event).to_string() + &self.version(ended),
+            Fact::History(ended) => {
+                self.words.sentence(event).to_string() + &self.version_phrase(ended)
+            }
             _ => self.words.sentence(event).to_string(),
         }
     }
@@ -217,14 +222,14 @@ impl<'a> Renderer<'a> {
         is_node && kind != HELLO && event.node.is_some_and(|node| node.0 != peer.0)
     }
 
-    /// Whether an event loses such a message.
+    /// Whether an event is the loss of a message from one node to another.
     pub fn is_lost_message(&self, event: &Event) -> bool {
         matches!(event.fact, Fact::Lost { .. }) && self.is_between_nodes(event)
     }
 
     /// The `Debug` text of the message that the event with this number sends, or of its timer, if
     /// the run has kept that.
-    fn content(&self, number: u64) -> Option<String> {
+    fn debug_text(&self, number: u64) -> Option<String> {
         let overview = &self.run.overview;
         // The messages of elara's own systems are long, and have names that say enough.
         let is_named = overview.system.is_some_and(is_built_in) && overview.played.steps.is_none();
@@ -237,17 +242,18 @@ impl<'a> Renderer<'a> {
     }
 
     /// A timer or deferred work as the node's code names it: `n1's timer Session(n2)`.
-    fn timer(&self, fired: &Event) -> Option<String> {
+    fn timer_name(&self, fired: &Event) -> Option<String> {
         if self.run.overview.system.is_some_and(is_built_in) {
             return None;
         }
-        let name = self.content(fired.number).filter(|name| name != "()")?;
+
+        let name = self.debug_text(fired.number).filter(|name| name != "()")?;
         let noun = if fired.fact.is_deferred_work() { "deferred" } else { "timer" };
         Some(format!("{}'s {noun} {name}", self.words.node(fired.node?)))
     }
 
     /// The phrase ", at version 3" for the end of an operation, if its version is shown.
-    fn version(&self, ended: &HistoryEvent) -> String {
+    fn version_phrase(&self, ended: &HistoryEvent) -> String {
         if self.versioned.contains(&ended.request) && ended.phase == Phase::Ok {
             return format!(", at version {}", ended.version);
         }
@@ -256,7 +262,7 @@ impl<'a> Renderer<'a> {
 
     /// The phrase " while handling ... from n2", if a message from another node has led to `claim`:
     /// an event in which a node reports a change, such as a truncation of its log.
-    fn input(&self, claim: &Event) -> Option<String> {
+    fn input_phrase(&self, claim: &Event) -> Option<String> {
         let arrival = self.words.index().event(claim.cause)?;
         let Fact::Delivered { from, kind, .. } = arrival.fact else { return None };
 
@@ -273,7 +279,7 @@ impl<'a> Renderer<'a> {
 
     /// The phrase ", after the votes of n1 and n2" for the election of a leader; `None` without
     /// votes. It names all votes that were cast by then, so some may still be in flight.
-    fn votes(&self, election: &Event, generation: Generation) -> Option<String> {
+    fn votes_phrase(&self, election: &Event, generation: Generation) -> Option<String> {
         let vote = Fact::Claimed(Claim::Vote { generation, candidate: election.node? });
         let claims = self.words.index().select(Interest::ELECTIONS, election.number).into_iter();
         let votes = claims.filter(|claim| claim.group == election.group && claim.fact == vote);
@@ -286,7 +292,7 @@ impl<'a> Renderer<'a> {
 
     /// Describes a fault, its results, and the event that has triggered it. `position` is the
     /// fault's index in the schedule.
-    fn fault(&self, began: &Event, position: u32) -> String {
+    fn describe_fault(&self, began: &Event, position: u32) -> String {
         let overview = &self.run.overview;
         let index = self.words.index();
         let span =
@@ -318,7 +324,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// Describes how much a disk has lost, and a few of the losses, preferably in `self.files`.
-    fn losses(&self, event: &Event) -> String {
+    fn describe_losses(&self, event: &Event) -> String {
         let loss = &event.fact;
         let all = lost_parts(loss);
         let mut named = lost_parts_if(loss, &|_, lost| {
@@ -329,6 +335,7 @@ impl<'a> Renderer<'a> {
         }
         named.truncate(LOSSES_MAX);
 
+        // If some losses are left out, name at least a few of their files.
         if let Fact::DiskLost { details, .. } = loss
             && named.len() < all.len()
         {
@@ -367,7 +374,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// The operation that an event invokes, if it is an invocation.
-    fn begun_by(&self, event: &Event) -> Option<&TracedOperation<'_>> {
+    fn operation_invoked_by(&self, event: &Event) -> Option<&TracedOperation<'_>> {
         let all = self.words.index().operations();
         let position = all.binary_search_by_key(&event.number, |operation| operation.begin.number);
         Some(&all[position.ok()?])
@@ -387,7 +394,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// An operation and its outcome, even if that came after the violation.
-    fn operation(&self, operation: &TracedOperation<'_>) -> Sentence {
+    fn describe_operation(&self, operation: &TracedOperation<'_>) -> Sentence {
         let Sentence { mut subject, mut clause, .. } = self.invocation(operation.begin);
         if self.transactions.iter().any(|named| named.begin.number == operation.begin.number) {
             subject = format!("{subject} (T{})", transaction_number(self.transactions, operation));
@@ -407,17 +414,17 @@ impl<'a> Renderer<'a> {
 
         clause += &match self.shown_end(operation) {
             Some((end, ended)) => {
-                self.outcome(operation.invoked, end, ended) + &self.version(ended)
+                self.outcome_phrase(operation.invoked, end, ended) + &self.version_phrase(ended)
             }
             None if operation.end.is_some() => String::new(),
-            // It may have got errors or redirects, after which it has asked again.
+            // The client may have received errors or redirects, and retried.
             None => ", and gets no result".into(),
         };
         Sentence { subject, clause, detail: String::new() }
     }
 
     /// The end of an operation's sentence: its result, its latency and the node that has answered.
-    fn outcome(&self, invoked: &HistoryEvent, end: &Event, ended: &HistoryEvent) -> String {
+    fn outcome_phrase(&self, invoked: &HistoryEvent, end: &Event, ended: &HistoryEvent) -> String {
         let after = format_duration(ended.at.since(invoked.at));
         if ended.phase != Phase::Ok {
             let outcome =
@@ -431,13 +438,13 @@ impl<'a> Renderer<'a> {
         }
 
         // A transaction that finds nothing is answered with its own text.
-        let asked = &invoked.operation;
-        let reads = asked.is_read()
-            || (asked.function == functions::TRANSACTION
-                && (asked.function.definition().observes)(asked));
-        let result = match operations::answer(asked, &ended.operation) {
+        let request = &invoked.operation;
+        let reads = request.is_read()
+            || (request.function == functions::TRANSACTION
+                && (request.function.definition().observes)(request));
+        let result = match operations::answer(request, &ended.operation) {
             _ if self.is_command(invoked) => None,
-            None if reads => Some(operations::result(asked, &ended.operation.value)),
+            None if reads => Some(operations::result(request, &ended.operation.value)),
             answer => answer,
         };
 

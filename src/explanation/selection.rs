@@ -28,6 +28,7 @@ use elara_run::report::{
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
+use crate::selection::operations::WithNote;
 pub(crate) use crate::selection::replicas::is_election;
 
 /// The number of pieces of a checker's evidence that are shown.
@@ -94,7 +95,7 @@ impl<'a> Selection<'a> {
     /// Picks all that may explain a violation. `proof` has the client operations that show it, and
     /// `rules` the invariants that the run has broken, in order. `is_reduced` says that reruns have
     /// removed needless faults, so all remaining ones are picked.
-    pub fn explain(
+    pub fn pick_for_violation(
         &mut self,
         violation: &'a ViolationReport,
         proof: &HistoryProof<'a>,
@@ -134,19 +135,21 @@ impl<'a> Selection<'a> {
 
     /// Picks the events to show of a run that has passed: these operations with the nodes' notes
     /// about them, the last changes of leader, and the nearest faults.
-    pub fn summarize(&mut self, operations: &[&'a TracedOperation<'a>]) {
+    pub fn pick_for_passed_run(&mut self, operations: &[&'a TracedOperation<'a>]) {
         for operation in operations {
-            self.follow_operation(operation, true);
+            self.follow_operation(operation, WithNote::Yes);
         }
         self.pick_changes_of_role();
-        self.pick_faults(false, &[]);
+
+        let is_reduced = false;
+        self.pick_faults(is_reduced, &[]);
     }
 
     /// Adds events to the selection. An event that is picked twice keeps its higher relevance.
     pub fn pick(&mut self, events: impl IntoIterator<Item = &'a Event>, relevance: Relevance) {
         for event in events {
-            let (_, known) = self.events.entry(event.number).or_insert((event, relevance));
-            *known = relevance.min(*known);
+            let (_, stored) = self.events.entry(event.number).or_insert((event, relevance));
+            *stored = relevance.min(*stored);
             self.touched.insert(event.number);
             self.nodes.extend(event.node);
         }
@@ -161,12 +164,12 @@ impl<'a> Selection<'a> {
     }
 
     /// The cause of an event, the cause of that, and so on.
-    fn inputs(&self, event: &Event) -> impl Iterator<Item = &'a Event> + use<'a> {
+    fn causes(&self, event: &Event) -> impl Iterator<Item = &'a Event> + use<'a> {
         let index = self.index;
         std::iter::successors(index.event(event.cause), |input| index.event(input.cause))
     }
 
-    /// Whether a checker or a node has objected to something before the violation.
+    /// Whether the selection has a checker's finding, or a note in which a node flags a mistake.
     fn has_mistake(&self) -> bool {
         !self.findings.is_empty() || self.picked().any(notes::is_flagged)
     }
@@ -181,7 +184,7 @@ impl<'a> Selection<'a> {
         }
 
         let index = self.index;
-        let is_answer = |fact: &Evidence| {
+        let repeats_answer = |fact: &Evidence| {
             let claim = fact.event.and_then(|number| index.event(number)?.claim());
             matches!(claim, Some((_, Claim::Apply { .. } | Claim::Versioning(_))))
         };
@@ -189,7 +192,7 @@ impl<'a> Selection<'a> {
             (Observation::Fact(Fact::Incident(_)), _) => true,
             (_, Some(Actor::Client(_))) => false,
             (_, None) => fact.at.is_some() && fact.request.is_some() && fact.event.is_none(),
-            _ if violation.severity() <= Severity::WrongAnswer && is_answer(fact) => false,
+            _ if violation.severity() <= Severity::WrongAnswer && repeats_answer(fact) => false,
             (Observation::Fact(Fact::Claimed(Claim::Gauge { value, cap, .. })), _) => value > cap,
             // After a late answer, the nodes are only idle in the end.
             (Observation::Waits(_), _) => wrong.is_none_or(|late| late.succeeded().is_none()),
@@ -233,7 +236,7 @@ impl<'a> Selection<'a> {
         violation: &'a ViolationReport,
         rules: &'a [(Property, Violation)],
     ) {
-        // Rules that break together only say the same twice.
+        // Internal rules that break at the same moment are redundant, so only one is shown.
         let is_internal = violation.severity() == Severity::InternalRule;
         let mut earlier = rules.iter().filter(|(property, found)| {
             *property != violation.property
@@ -241,13 +244,13 @@ impl<'a> Selection<'a> {
                     || (!is_internal && found.at == violation.found.at))
         });
 
-        let touching = earlier.clone().find(|(_, found)| {
+        let related = earlier.clone().find(|(_, found)| {
             decisive_event(found).is_some_and(|event| self.touched.contains(&event))
         });
         let first = earlier.next().filter(|(first, _)| {
-            touching.is_none_or(|(property, found)| property != first && found.mistake.is_none())
+            related.is_none_or(|(property, found)| property != first && found.mistake.is_none())
         });
-        for (property, found) in first.into_iter().chain(touching) {
+        for (property, found) in first.into_iter().chain(related) {
             self.findings.push((*property, found));
             self.follow_finding(found);
         }
@@ -287,7 +290,7 @@ impl<'a> Selection<'a> {
         if let Some(&request) = found.requests.first()
             && let Some(operation) = self.index.operation(request)
         {
-            self.follow_operation(operation, false);
+            self.follow_operation(operation, WithNote::No);
         }
     }
 }

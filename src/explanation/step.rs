@@ -53,7 +53,7 @@ pub struct ExplanationStep {
     pub(crate) source: StepSource,
     pub(crate) sentence: Sentence,
     /// The other nodes of which the same sentence is true in the same millisecond.
-    pub(crate) also: Vec<String>,
+    pub(crate) similar_nodes: Vec<String>,
     /// In a stepped run: all that follows from it before the next step.
     pub(crate) effects: Vec<String>,
 }
@@ -69,7 +69,7 @@ impl ExplanationStep {
             folded: Vec::new(),
             source,
             sentence,
-            also: Vec::new(),
+            similar_nodes: Vec::new(),
             effects: Vec::new(),
         }
     }
@@ -148,13 +148,13 @@ impl ExplanationStep {
         self.source
     }
 
-    /// Whether a checker, or the node's own code, objects to it.
+    /// Whether a checker, or the node's own code, has flagged it as a mistake.
     #[must_use]
     pub const fn is_wrong(&self) -> bool {
         matches!(self.source, StepSource::Checker(_) | StepSource::Node)
     }
 
-    /// Says who objects to it, if it is wrong.
+    /// A label that names the checker or the node that has flagged it, if it is wrong.
     #[must_use]
     pub fn label(&self) -> Option<String> {
         match self.source {
@@ -183,7 +183,7 @@ impl ExplanationStep {
     #[must_use]
     pub fn action(&self) -> String {
         let sentence = &self.sentence;
-        match &self.also[..] {
+        match &self.similar_nodes[..] {
             [] => sentence.to_string(),
             [one] => format!("{sentence}; {one} does the same"),
             all => format!("{sentence}; {} do the same", join_list(all.to_vec())),
@@ -191,23 +191,25 @@ impl ExplanationStep {
     }
 
     /// Merges the next step into this one if they differ only in the node. Returns whether it did.
-    pub(crate) fn absorb(&mut self, next: &Self, words: &Words<'_>) -> bool {
+    pub(crate) fn try_merge(&mut self, next: &Self, words: &Words<'_>) -> bool {
+        // The parts that must be equal; `None` unless the step's node is the subject of its
+        // sentence.
         let line = |step: &Self| {
             let Sentence { subject, clause, detail } = step.sentence.clone();
             let millis = step.at.since(Instant::ZERO).as_millis();
             (words.node(step.node?) == subject).then_some((millis, step.source, clause, detail))
         };
 
-        let is_alike = self.node != next.node
+        let is_similar = self.node != next.node
             && line(self).is_some()
             && line(self) == line(next)
             && self.effects == next.effects;
-        if is_alike {
-            self.also.push(next.sentence.subject.clone());
+        if is_similar {
+            self.similar_nodes.push(next.sentence.subject.clone());
             self.events.extend(&next.events);
             self.relevance = self.relevance.min(next.relevance);
         }
-        is_alike
+        is_similar
     }
 }
 
@@ -249,7 +251,7 @@ pub(crate) fn of_selection(
 
     let mut steps: Vec<ExplanationStep> = events.chain(evidence).chain(findings).collect();
     sort(&mut steps);
-    steps.dedup_by(|next, step| step.absorb(next, words));
+    steps.dedup_by(|next, step| step.try_merge(next, words));
     steps
 }
 

@@ -206,9 +206,12 @@ fn link_effect(change: &LinkChange) -> String {
     let loses_all = change.loss == Some(Probability::ALWAYS);
     let effects = [
         change.delay.map(|_| "are slow".to_owned()),
-        share(if loses_all { "lose every message" } else { "lose messages" }, change.loss),
-        share("duplicate messages", change.duplication),
-        share("corrupt messages", change.corruption),
+        with_percentage(
+            if loses_all { "lose every message" } else { "lose messages" },
+            change.loss,
+        ),
+        with_percentage("duplicate messages", change.duplication),
+        with_percentage("corrupt messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
     ];
     join_effects(effects, "work without faults")
@@ -221,7 +224,7 @@ fn join_effects<const N: usize>(effects: [Option<String>; N], fallback: &str) ->
 
 /// An effect, with the percentage of the messages or operations that it hits; `None` if it hits
 /// none.
-fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
+fn with_percentage(effect: &str, probability: Option<Probability>) -> Option<String> {
     let percent = probability.filter(|chance| !chance.is_never())?.as_f64() * 100.0;
     let part = if percent < 1.0 { format!("{percent:.2}") } else { format!("{percent:.0}") };
     Some(if percent < 100.0 { format!("{effect} ({part} %)") } else { effect.to_owned() })
@@ -231,15 +234,15 @@ fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
 fn disk_effect(effect: &DiskFault) -> String {
     let flag = |text: &str, applies: bool| applies.then(|| text.to_owned());
     let effects = [
-        share("fails on fsync", effect.sync_failure),
-        share("lies about fsync", effect.lying_sync),
-        share("fails to read", effect.read_error),
-        share("fails to write", effect.write_error),
+        with_percentage("fails on fsync", effect.sync_failure),
+        with_percentage("lies about fsync", effect.lying_sync),
+        with_percentage("fails to read", effect.read_error),
+        with_percentage("fails to write", effect.write_error),
         flag("is full", effect.full == Some(true)),
         effect.slower.map(|times| format!("is {times} times slower")),
         flag("is stalled", effect.stalled == Some(true)),
         flag("flips bits", effect.bit_rot.is_some()),
-        share("writes to the wrong place", effect.misdirected_write),
+        with_percentage("writes to the wrong place", effect.misdirected_write),
         flag("loses sectors", effect.latent_sectors.is_some()),
     ];
     join_effects(effects, "works without faults")
@@ -300,6 +303,7 @@ mod tests {
             partition_effect,
             "the links between (n1 and n2) and (n3 and n4) are cut for 1 s"
         );
+
         partition.flapping = Some(Duration::from_millis(500));
         let flaps = describe(&Fault::Partition(partition), &[0, 1, 2, 3]);
         assert!(flaps.ends_with("are cut, 500 ms on and 500 ms off, for 1 s"), "{flaps}");
@@ -310,7 +314,8 @@ mod tests {
         let lossy = |parts| {
             let loss = Some(Probability::per_million(parts));
             let change = LinkChange { loss, ..LinkChange::default() };
-            let (from, to) = (Target::Node(NodeId(0)), Target::All);
+            let from = Target::Node(NodeId(0));
+            let to = Target::All;
             describe(&Fault::Link(LinkFault { from, to, both_ways: false, change }), &[0])
         };
         assert_eq!(lossy(500_000), "the links from n1 to all lose messages (50 %) for 1 s");

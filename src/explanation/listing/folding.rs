@@ -35,15 +35,19 @@ const SUMMARIZED_MAX: usize = 25;
 const FIELDS_MAX: usize = 3;
 
 /// The steps of a list until the violation. Those with events of the `selected` steps stay.
-pub(super) fn folded(listing: &Listing<'_>, selected: &[ExplanationStep]) -> Vec<ExplanationStep> {
+pub(super) fn fold_routine_steps(
+    listing: &Listing<'_>,
+    selected: &[ExplanationStep],
+) -> Vec<ExplanationStep> {
     let count = listing.steps.partition_point(|step| step.first_event <= listing.selection.last);
     let mut steps: Vec<_> = (0..count).map(|position| listing.step(position)).collect();
 
+    // Key steps are never folded: the wrong ones, the last ones, and those with essential events.
     let mut is_key: Vec<bool> = steps.iter().map(ExplanationStep::is_wrong).collect();
     is_key[count.saturating_sub(LAST_STEPS_UNSHRUNK)..].fill(true);
     let essential = selected.iter().filter(|step| step.relevance == Relevance::Essential);
     for &event in essential.flat_map(|step| &step.events).filter(|event| **event < listing.end) {
-        let position = listing.number_of(event).checked_sub(1);
+        let position = listing.step_number_of(event).checked_sub(1);
         if let Some(is_key) = position.and_then(|position| is_key.get_mut(position)) {
             *is_key = true;
         }
@@ -57,32 +61,35 @@ pub(super) fn folded(listing: &Listing<'_>, selected: &[ExplanationStep]) -> Vec
         is_shown[count.saturating_sub(LAST_STEPS)..].fill(true);
         for (position, step) in steps.iter().enumerate() {
             let played = &listing.steps[position].step;
-            is_shown[position] |= seen.insert(signature(played, step, compares_effects))
+            is_shown[position] |= seen.insert(similarity_key(played, step, compares_effects))
                 || (compares_effects && listing.events_of(position).iter().any(is_election));
         }
 
-        folds = with_longest(repetitions(&steps), is_shown);
-        if length_with(&folds, count) <= FOLDED_MAX {
+        folds = add_longest_folds(repetitions(&steps), is_shown);
+        if folded_length(&folds, count) <= FOLDED_MAX {
             break;
         }
     }
-    if length_with(&folds, count) > FOLDED_MAX {
+
+    // If the list is still too long, fold everything except the key steps.
+    if folded_length(&folds, count) > FOLDED_MAX {
         let runs = is_key.chunk_by(|one, next| one == next);
-        folds = ranges(runs.map(<[_]>::len)).collect();
+        folds = adjacent_ranges(runs.map(<[_]>::len)).collect();
         folds.retain(|range| !is_key[range.start] && range.len() >= FOLD_MIN);
     }
 
+    // Replace from the end, so that earlier positions stay valid.
     folds.sort_by_key(|fold| Reverse(fold.start));
     for fold in folds {
         let folded = steps.drain(fold.clone()).collect();
-        steps.insert(fold.start, summary(listing, fold, folded));
+        steps.insert(fold.start, summarize_fold(listing, fold, folded));
     }
     steps
 }
 
-/// The properties that alike steps share: their kind, whether their message is unusual, and perhaps
-/// the names of their effects, without numbers.
-fn signature(played: &Step, step: &ExplanationStep, compares_effects: bool) -> String {
+/// A text that is equal for similar steps: their kind, whether their message is unusual, and with
+/// `compares_effects` the names of their effects, without numbers.
+fn similarity_key(played: &Step, step: &ExplanationStep, compares_effects: bool) -> String {
     let action = step.action();
     let mut parts = vec![kind_of(played)];
     parts.extend(["(stale", "(a copy", "overtaken"].into_iter().filter(|tag| action.contains(tag)));
@@ -109,23 +116,23 @@ const fn kind_of(step: &Step) -> &'static str {
 fn repetitions(steps: &[ExplanationStep]) -> Vec<Range<usize>> {
     let before_last = &steps[..steps.len().saturating_sub(1)];
     let runs = before_last.chunk_by(is_repetition);
-    ranges(runs.map(<[_]>::len)).filter(|range| range.len() > FOLD_MIN).collect()
+    adjacent_ranges(runs.map(<[_]>::len)).filter(|range| range.len() > FOLD_MIN).collect()
 }
 
 /// Adds the longest ranges without a step that must be shown to `folds`, until the list is short.
-fn with_longest(mut folds: Vec<Range<usize>>, mut is_taken: Vec<bool>) -> Vec<Range<usize>> {
+fn add_longest_folds(mut folds: Vec<Range<usize>>, mut is_taken: Vec<bool>) -> Vec<Range<usize>> {
     for range in &folds {
         is_taken[range.clone()].fill(true);
     }
 
     let runs =
         is_taken.chunk_by(|one, next| one == next).flat_map(|run| run.chunks(SUMMARIZED_MAX));
-    let mut candidates: Vec<_> = ranges(runs.map(<[_]>::len)).collect();
+    let mut candidates: Vec<_> = adjacent_ranges(runs.map(<[_]>::len)).collect();
     candidates.retain(|range| !is_taken[range.start] && range.len() >= FOLD_MIN);
     candidates.sort_by_key(|range| Reverse(range.len()));
 
     for range in candidates {
-        if length_with(&folds, is_taken.len()) > WHOLE_MAX {
+        if folded_length(&folds, is_taken.len()) > WHOLE_MAX {
             folds.push(range);
         }
     }
@@ -133,7 +140,7 @@ fn with_longest(mut folds: Vec<Range<usize>>, mut is_taken: Vec<bool>) -> Vec<Ra
 }
 
 /// Adjacent ranges with these lengths, from 0 on.
-fn ranges(lengths: impl Iterator<Item = usize>) -> impl Iterator<Item = Range<usize>> {
+fn adjacent_ranges(lengths: impl Iterator<Item = usize>) -> impl Iterator<Item = Range<usize>> {
     lengths.scan(0, |end, length| {
         *end += length;
         Some(*end - length..*end)
@@ -146,12 +153,12 @@ fn is_repetition(one: &ExplanationStep, next: &ExplanationStep) -> bool {
 }
 
 /// The number of lines of a list of `count` steps with these folds.
-fn length_with(folds: &[Range<usize>], count: usize) -> usize {
+fn folded_length(folds: &[Range<usize>], count: usize) -> usize {
     count - folds.iter().map(|fold| fold.len() - 1).sum::<usize>()
 }
 
 /// The step that stands for the `folded` ones, which are at these positions.
-fn summary(
+fn summarize_fold(
     listing: &Listing<'_>,
     positions: Range<usize>,
     folded: Vec<ExplanationStep>,
@@ -162,6 +169,7 @@ fn summary(
     }
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(*count));
+
     let kinds = counts.iter().map(|(kind, count)| format!("{count} x {kind}")).collect();
     let steps = count_of(folded.len() as u64, "step");
     let action = if folded.iter().all(|step| is_repetition(&folded[0], step)) {

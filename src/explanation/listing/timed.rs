@@ -14,7 +14,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::{Event, Fact, Stage, ViolationReport};
 
-use crate::listing::{ListedSteps, effects};
+use crate::listing::{ListedSteps, describe_effects};
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event, is_election};
 use crate::step::{ExplanationStep, StepSource};
@@ -26,7 +26,7 @@ const LAST_INPUTS: usize = 6;
 /// The number of events after an input among which its effects are looked for.
 const EFFECT_EVENTS_MAX: usize = 500;
 
-/// The properties that alike inputs share.
+/// Inputs with an equal `InputKind` can share one step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct InputKind<'a> {
     node: NodeId,
@@ -37,10 +37,10 @@ struct InputKind<'a> {
 }
 
 /// Whether the input at this position is shown even if an earlier one is like it.
-type StaysAlone<'a> = &'a dyn Fn(usize) -> bool;
+type NeedsOwnStep<'a> = &'a dyn Fn(usize) -> bool;
 
 /// An input, and the later ones for which it stands.
-struct Repeated<'a> {
+struct InputGroup<'a> {
     first: &'a Event,
     repetitions: u64,
     until: Instant,
@@ -55,7 +55,7 @@ pub(super) fn inputs(
     selection: &Selection<'_>,
     renderer: &Renderer<'_>,
 ) -> ListedSteps {
-    // Nodes that are stuck only repeat themselves in the end.
+    // Stuck nodes only repeat themselves, so their last inputs are not shown one by one.
     let (end, last_inputs) = match decisive_event(&violation.found) {
         _ if violation.property.is_liveness() => (selection.last, 0),
         decisive => (decisive.unwrap_or(selection.last), LAST_INPUTS),
@@ -64,11 +64,13 @@ pub(super) fn inputs(
     let events = &events[..events.partition_point(|event| event.number <= end)];
 
     let is_sent = |event: &&Event| matches!(event.fact, Fact::Sent { .. });
-    let senders: SortedSet<u64> = events.iter().filter(is_sent).map(|sent| sent.cause).collect();
+    let sending_inputs: SortedSet<u64> =
+        events.iter().filter(is_sent).map(|sent| sent.cause).collect();
     let shown: SortedSet<u64> = selected.iter().flat_map(|step| step.events.clone()).collect();
-    let inputs: Vec<(&Event, InputKind<'_>)> = (events.iter())
+    let inputs: Vec<(&Event, InputKind<'_>)> = events
+        .iter()
         .filter(|event| !shown.contains(&event.number))
-        .filter_map(|event| Some((event, kind_of(event, &senders, renderer)?)))
+        .filter_map(|event| Some((event, kind_of(event, &sending_inputs, renderer)?)))
         .collect();
 
     let numbers = |is_wanted: fn(&Event) -> bool| -> Vec<u64> {
@@ -84,15 +86,15 @@ pub(super) fn inputs(
     };
 
     // Each attempt folds more than the one before it.
-    let attempts: [(&[u64], StaysAlone<'_>); 4] = [
+    let attempts: [(&[u64], NeedsOwnStep<'_>); 4] = [
         (&[], &|_| true),
         (&turning_points, &|position| is_among_last(position) || changes_state(position)),
         (&turning_points, &is_among_last),
         (&numbers(is_recovery), &is_among_last),
     ];
     let mut groups = Vec::new();
-    for (starts, stays_alone) in attempts {
-        groups = grouped(&inputs, starts, stays_alone);
+    for (starts, needs_own_step) in attempts {
+        groups = group_inputs(&inputs, starts, needs_own_step);
         if groups.len() <= INPUTS_MAX {
             break;
         }
@@ -103,15 +105,15 @@ pub(super) fn inputs(
 
     let mut steps: Vec<_> = groups.iter().map(|group| step(group, &shown, renderer)).collect();
     // The receivers of a broadcast often do the same.
-    steps.dedup_by(|next, step| step.absorb(next, renderer.words));
+    steps.dedup_by(|next, step| step.try_merge(next, renderer.words));
     ListedSteps { steps, other_inputs }
 }
 
-/// The kind of an event, if it is a message between nodes, or another input that has led to one.
-/// `senders` has the inputs that have.
+/// The kind of an event, if it is a message between nodes, or a timer that has sent a message.
+/// `sending_inputs` has the numbers of the events that have caused a send.
 fn kind_of<'a>(
     event: &Event,
-    senders: &SortedSet<u64>,
+    sending_inputs: &SortedSet<u64>,
     renderer: &Renderer<'a>,
 ) -> Option<InputKind<'a>> {
     let node = event.node?;
@@ -123,7 +125,7 @@ fn kind_of<'a>(
         Fact::Lost { to, kind, .. } if renderer.is_between_nodes(event) => {
             Some(InputKind { peer: Some(to.0), name: kind, is_lost: true, node })
         }
-        Fact::TimerFired { .. } if senders.contains(&event.number) => {
+        Fact::TimerFired { .. } if sending_inputs.contains(&event.number) => {
             let text = renderer.run.recording.texts.get(&event.number)?;
             Some(InputKind { name: text.split(['(', ' ']).next()?, ..plain })
         }
@@ -143,31 +145,35 @@ fn is_turning_point(event: &Event) -> bool {
 }
 
 /// Groups the inputs of each kind, within the periods that begin at the events `starts`.
-fn grouped<'a>(
+fn group_inputs<'a>(
     inputs: &[(&'a Event, InputKind<'_>)],
     starts: &[u64],
-    stays_alone: StaysAlone<'_>,
-) -> Vec<Repeated<'a>> {
-    let mut groups: Vec<Repeated<'a>> = Vec::new();
+    needs_own_step: NeedsOwnStep<'_>,
+) -> Vec<InputGroup<'a>> {
+    let mut groups: Vec<InputGroup<'a>> = Vec::new();
     let mut latest: SortedMap<_, usize> = SortedMap::new();
     for (position, &(event, kind)) in inputs.iter().enumerate() {
         let key = (starts.partition_point(|start| *start <= event.number), kind);
-        if !stays_alone(position)
+        if !needs_own_step(position)
             && let Some(&group) = latest.get(&key)
         {
             groups[group].repetitions += 1;
             groups[group].until = event.at;
         } else {
             latest.insert(key, groups.len());
-            groups.push(Repeated { first: event, repetitions: 0, until: event.at });
+            groups.push(InputGroup { first: event, repetitions: 0, until: event.at });
         }
     }
     groups
 }
 
 /// Describes the first input of a group, with those of its effects that are not `shown` already.
-fn step(group: &Repeated<'_>, shown: &SortedSet<u64>, renderer: &Renderer<'_>) -> ExplanationStep {
-    let &Repeated { first: input, repetitions, until } = group;
+fn step(
+    group: &InputGroup<'_>,
+    shown: &SortedSet<u64>,
+    renderer: &Renderer<'_>,
+) -> ExplanationStep {
+    let &InputGroup { first: input, repetitions, until } = group;
     let mut sentence = renderer.sentence(input);
     if repetitions > 0 {
         let until = format_duration(until.since(Instant::ZERO));
@@ -179,20 +185,22 @@ fn step(group: &Repeated<'_>, shown: &SortedSet<u64>, renderer: &Renderer<'_>) -
         *end = format!("{end} (and {count} more {like_it} until {until})");
     }
 
-    let mut all = Vec::new();
+    let mut effects = Vec::new();
     if let Some(node) = input.node
         && !renderer.is_lost_message(input)
     {
         let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
-        let own = later.filter(|event| event.cause == input.number && event.node == Some(node));
-        let own = own.filter(|event| !shown.contains(&event.number));
-        all = effects(renderer.state_changes(node, input.number..input.number + 1), own, renderer);
+        let caused = later
+            .filter(|event| event.cause == input.number && event.node == Some(node))
+            .filter(|event| !shown.contains(&event.number));
+        let changes = renderer.state_changes(node, input.number..input.number + 1);
+        effects = describe_effects(changes, caused, renderer);
     }
 
     ExplanationStep {
         node: input.node,
         events: vec![input.number],
-        effects: all,
+        effects,
         ..ExplanationStep::new(input.at, StepSource::Event, sentence)
     }
 }

@@ -30,7 +30,7 @@ const DISKS_MAX: usize = 3;
 /// The number of log lines that are searched for the names of lost files.
 const COMPLAINTS_MAX: usize = 20;
 
-/// Whether a fault can take away what a node knows.
+/// Whether a fault can destroy the state of a node.
 fn destroys_state(span: &FaultSpan) -> bool {
     let traits = span.fault.traits();
     matches!(traits.process, ProcessEffect::Stopped | ProcessEffect::Disrupted)
@@ -72,7 +72,7 @@ impl<'a> Selection<'a> {
             .zip(&overview.faults)
             .filter(|(_, span)| why_no_effect(overview, span).is_none())
             .partition(|(_, span)| span.fault.is_repair());
-        faults.sort_by_cached_key(|(began, span)| self.remoteness(began, span));
+        faults.sort_by_cached_key(|(began, span)| self.fault_rank(began, span));
 
         // The nodes that the recovery phase switches off stay down, so that fault is never left
         // out.
@@ -132,32 +132,35 @@ impl<'a> Selection<'a> {
     /// A sort key that puts the likeliest causes first: the faults that destroy an involved node's
     /// state during the operations that prove the violation, and then those that end shortly before
     /// a picked event.
-    fn remoteness(&self, began: &Event, span: &FaultSpan) -> (bool, Duration, bool, Duration) {
-        let hits = span.nodes.iter().any(|node| self.nodes.contains(node));
+    fn fault_rank(&self, began: &Event, span: &FaultSpan) -> (bool, Duration, bool, Duration) {
+        let hits_involved_node = span.nodes.iter().any(|node| self.nodes.contains(node));
         let is_during_proof = *self.period.start() > 0 && self.period.contains(&began.number);
-        let is_grave = hits && destroys_state(span) && is_during_proof;
+        let is_likely_cause = hits_involved_node && destroys_state(span) && is_during_proof;
 
         let end = self.index.event(*self.period.end());
         let next = self.picked().chain(end).find(|event| event.number > began.number);
-        let since = |at| next.map_or(Duration::MAX, |next| next.at.max(at).since(at));
-        (!is_grave, since(span.to), !hits, since(span.from))
+        let time_to_next = |at| next.map_or(Duration::MAX, |next| next.at.max(at).since(at));
+        (!is_likely_cause, time_to_next(span.to), !hits_involved_node, time_to_next(span.from))
     }
 
     /// Picks the data that a fault has lost, the first disk operation that has failed during it,
     /// and the update of a disk that it has cut short.
     fn pick_disk_effects(&mut self, began: &Event, span: &FaultSpan, later: &[&'a Event]) {
-        let is_own =
-            |event: &&Event| self.inputs(event).take(2).any(|input| input.number == began.number);
-        let own: Vec<&Event> = later.iter().copied().filter(is_own).collect();
-        let (near, far): (Vec<&Event>, Vec<_>) = own
+        let is_caused_by_fault =
+            |event: &&Event| self.causes(event).take(2).any(|cause| cause.number == began.number);
+        let effects: Vec<&Event> = later.iter().copied().filter(is_caused_by_fault).collect();
+
+        // Losses at the nodes that are involved in the violation are preferred.
+        let (at_picked_nodes, elsewhere): (Vec<&Event>, Vec<_>) = effects
             .iter()
             .copied()
             .filter(|event| is_loss(event))
             .partition(|loss| self.is_at_picked_node(loss));
-        let losses = if near.is_empty() { far } else { near };
+        let losses = if at_picked_nodes.is_empty() { elsewhere } else { at_picked_nodes };
 
+        // Without a loss, pick the note that a node writes about the work that was interrupted.
         if losses.is_empty() {
-            let stops = own.iter().filter(|event| matches!(event.fact, Fact::Stopped(_)));
+            let stops = effects.iter().filter(|event| matches!(event.fact, Fact::Stopped(_)));
             let mut notes = stops.filter_map(|stop| {
                 self.index.event(stop.number + 1).filter(|next| next.cause == stop.number)
             });
@@ -167,7 +170,7 @@ impl<'a> Selection<'a> {
 
         // A power failure may repeat. Each outage is a step, and so is the first loss of a repeat.
         let overview = &self.run.overview;
-        let mut repeats = own;
+        let mut repeats = effects;
         repeats.retain(|event| {
             event.fact == Fact::Stopped(Stop::PowerFailure)
                 && event.node.is_some_and(|node| is_repeat(overview, node, event.at))
@@ -201,12 +204,13 @@ impl<'a> Selection<'a> {
         for failed in failures {
             let Some(path) = synced_path(failed) else { continue };
             let later = self.index.after(failed.number).iter();
-            let mut own = later
+            let mut until_stop = later
                 .take_while(|event| event.number <= self.last)
                 .filter(|event| event.node == failed.node)
                 .take_while(|event| !matches!(event.fact, Fact::Stopped(_)));
 
-            let retry = own.find(|event| synced_path(event) == Some(path) && !is_disk_error(event));
+            let retry =
+                until_stop.find(|event| synced_path(event) == Some(path) && !is_disk_error(event));
             if let Some(retry) = retry {
                 self.pick([failed, retry], Linked);
             }
@@ -231,18 +235,19 @@ impl<'a> Selection<'a> {
             .partition(|operation| operation.begin.number < began.number);
 
         let is_related = |operation: &TracedOperation<'_>| {
-            let own = &operation.invoked.operation;
+            let request = &operation.invoked.operation;
             // A read of everything, such as all accounts, has no key.
-            let is_read_whole = self.keys.contains(&Value::Nil);
-            !own.is_read() && (is_read_whole || keys(own).iter().any(|key| self.keys.contains(key)))
+            let reads_all_keys = self.keys.contains(&Value::Nil);
+            !request.is_read()
+                && (reads_all_keys || keys(request).iter().any(|key| self.keys.contains(key)))
         };
         let is_disrupted = |operation: &TracedOperation<'_>| {
             operation.succeeded().is_none_or(|end| end.at >= span.to)
         };
 
-        hit.extend(
-            during.into_iter().find(|operation| is_related(operation) && is_disrupted(operation)),
-        );
+        let first_disrupted =
+            during.into_iter().find(|operation| is_related(operation) && is_disrupted(operation));
+        hit.extend(first_disrupted);
         hit.sort_by_key(|operation| (!is_related(operation), !is_disrupted(operation)));
 
         let related = if is_prominent {
@@ -258,12 +263,13 @@ impl<'a> Selection<'a> {
 
     /// Remembers the files that have lost data in a power failure, and that their server names in a
     /// later warning or error. The explanation names the losses of these files first.
-    pub(super) fn note_files_in(&mut self, complaints: &[LoggedComplaint<'_>]) {
+    pub(super) fn remember_lost_files(&mut self, complaints: &[LoggedComplaint<'_>]) {
         for outage in &self.run.overview.power_losses {
-            let own = complaints
+            let after_outage = complaints
                 .iter()
                 .filter(|line| line.event.node == Some(outage.node) && line.event.at >= outage.at);
-            let lines: Vec<&str> = own.take(COMPLAINTS_MAX).map(|line| line.text).collect();
+            let lines: Vec<&str> =
+                after_outage.take(COMPLAINTS_MAX).map(|line| line.text).collect();
 
             let paths = outage.loss.losses.iter().map(|loss| loss.path.clone());
             self.files.extend(

@@ -1,4 +1,4 @@
-//! Picks what nodes say themselves: the notes of Rust nodes, and the log lines of programs.
+//! Picks the output of nodes: the notes of Rust nodes, and the log lines of programs.
 
 use std::cmp::Reverse;
 
@@ -38,7 +38,7 @@ pub(super) fn note_of(event: &Event) -> Option<&Note> {
     }
 }
 
-/// Whether an event is a note in which a node objects to its own decision.
+/// Whether an event is a note in which a node flags its own decision as a mistake.
 pub(super) fn is_flagged(event: &Event) -> bool {
     note_of(event).is_some_and(|note| !note.contradicted_by.is_empty())
 }
@@ -53,12 +53,12 @@ impl<'a> Selection<'a> {
     pub(super) fn follow_handler(&mut self, event: &Event) {
         let mut notes = self.index.handler_of(event);
 
-        // A node may judge several others at once, and claim its opinions later.
+        // A node may decide about several peers at once, and claim its opinions in later handlers.
         if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
-            let mut own =
-                self.notes().filter(|(own, _)| own.node == event.node && own.at <= event.at);
-            let last =
-                own.rfind(|(_, note)| note.kind == NoteKind::Decision && note.text.mentions(of));
+            let mut earlier =
+                self.notes().filter(|(other, _)| other.node == event.node && other.at <= event.at);
+            let last = earlier
+                .rfind(|(_, note)| note.kind == NoteKind::Decision && note.text.mentions(of));
             notes = last.map(|(last, _)| last).into_iter().collect();
         }
 
@@ -93,7 +93,8 @@ impl<'a> Selection<'a> {
 
         if !note.files.is_empty() && note.kind != NoteKind::Files {
             let origin = self.notes().rfind(|(earlier, other)| {
-                (other.kind, earlier.node) == (NoteKind::Files, event.node)
+                other.kind == NoteKind::Files
+                    && earlier.node == event.node
                     && earlier.number < event.number
                     && note.files.iter().all(|file| other.files.contains(file))
             });
@@ -150,11 +151,11 @@ impl<'a> Selection<'a> {
     pub(super) fn pick_last_decisions(&mut self) {
         let end = *self.period.end();
         for node in self.nodes.clone().into_iter().take(NODES_MAX) {
-            let own = self
+            let newest_first = self
                 .notes()
                 .rev()
                 .filter(|(event, _)| event.node == Some(node) && event.number <= end);
-            let decision = own.clone().find(|(_, note)| {
+            let decision = newest_first.clone().find(|(_, note)| {
                 note.kind == NoteKind::Decision
                     && note.key.as_ref().is_none_or(|key| self.keys.contains(key))
             });
@@ -162,22 +163,22 @@ impl<'a> Selection<'a> {
             if let Some((decision, _)) = decision {
                 self.pick([decision], Context);
             } else if !self.run.overview.host().is_black_box() {
-                self.pick(self.rarest_line(own), Context);
+                self.pick(self.rarest_line(newest_first), Context);
             }
         }
     }
 
-    /// The latest log line of the rarest form, among notes that come newest first. Lines have the
-    /// same form if they differ only in details such as numbers and names of nodes.
+    /// The latest log line of the rarest template, among notes that come newest first. Lines have
+    /// the same template if they differ only in details such as numbers and names of nodes.
     fn rarest_line(&self, notes: impl Iterator<Item = (&'a Event, &'a Note)>) -> Option<&'a Event> {
-        let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
+        let mut templates: SortedMap<String, (usize, &Event)> = SortedMap::new();
         for (event, note) in notes.filter(|(_, note)| note.kind == NoteKind::Log).take(LINES_MAX) {
-            let form = masked(&note.text, &self.run.overview.cluster.names);
-            let (count, _) = forms.entry(form).or_insert((0, event));
+            let template = masked(&note.text, &self.run.overview.cluster.names);
+            let (count, _) = templates.entry(template).or_insert((0, event));
             *count += 1;
         }
 
-        let rarest = forms.values().min_by_key(|(count, last)| (*count, Reverse(last.number)));
+        let rarest = templates.values().min_by_key(|(count, last)| (*count, Reverse(last.number)));
         rarest.map(|(_, last)| *last)
     }
 
@@ -201,10 +202,10 @@ impl<'a> Selection<'a> {
                 continue;
             }
 
-            let form = masked(&message(text), &overview.cluster.names);
+            let template = masked(&message(text), &overview.cluster.names);
             if event.at < healthy_until {
-                healthy.insert(form);
-            } else if !healthy.contains(&form) {
+                healthy.insert(template);
+            } else if !healthy.contains(&template) {
                 complaints.push(LoggedComplaint { event, text, severity });
             }
         }
@@ -224,10 +225,10 @@ impl<'a> Selection<'a> {
         proof: &HistoryProof<'a>,
         complaints: &mut Vec<LoggedComplaint<'a>>,
     ) {
-        // The end of a server, or its own report of a bug, is about that server alone.
-        let culprit = violation.found.failed_node();
-        complaints.retain(|line| culprit.is_none() || line.event.node == culprit);
-        self.note_files_in(complaints);
+        // If a server has exited or reported a bug, only its own log lines matter.
+        let failed_node = violation.found.failed_node();
+        complaints.retain(|line| failed_node.is_none() || line.event.node == failed_node);
+        self.remember_lost_files(complaints);
         complaints.retain(|line| !violation.message.contains(&excerpt(&message(line.text))));
 
         let is_unanswered = violation.severity() == Severity::NoAnswer;
@@ -238,11 +239,12 @@ impl<'a> Selection<'a> {
             in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.severity)));
         self.pick(most_severe.map(|line| line.event), Linked);
 
-        let is_undone = violation.severity() == Severity::WrongAnswer
+        let is_work_undone = violation.severity() == Severity::WrongAnswer
             && violation.found.kind != ViolationKind::Safety;
         // A failed test does not say whether it has waited for something.
         let is_test = matches!(violation.property.name, "check" | "commands");
-        if !self.run.overview.host().is_black_box() || !(is_unanswered || is_undone || is_test) {
+        if !self.run.overview.host().is_black_box() || !(is_unanswered || is_work_undone || is_test)
+        {
             return;
         }
 
@@ -250,15 +252,16 @@ impl<'a> Selection<'a> {
             return self.pick([line], Linked);
         }
 
+        // Otherwise, show where the servers that should have done the work are stuck.
         let mut stalled: Vec<NodeId> = if is_unanswered && !is_test {
             self.nodes.iter().copied().collect()
         } else {
             self.workers()
         };
-        if is_undone {
-            let awaiting: Vec<NodeId> = self.awaiting_restarted().collect();
-            stalled.retain(|server| !awaiting.contains(server));
-            stalled.splice(..0, awaiting);
+        if is_work_undone {
+            let half_open: Vec<NodeId> = self.half_open_servers().collect();
+            stalled.retain(|server| !half_open.contains(server));
+            stalled.splice(..0, half_open);
         }
         if is_test {
             stalled.retain(|server| self.last_line(*server).is_some());
@@ -269,7 +272,7 @@ impl<'a> Selection<'a> {
             let mut lines = complaints.iter().map(|line| line.event);
             let complaint =
                 if is_unanswered { lines.rfind(|line| line.node == Some(server)) } else { None };
-            self.pick_last_words(server, complaint);
+            self.pick_final_state(server, complaint);
         }
     }
 
@@ -287,7 +290,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The servers that wait on a connection that its other end has forgotten.
-    fn awaiting_restarted(&self) -> impl Iterator<Item = NodeId> {
+    fn half_open_servers(&self) -> impl Iterator<Item = NodeId> {
         let waiting = self.run.overview.waiting.iter();
         waiting.filter(|(_, text)| text.contains(HALF_OPEN)).map(|(server, _)| *server)
     }
@@ -310,14 +313,16 @@ impl<'a> Selection<'a> {
 
     /// The last line of a server, unless it has logged the same during the set-up.
     fn last_line(&self, server: NodeId) -> Option<&'a Event> {
-        let own = || self.log_lines().filter(|(line, _)| line.node == Some(server));
-        let (last, note) = own().rfind(|(_, note)| severity(&note.text) > LogSeverity::Noise)?;
-        let mut early = own().take_while(|(line, _)| Some(line.at) <= self.run.overview.setup_end);
+        let lines = || self.log_lines().filter(|(line, _)| line.node == Some(server));
+        let (last, note) = lines().rfind(|(_, note)| severity(&note.text) > LogSeverity::Noise)?;
+
+        let mut early =
+            lines().take_while(|(line, _)| Some(line.at) <= self.run.overview.setup_end);
         early.all(|(_, other)| message(&other.text) != message(&note.text)).then_some(last)
     }
 
     /// Picks a server's complaint or else its last line, and what it waits for in the end.
-    fn pick_last_words(&mut self, server: NodeId, complaint: Option<&'a Event>) {
+    fn pick_final_state(&mut self, server: NodeId, complaint: Option<&'a Event>) {
         self.pick(complaint.or_else(|| self.last_line(server)), Linked);
 
         let mut waiting = self.run.overview.waiting.iter();

@@ -22,9 +22,16 @@ const HOPS_PER_MESSAGE: usize = 2;
 /// A request is followed over two round trips.
 const HOPS_MAX: usize = 4 * HOPS_PER_MESSAGE;
 /// The effects of an operation are looked for until this long after its end.
-const AFTERMATH: Duration = Duration::from_millis(200);
+const EFFECTS_WINDOW: Duration = Duration::from_millis(200);
 /// The number of events that are searched for the effects of an operation.
 const EVENTS_MAX: usize = 50_000;
+
+/// Whether [`Selection::follow_operation`] also picks a node's note about the operation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WithNote {
+    Yes,
+    No,
+}
 
 /// The keys that an operation is about.
 pub(super) fn keys(operation: &Operation) -> Vec<Value> {
@@ -50,10 +57,11 @@ impl<'a> Selection<'a> {
         self.period = from.unwrap_or(0)..=to.unwrap_or(self.last);
 
         for operation in &proof.operations {
-            self.nodes.extend(self.answer(operation).and_then(|sent| sent.node));
+            self.nodes.extend(self.answer_event(operation).and_then(|sent| sent.node));
         }
         for (position, operation) in proof.operations.iter().enumerate() {
-            self.follow_operation(operation, position == 0);
+            let with_note = if position == 0 { WithNote::Yes } else { WithNote::No };
+            self.follow_operation(operation, with_note);
             if violation.severity() != Severity::NoAnswer {
                 self.follow_entry_of(operation);
             }
@@ -81,7 +89,11 @@ impl<'a> Selection<'a> {
 
     /// Picks a client's operation and, for an update, a message of it that was lost. With
     /// `with_note`, also picks a remark that a node has written while handling it.
-    pub(super) fn follow_operation(&mut self, operation: &'a TracedOperation<'a>, with_note: bool) {
+    pub(super) fn follow_operation(
+        &mut self,
+        operation: &'a TracedOperation<'a>,
+        with_note: WithNote,
+    ) {
         self.pick([operation.begin], Essential);
         self.touched.insert(end_of(operation));
         self.keys.extend(keys(&operation.invoked.operation));
@@ -97,7 +109,7 @@ impl<'a> Selection<'a> {
 
         let effects = self.effects(operation);
         self.touched.extend(effects.iter().map(|event| event.number));
-        if with_note {
+        if with_note == WithNote::Yes {
             self.pick_note_about(operation, &effects);
         }
         if !operation.invoked.operation.is_read() {
@@ -117,9 +129,9 @@ impl<'a> Selection<'a> {
 
         let arrival = self.index.arrivals(operation.invoked.request).pop();
         let mut notes = effects.iter().copied().filter(is_explanation);
-        let own =
+        let in_last_handler =
             notes.clone().find(|note| arrival.is_some_and(|arrival| note.cause == arrival.cause));
-        if let Some(note) = own.or(notes.next_back()) {
+        if let Some(note) = in_last_handler.or(notes.next_back()) {
             self.follow_note(note, Context);
         }
     }
@@ -146,27 +158,27 @@ impl<'a> Selection<'a> {
     }
 
     /// The event in which a node has sent the answer to an operation.
-    fn answer(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
+    fn answer_event(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
         if self.run.overview.host().has_client_programs {
             return sent_answer(self.words, operation);
         }
 
         // The end is caused by the delivery of the answer, and the delivery by its sending.
         let (end, _) = operation.end?;
-        self.inputs(end).nth(1).filter(|sent| sent.node.is_some())
+        self.causes(end).nth(1).filter(|sent| sent.node.is_some())
     }
 
     /// The events on the chain of causes from an invocation to its end, the last one first.
-    fn path(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
-        let inputs = operation.end.into_iter().flat_map(|(end, _)| self.inputs(end));
-        inputs.take_while(|input| input.number > operation.begin.number).collect()
+    fn causal_path(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
+        let causes = operation.end.into_iter().flat_map(|(end, _)| self.causes(end));
+        causes.take_while(|cause| cause.number > operation.begin.number).collect()
     }
 
     /// The events of the handlers that a request has led to, or that have led to its answer.
     fn effects(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
         // The events whose effects count, each with the hops that it has used up.
         let mut hops: SortedMap<u64, usize> =
-            self.path(operation).iter().map(|input| (input.number, HOPS_MAX)).collect();
+            self.causal_path(operation).iter().map(|input| (input.number, HOPS_MAX)).collect();
         let request = operation.invoked.request;
         for event in self.index.applications(request) {
             hops.insert(event.cause, HOPS_MAX - HOPS_PER_MESSAGE);
@@ -175,7 +187,7 @@ impl<'a> Selection<'a> {
             hops.insert(event.cause, 0);
         }
 
-        let until = operation.ended().map(|ended| ended.at + AFTERMATH);
+        let until = operation.ended().map(|ended| ended.at + EFFECTS_WINDOW);
         let later = self.index.after(operation.begin.number).iter().take(EVENTS_MAX);
         let mut effects = Vec::new();
         for event in later.take_while(|event| until.is_none_or(|until| event.at <= until)) {
@@ -200,7 +212,7 @@ impl<'a> Selection<'a> {
     /// not report their votes, commits and the like, only messages show their protocol.
     fn pick_messages(&mut self, operation: &TracedOperation<'_>) {
         let size = self.run.overview.cluster.size();
-        let between_nodes = self.path(operation).into_iter().filter(|event| {
+        let between_nodes = self.causal_path(operation).into_iter().filter(|event| {
             event.node.is_some()
                 && matches!(event.fact, Fact::Delivered { from, .. } if (from.0 as usize) < size)
         });
@@ -217,7 +229,7 @@ impl<'a> Selection<'a> {
         }));
 
         // A server may pass an update on only after it has acknowledged it.
-        let until = update.ended().unwrap_or(update.invoked).at + AFTERMATH;
+        let until = update.ended().unwrap_or(update.invoked).at + EFFECTS_WINDOW;
         let mut later =
             self.index.after(update.begin.number).iter().take_while(|event| event.at <= until);
         let loss = later.find(|event| {
@@ -230,9 +242,9 @@ impl<'a> Selection<'a> {
 
     /// Picks the first note of the node that was slow to answer.
     fn pick_work_during(&mut self, late: &TracedOperation<'_>) {
-        let Some(node) = self.answer(late).and_then(|sent| sent.node) else { return };
-        let mut own = during(self.words, late).iter().filter(|event| event.node == Some(node));
-        self.pick(own.find(|event| note_of(event).is_some()), Context);
+        let Some(node) = self.answer_event(late).and_then(|sent| sent.node) else { return };
+        let mut of_node = during(self.words, late).iter().filter(|event| event.node == Some(node));
+        self.pick(of_node.find(|event| note_of(event).is_some()), Context);
     }
 
     /// If a read misses an element of a list, other reads at the same node tell a lag from a loss.
@@ -246,7 +258,7 @@ impl<'a> Selection<'a> {
             _ => None,
         };
 
-        let node = |read: &TracedOperation<'_>| self.answer(read).and_then(|sent| sent.node);
+        let node = |read: &TracedOperation<'_>| self.answer_event(read).and_then(|sent| sent.node);
         let reader = node(wrong);
         let mut reads = self.index.operations_on(key, u64::MAX);
         reads.retain(|read| has_element(read).is_some() && node(read) == reader);
@@ -279,10 +291,10 @@ impl<'a> Selection<'a> {
         self.pick(inputs.into_iter().map(|operation| operation.begin), Linked);
 
         if violation.severity() == Severity::DataLoss {
-            let witness = final_reads.into_iter().rfind(|read| {
+            let final_read = final_reads.into_iter().rfind(|read| {
                 read.succeeded().is_some() && self.keys.contains(&read.invoked.operation.key)
             });
-            self.pick(witness.map(|read| read.begin), Context);
+            self.pick(final_read.map(|read| read.begin), Context);
         }
     }
 }

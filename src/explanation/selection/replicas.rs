@@ -1,4 +1,4 @@
-//! Picks claims of replicas: the fate of a log entry, the leaders, and missed announcements.
+//! Picks claims of replicas: the history of a log entry, the leaders, and missed announcements.
 
 use std::time::Duration;
 
@@ -44,9 +44,9 @@ pub const fn is_election(event: &Event) -> bool {
 #[derive(Default)]
 struct EntryHistory<'a> {
     /// The claims that name the entry itself.
-    own: Vec<&'a Event>,
+    mentions: Vec<&'a Event>,
     /// The claims that name another entry at the same index.
-    rivals: Vec<&'a Event>,
+    conflicts: Vec<&'a Event>,
     /// The truncations and restarts in which a node has lost the entry.
     removals: Vec<&'a Event>,
     /// The first commit of the entry by a node that has it.
@@ -77,7 +77,8 @@ impl<'a> Selection<'a> {
     /// Picks the events behind a claim, a node's report of a step in its protocol: for a commit,
     /// for example, the history of the entry. The result only allows `?`, and means nothing.
     pub(super) fn follow_claim(&mut self, event: &'a Event) -> Option<()> {
-        match *event.claim()?.1 {
+        let (_, claim) = event.claim()?;
+        match *claim {
             Claim::Role { role: Role::Leader, .. } => self.follow_election(event),
             // A node changes its role because of the node that has begun the generation.
             Claim::Role { generation, .. } => {
@@ -91,9 +92,11 @@ impl<'a> Selection<'a> {
             }
             Claim::Commit { index } | Claim::Truncate { from: index } => {
                 let claims = self.claims(Interest::ENTRIES, event).into_iter();
-                let mut own =
-                    claims.filter(|own| own.node == event.node && own.number < event.number);
-                self.follow_entry(own.rfind(|own| entry(own).is_some_and(|(at, _)| at == index))?);
+                let mut earlier =
+                    claims.filter(|other| other.node == event.node && other.number < event.number);
+                let is_about_index =
+                    |other: &&Event| entry(other).is_some_and(|(at, _)| at == index);
+                self.follow_entry(earlier.rfind(is_about_index)?);
             }
             Claim::Membership(Membership::Thinks { of, .. }) => self.pick_lost_probe(event, of),
             Claim::Holds { .. } => self.pick_missed_announcement(event.node?)?,
@@ -125,10 +128,10 @@ impl<'a> Selection<'a> {
         let mut holders = SortedSet::new();
         for event in self.claims(Interest::CLAIMS, claim) {
             if entry(event) == Some((index, digest)) {
-                history.own.push(event);
+                history.mentions.push(event);
                 holders.insert(event.node);
             } else if entry(event).is_some_and(|(at, _)| at == index) {
-                history.rivals.push(event);
+                history.conflicts.push(event);
             } else if let Fact::Claimed(Claim::Commit { index: through }) = event.fact
                 && index <= through
                 && holders.contains(&event.node)
@@ -141,33 +144,35 @@ impl<'a> Selection<'a> {
         Some(history)
     }
 
-    /// If the log entry that `claim` is about was removed, or a rival entry has the same index,
-    /// picks the creation of both, the first removal, and the election of the later of their
+    /// If the log entry that `claim` is about was removed, or a conflicting entry has the same
+    /// index, picks the creation of both, the first removal, and the election of the later of their
     /// leaders. The result only allows `?`, and means nothing.
     fn follow_entry(&mut self, claim: &Event) -> Option<()> {
-        let EntryHistory { own, rivals, removals, commit } = self.entry_history(claim)?;
-        let all = own.iter().chain(&rivals).chain(&removals).chain(&commit);
+        let EntryHistory { mentions, conflicts, removals, commit } = self.entry_history(claim)?;
+        let all = mentions.iter().chain(&conflicts).chain(&removals).chain(&commit);
         self.touched.extend(all.map(|event| event.number));
 
-        // An older entry that was simply overwritten is no rival.
-        let made = *own.first()?;
-        let rival = rivals
-            .iter()
-            .rfind(|rival| rival.number > made.number || rival.fact.class() == Interest::APPLIED);
-        let rival =
-            rival.and_then(|last| rivals.iter().copied().find(|first| entry(first) == entry(last)));
-        if rival.is_some() || !removals.is_empty() {
+        // An older entry that was simply overwritten is no conflict.
+        let created = *mentions.first()?;
+        let conflict = conflicts.iter().rfind(|conflict| {
+            conflict.number > created.number || conflict.fact.class() == Interest::APPLIED
+        });
+        let conflict = conflict
+            .and_then(|last| conflicts.iter().copied().find(|first| entry(first) == entry(last)));
+        if conflict.is_some() || !removals.is_empty() {
             self.pick(removals.first().copied(), Linked);
-            self.pick([made].into_iter().chain(rival), Context);
+            self.pick([created].into_iter().chain(conflict), Context);
         }
 
-        let rival = rival?;
+        let conflict = conflict?;
         let elections = self.claims(Interest::ELECTIONS, claim);
-        let leads_at = |election: &Event, now: &Event| {
-            election.node == now.node && election.number < now.number
+        let precedes_on_same_node = |election: &Event, event: &Event| {
+            election.node == event.node && election.number < event.number
         };
         let later = elections.into_iter().rfind(|election| {
-            is_election(election) && (leads_at(election, made) || leads_at(election, rival))
+            is_election(election)
+                && (precedes_on_same_node(election, created)
+                    || precedes_on_same_node(election, conflict))
         });
         self.follow_election(later?);
         Some(())
@@ -198,7 +203,7 @@ impl<'a> Selection<'a> {
         let last = elections.next_back();
         let mut earlier = elections.filter(|old| last.is_some_and(|last| old.group == last.group));
 
-        // Only its log tells which server leads, so there even the first leader is worth a step.
+        // A real server's leader shows only in its log, so even its first election is worth a step.
         let overview = &self.run.overview;
         let is_stuck = self.evidence.iter().any(|(fact, _)| fact.at.is_none());
         let has_changed = earlier.clone().next().is_some();
@@ -206,7 +211,7 @@ impl<'a> Selection<'a> {
         if leader_matters && !self.picked().any(is_election) {
             let deposed = earlier.rfind(|old| {
                 let mut leaders = overview.leaders.iter().filter(|span| now.at <= span.to);
-                leaders.any(|span| (Some(span.node), span.from) == (old.node, old.at))
+                leaders.any(|span| Some(span.node) == old.node && span.from == old.at)
             });
             let deposed = deposed.filter(|old| self.is_at_picked_node(old));
             self.pick(deposed.into_iter().chain(last), Context);
