@@ -22,7 +22,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, PairedRun};
 use serde::Serialize;
 
-use crate::failure_text::traced;
+use crate::failure_text::rerun_with_trace;
 use crate::seeds::Seeds;
 use crate::summary::{Stopped, SweepReport};
 use crate::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
@@ -249,8 +249,8 @@ fn run_without_patterns(
     }
     also.retain(|checker| !pair.violates.contains(checker));
 
-    let naive = scenario.system.description.ablations.iter();
-    let naive = naive.filter(|ablation| pair.off.iter().any(|off| off == ablation.name));
+    let ablations = scenario.system.description.ablations.iter();
+    let naive = ablations.filter(|ablation| pair.off.iter().any(|off| off == ablation.name));
     Ok(AblationRow {
         pattern: pair.off.first().cloned().unwrap_or_default(),
         system: scenario.system.name().to_owned(),
@@ -279,7 +279,7 @@ fn describe(
     pair: &PairedRun,
     command: &str,
 ) -> Result<RunWithoutPattern, RunError> {
-    let traced = traced(system, scenario, run)?;
+    let traced = rerun_with_trace(system, scenario, run)?;
     let violation = expected_violation(traced.as_ref().unwrap_or(run), pair)
         .expect("the run was chosen for it");
     let from_explanation =

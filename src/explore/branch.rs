@@ -8,7 +8,7 @@
 //!                    the past         the horizon
 //! ```
 //!
-//! The branch has none of the later faults, which were written for another future. The action's
+//! The branch drops all later faults, because they were chosen for the original run. The action's
 //! fault lasts until another action undoes it, or until the horizon ends.
 
 use std::mem::take;
@@ -115,7 +115,7 @@ pub fn branch(
         // The fate of a message holds in any phase, so nothing else changes.
         let mut branch = Branch { scenario, run, at };
         branch.drop_message([from, to], *number)?;
-        branch.note_action();
+        branch.record_action_time();
         return Ok(branch.scenario);
     }
 
@@ -126,7 +126,7 @@ pub fn branch(
         Action::Restart(name) if healed < at && branch.absence(branch.node(name)?).is_none() => {
             Vec::new()
         }
-        _ => branch.take(action)?,
+        _ => branch.apply(action)?,
     };
     branch.keep_past();
 
@@ -138,12 +138,12 @@ pub fn branch(
 
 impl<'a> Branch<'a> {
     /// Edits the scenario for an action, and returns the faults to add.
-    fn take(&mut self, action: &Action) -> Result<Vec<ScheduledFault>, String> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<ScheduledFault>, String> {
         let is_running = |absence: Option<Absence>| absence.is_none();
         let is_paused = |absence| absence == Some(Absence::Paused);
         let is_down = |absence| matches!(absence, Some(Absence::Down(_)));
         let has_process = |absence| !is_down(absence);
-        let target = |name, is_allowed| self.node_if(name, is_allowed).map(Target::Node);
+        let target = |name, is_allowed| self.node_in_state(name, is_allowed).map(Target::Node);
 
         let fault = match action {
             Action::Crash(name) => {
@@ -161,7 +161,7 @@ impl<'a> Branch<'a> {
             }
             Action::Cut(sides) => cut(PartitionShape::Sides(self.targets(&self.sides(sides)?))),
             Action::Heal(sides) => return self.heal(&self.sides(sides)?),
-            Action::Resume(name) => return Ok(self.resume(self.node_if(name, &is_paused)?)),
+            Action::Resume(name) => return Ok(self.resume(self.node_in_state(name, &is_paused)?)),
             Action::Read(name) | Action::Write(name) => {
                 let is_read = matches!(action, Action::Read(_));
                 let operation = if is_read { self.next_read() } else { self.next_write() };
@@ -183,7 +183,7 @@ impl<'a> Branch<'a> {
     }
 
     /// The node with this name, if its state allows the action. The error names its state.
-    fn node_if(
+    fn node_in_state(
         &self,
         name: &str,
         is_allowed: &dyn Fn(Option<Absence>) -> bool,
@@ -240,13 +240,14 @@ impl<'a> Branch<'a> {
     }
 
     /// Ends an active fault now. Returns the faults in `rest`, which last as long as it would have.
-    fn replace(&mut self, span: &FaultSpan, rest: Vec<Fault>) -> Vec<ScheduledFault> {
+    fn replace_fault(&mut self, span: &FaultSpan, rest: Vec<Fault>) -> Vec<ScheduledFault> {
         let elapsed = self.at.since(span.from);
         let lasts = self.scenario.faults[span.index as usize].lasts.replace(elapsed);
         let left = lasts.map(|lasts| lasts.saturating_sub(elapsed));
         if left == Some(Duration::ZERO) {
             return Vec::new();
         }
+
         rest.into_iter().map(|fault| ScheduledFault::new(self.at, fault).lasting(left)).collect()
     }
 
@@ -258,7 +259,7 @@ impl<'a> Branch<'a> {
                 let others = span.nodes.iter().copied().filter(|other| *other != node);
                 let paused = others.filter(|other| self.absence(*other) == Some(Absence::Paused));
                 let rest = paused.map(|other| MachineFault::Pause.on(Target::Node(other)));
-                faults.extend(self.replace(span, rest.collect()));
+                faults.extend(self.replace_fault(span, rest.collect()));
             }
         }
         faults
@@ -294,7 +295,7 @@ impl<'a> Branch<'a> {
                 _ => cut(shape),
             };
             let rest = shapes.into_iter().map(cut_again).collect();
-            faults.get_or_insert_default().extend(self.replace(span, rest));
+            faults.get_or_insert_default().extend(self.replace_fault(span, rest));
         }
         faults.ok_or_else(|| "no link between these nodes is cut".into())
     }
@@ -306,7 +307,9 @@ impl<'a> Branch<'a> {
             ends.map(|end| self.run.overview.endpoint_name(end)).each_ref() == names
         };
         let sent = self.past().iter().rev().find_map(|event| match event.fact {
-            Fact::Sent { from, to, number: own, .. } if own == number && has_names([from, to]) => {
+            Fact::Sent { from, to, number: sent_number, .. }
+                if sent_number == number && has_names([from, to]) =>
+            {
                 Some((event, [from, to]))
             }
             _ => None,
@@ -353,12 +356,12 @@ impl Branch<'_> {
 
         self.set_horizon();
         self.remove_expectations();
-        self.note_action();
+        self.record_action_time();
     }
 
     /// Records the time of the action. The scenario no longer has the run that it expects or
     /// records, so it forgets both.
-    fn note_action(&mut self) {
+    fn record_action_time(&mut self) {
         if self.scenario.failure.take().is_some() {
             self.scenario.about.clear();
         }
@@ -385,9 +388,10 @@ impl Branch<'_> {
 
         let scenario = &mut self.scenario;
         for (index, mut fault) in (0..).zip(take(&mut scenario.faults)) {
-            // A random fault that was due hurried eager clients, even if it did not begin.
-            let has_hurried = scenario.workload.eager && fault.at < self.at;
-            if begun.contains(&index) || (has_hurried && fault.can_be_held_back) {
+            // Eager clients skip their think time when a random fault is due, even if it never
+            // begins.
+            let has_affected_clients = scenario.workload.eager && fault.at < self.at;
+            if begun.contains(&index) || (has_affected_clients && fault.can_be_held_back) {
                 // Its random choices depend on its index, unless it names a stream.
                 if scenario.faults.len() != index as usize {
                     fault.stream_id.get_or_insert(index.into());
@@ -454,7 +458,7 @@ impl Branch<'_> {
             }
         }
 
-        // The view of latency draws the service level, so it stays if its checker can be removed.
+        // The latency chart shows the service level, so keep it if its checker can be turned off.
         if scenario.service_level.is_some() {
             let unchecked = Checks::AllBut(vec![SERVICE_LEVEL.into()]);
             if [&Checks::Default, &unchecked].contains(&&scenario.checks) {
@@ -474,7 +478,7 @@ impl Branch<'_> {
     }
 
     /// The operations of the run, the nearest to the action first.
-    fn examples(&self) -> Vec<Operation> {
+    fn nearest_operations(&self) -> Vec<Operation> {
         let trace = &self.run.recording.trace;
         let mut script = script_from_trace(trace, self.client_count(), self.run.final_reads_from());
         let workload = &self.scenario.workload;
@@ -485,7 +489,7 @@ impl Branch<'_> {
 
     /// A write like the nearest one, with new values: many checkers need them to be unique.
     fn next_write(&self) -> Operation {
-        let mut writes = self.examples();
+        let mut writes = self.nearest_operations();
         writes.retain(|operation| !is_query(operation));
         let mut last = writes.iter().map(|write| write.value.highest_number()).max().unwrap_or(0);
         // Each new value is the next multiple of ten: after 23 come 30, 40 and so on.
@@ -516,7 +520,7 @@ impl Branch<'_> {
     /// A read that would show the next write.
     fn next_read(&self) -> Operation {
         let write = self.next_write();
-        let mut reads = self.examples().into_iter().filter(is_query);
+        let mut reads = self.nearest_operations().into_iter().filter(is_query);
         let read = reads.find(|read| read.key == write.key);
         read.or_else(|| write.final_reads().into_iter().next())
             .unwrap_or_else(|| Operation::new(functions::READ, write.key, Value::Nil))
@@ -537,8 +541,8 @@ impl Branch<'_> {
 
         let read = self.next_read();
         let standard = self.scenario.system.description.standard_functions;
-        let is_own = !functions::is_read(&read.function);
-        if standard.contains(&functions::READ) && is_own && read.key != Value::Nil {
+        let is_custom = !functions::is_read(&read.function);
+        if standard.contains(&functions::READ) && is_custom && read.key != Value::Nil {
             missing.push(Operation::new(functions::READ, read.key, Value::Nil));
         }
         missing
@@ -592,7 +596,8 @@ impl Branch<'_> {
         let cost = |&(client, group): &(u32, usize)| {
             (is_busy(client), workload.clients[group].near != region)
         };
-        (0..).zip(workload.groups()).min_by_key(cost).expect("there is a client").0
+        let (client, _) = (0..).zip(workload.groups()).min_by_key(cost).expect("there is a client");
+        client
     }
 }
 

@@ -99,13 +99,14 @@ impl CauseReport {
     pub fn covers(&self, other: &Self) -> bool {
         let checker = &other.example.checker;
         let violates_too = self.example.checker == *checker || self.example.also.contains(checker);
-        let is_alike = self.cause == other.cause || (other.cause == WRONG_ANSWER && violates_too);
+        let has_same_cause =
+            self.cause == other.cause || (other.cause == WRONG_ANSWER && violates_too);
 
         let needs = |group: &Self| {
             let classes = group.example.needs.iter().flatten().copied();
             classes.filter(|class| !class.only_delays()).collect::<Vec<_>>()
         };
-        is_alike && needs(self) == needs(other)
+        has_same_cause && needs(self) == needs(other)
     }
 
     /// The command that replays the run of the explanation, or else the example's seed.
@@ -203,13 +204,14 @@ impl<T> Samples<T> {
     pub fn take(&mut self, failure: &Failure) -> Option<T> {
         let sample = self.0.get_mut(&failure.cause)?;
         let position = sample.iter().position(|(kept, _)| kept.seed == failure.seed)?;
-        Some(sample.remove(position).1)
+        let (_, data) = sample.remove(position);
+        Some(data)
     }
 }
 
 /// Whether a failure that needs these faults may be the bug of one that needs only `fewer`. A bug
 /// that needs no fault at all must not hide one that needs a crash.
-fn may_be_the_same(needs: &BTreeSet<FaultClass>, fewer: &BTreeSet<FaultClass>) -> bool {
+fn may_be_same_bug(needs: &BTreeSet<FaultClass>, fewer: &BTreeSet<FaultClass>) -> bool {
     if fewer.is_empty() {
         return needs.iter().all(|class| class.only_delays());
     }
@@ -219,9 +221,9 @@ fn may_be_the_same(needs: &BTreeSet<FaultClass>, fewer: &BTreeSet<FaultClass>) -
 /// Whether a failure has the cause of an example, and all classes of faults that this needs.
 #[must_use]
 pub fn may_belong(failure: &Failure, example: &Failure) -> bool {
-    let own = failure.needs.as_ref().unwrap_or(&failure.faults);
+    let classes = failure.needs.as_ref().unwrap_or(&failure.faults);
     failure.cause == example.cause
-        && example.needs.iter().flatten().all(|class| own.contains(class))
+        && example.needs.iter().flatten().all(|class| classes.contains(class))
 }
 
 /// The position of the example to whose group a failure belongs; `None` if none has its cause. A
@@ -231,16 +233,16 @@ pub fn group_of<'a>(
     failure: &Failure,
     examples: impl Iterator<Item = &'a Failure>,
 ) -> Option<usize> {
-    let own = failure.needs.as_ref().unwrap_or(&failure.faults);
+    let classes = failure.needs.as_ref().unwrap_or(&failure.faults);
     let of_cause = examples.enumerate().filter(|(_, example)| example.cause == failure.cause);
     let best = of_cause.min_by_key(|(_, example)| {
         let needs = example.needs.as_ref();
-        let fits = needs.is_some_and(|needs| may_be_the_same(own, needs));
+        let fits = needs.is_some_and(|needs| may_be_same_bug(classes, needs));
 
         // The criteria, the most important first. `false` sorts before `true`.
         (
             example.seed != failure.seed,
-            needs != Some(own),
+            needs != Some(classes),
             !fits,
             !may_belong(failure, example),
             rank(example),
@@ -250,7 +252,7 @@ pub fn group_of<'a>(
 }
 
 /// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
-/// worst group first. `describe` words the example of each group. With `is_shard`, failures with
+/// worst group first. `describe` explains the example of each group. With `is_shard`, failures with
 /// different needs stay apart, because the merge of the shards may need their examples.
 pub(super) fn group(
     failures: &mut [Failure],
@@ -273,6 +275,7 @@ pub(super) fn group(
                 examples.push(Failure::clone(failure));
             }
         }
+        // The best-ranked failure is an example even if it was not shrunk.
         if of_cause[0].needs.is_none() {
             examples.push(of_cause[0].clone());
         }
@@ -291,11 +294,13 @@ pub(super) fn group(
 /// Whether `example` can stand for another shrunk failure of the same cause, so that this needs no
 /// group of its own.
 fn represents(example: &Failure, failure: &Failure, is_shard: bool) -> bool {
-    let (Some(example_needs), Some(needs)) = (&example.needs, &failure.needs) else { return false };
+    let Some(example_needs) = &example.needs else { return false };
+    let Some(needs) = &failure.needs else { return false };
+
     if example_needs == needs {
         return rank(example) < rank(failure);
     }
-    !is_shard && example.severity <= failure.severity && may_be_the_same(needs, example_needs)
+    !is_shard && example.severity <= failure.severity && may_be_same_bug(needs, example_needs)
 }
 
 /// The cause of a failure whose first broken rule is this one.
@@ -316,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_is_a_rule_or_wrong_answers_or_a_signature() {
+    fn a_cause_is_a_rule_a_wrong_answer_or_a_signature() {
         let cause_of = |checker: &str, signature: Option<&str>| {
             cause(&ViolationReport {
                 checker: checker.to_owned(),
@@ -329,6 +334,7 @@ mod tests {
                 ..ViolationReport::default()
             })
         };
+
         assert_eq!(cause_of("log-matching", None), "log-matching");
         for checker in ["linearizability", "session-guarantees"] {
             assert_eq!(cause_of(checker, None), WRONG_ANSWER);
@@ -351,6 +357,7 @@ mod tests {
             Failure { seed, needs: Some(faults.clone()), faults, ..Failure::default() }
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
+
         let reports = group(&mut failures, false, |_| FailureText::default());
         failures.reverse();
         assert_eq!(group(&mut failures, false, |_| FailureText::default()), reports);
@@ -387,11 +394,12 @@ mod tests {
             failure(1, Severity::InternalRule, &["restart"]),
             failure(2, Severity::DataLoss, &["restart", "pause"]),
         ];
+
         assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);
     }
 
     #[test]
-    fn clients_notice_the_example() {
+    fn the_example_is_a_failure_that_clients_notice() {
         let failure = |seed, severity| Failure { seed, severity, ..Failure::default() };
         let mut failures = [failure(1, Severity::InternalRule), failure(2, Severity::WrongAnswer)];
         assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);

@@ -56,15 +56,15 @@ const NODES_MAX: usize = 3;
 /// The number of losses that a sentence names.
 const NAMED_LOSSES_MAX: usize = 3;
 
-/// The delays of a restart that tell the effect of a loss from that of its timing.
+/// Extra restart delays, which test whether a failure needs a loss or only its timing.
 const RESTART_DELAYS: [Duration; 3] =
     [Duration::from_millis(1), Duration::from_millis(7), Duration::from_millis(30)];
 
 /// How many runs a diagnosis or shrinking may take. No result depends on their real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effort {
-    /// So few that nobody waits for them. A long run gets no diagnosis, and no run gets places in
-    /// the source.
+    /// Few enough runs to finish at once. A long run gets no diagnosis, and no diagnosis gets
+    /// source locations.
     Brief,
     /// All that are needed.
     Whole,
@@ -157,7 +157,7 @@ fn add_experiments(
     let cause = LossCause::reduced(trials, &scenario, lost.clone())?;
     if !may_explain(explanation, run, &cause.losses, explanation.at)
         || cause.has_faulty_disk()
-        || cause.is_chance()
+        || cause.fails_without_losses()
     {
         return None;
     }
@@ -185,8 +185,9 @@ fn add_experiments(
     }
 
     let finding = diagnosis.map(|diagnosis| diagnosis.finding);
+    let has_complaint = false;
     match &finding {
-        Some(finding) => sentences.extend(finding.lines(false)),
+        Some(finding) => sentences.extend(finding.lines(has_complaint)),
         None => sentences.extend(cause.describe_losses(None)),
     }
     finding
@@ -237,7 +238,8 @@ impl<'a> LossCause<'a> {
         scenario: &Scenario,
         lost: Vec<ListedLoss>,
     ) -> Option<Self> {
-        let losses = reduce(lost, false, &mut |lists| {
+        let has_slow_start = false;
+        let losses = reduce(lost, has_slow_start, &mut |lists| {
             lists.iter().position(|list| trials.fails(&losses::with_only(scenario, list)))
         })?;
 
@@ -255,7 +257,7 @@ impl<'a> LossCause<'a> {
 
     /// Whether the failure also happens without the losses, if power only returns a little later. A
     /// loss changes the timing of all that follows, so one run that passes without it shows little.
-    fn is_chance(&self) -> bool {
+    fn fails_without_losses(&self) -> bool {
         let Some(first) = self.losses.first() else { return false };
         let mut lossless = losses::with_only(&self.scenario, &[]);
         let restart =
@@ -307,14 +309,16 @@ impl<'a> LossCause<'a> {
         let position = listed_outage(&self.run.overview.power_losses, fault, node)?;
         let trace = &self.run.recording.trace;
         let outages = trace.iter().filter(|event| matches!(event.fact, Fact::DiskLost { .. }));
+
+        // The events between the node's previous outage and this one.
         let mut events = 0..0;
         for outage in outages.take(position + 1).filter(|event| event.node == Some(node)) {
             events = events.end..outage.number;
         }
 
-        let own =
+        let of_node =
             all.iter().filter(|(moment, _)| moment.node == node && events.contains(&moment.event));
-        let (moments, steps): (Vec<StepMoment>, Vec<DiskStep>) = own.cloned().unzip();
+        let (moments, steps): (Vec<StepMoment>, Vec<DiskStep>) = of_node.cloned().unzip();
         if steps.is_empty() || steps.iter().any(|step| step.error.is_some()) {
             return None;
         }
@@ -338,23 +342,24 @@ impl<'a> LossCause<'a> {
         effort: Effort,
     ) -> Option<(CrashDiagnosis, Scenario)> {
         let node = subject.moments[0].node;
-        let own = losses::of_node(&self.losses, subject.fault, node);
+        let node_losses = losses::of_node(&self.losses, subject.fault, node);
         let file_system = self.scenario.disk.file_system;
         let point = CrashPoint { steps: subject.steps.len(), file_system, added_sync: None };
         // If a power failure right after the last step does no harm, its original time is kept.
-        if !matches!(subject.test(&point, &own).verdict, StateVerdict::Failed(_)) {
+        if !matches!(subject.test(&point, &node_losses).verdict, StateVerdict::Failed(_)) {
             subject.mode = SubjectMode::DiagnosisAtMoment;
         }
-        let mut diagnosis = diagnose(&subject, &point, &own)?;
+        let mut diagnosis = diagnose(&subject, &point, &node_losses)?;
 
         // All mistakes but a missing sync are concluded from the last step and the losses of one
         // disk, which must then be all that matters.
-        let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
+        let is_only_cause =
+            node_losses.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
-            Mistake::TornWrite | Mistake::NotAtomic => is_alone,
+            Mistake::TornWrite | Mistake::NotAtomic => is_only_cause,
             Mistake::EarlyAcknowledgement | Mistake::NotRecovered => {
-                is_alone && self.scenario.cluster.size() == 1
+                is_only_cause && self.scenario.cluster.size() == 1
             }
             Mistake::IgnoredError
             | Mistake::AfterError
@@ -377,11 +382,11 @@ impl<'a> LossCause<'a> {
     /// the losses of `except`, the index of a fault and a node. `None` if no loss remains.
     pub fn describe_losses(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let mut clauses = Vec::new();
-        for own in
+        for node_losses in
             self.losses.chunk_by(|one, next| (one.fault, one.node) == (next.fault, next.node))
         {
-            let ListedLoss { fault, node, .. } = own[0];
-            let Some(outage) = outage_of(&self.run, &own[0]) else { continue };
+            let ListedLoss { fault, node, .. } = node_losses[0];
+            let Some(outage) = outage_of(&self.run, &node_losses[0]) else { continue };
             if except == Some((fault, node)) {
                 continue;
             }
@@ -396,7 +401,9 @@ impl<'a> LossCause<'a> {
             };
 
             let name = self.scenario.cluster.name(node);
-            for clause in loss_clauses(&outage.loss.unsynced, &losses::of_node(own, fault, node)) {
+            for clause in
+                loss_clauses(&outage.loss.unsynced, &losses::of_node(node_losses, fault, node))
+            {
                 clauses.push(format!("at {name}{when}, {clause}"));
             }
         }

@@ -274,6 +274,7 @@ mod tests {
         let failure = |violations| Failure::of(&run_with_violations(violations)).expect("it fails");
         let inside = failure(&[("durability", true), ("panic", false)]);
         assert_eq!((&*inside.checker, &*inside.cause), ("panic", "panic"));
+
         let seen = failure(&[
             ("linearizability", false),
             ("log-matching", false),
@@ -285,16 +286,19 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_violation_is_a_failure_and_an_unknown_verdict_is_none() {
+    fn a_missing_violation_is_a_failure_and_an_unknown_verdict_is_not() {
         let mut run = RunReport { verdict: RunVerdict::Ok, ..RunReport::default() };
         run.overview.expect = Expectation::Violation("durability".into());
+
         let failure = Failure::of(&run).expect("a failure");
         assert_eq!(failure.checker, "durability");
         assert_eq!(failure.cause, "no violation of durability");
         assert_eq!(Failure::predicate(std::slice::from_ref(&failure)), "had no violation");
         assert_eq!(Failure::predicate(&[failure, Failure::default()]), "did not end as expected");
+
         run.verdict = RunVerdict::Unknown;
         assert_eq!(Failure::of(&run), None);
+
         run = run_with_violations(&[("panic", false)]);
         run.as_expected = true;
         assert_eq!(Failure::of(&run), None);
@@ -304,9 +308,11 @@ mod tests {
     fn file_names_are_short_and_safe() {
         let mut run = RunReport { scenario: "../a b/c".into(), seed: 7, ..RunReport::default() };
         assert_eq!(file_name(&run), "-a-b-c-seed-7.json");
+
         run.without = vec!["pre-vote".into(), "follower-reads".into()];
         run.scenario = "coast".into();
         assert_eq!(file_name(&run), "coast-seed-7-without-pre-vote-without-follower-reads.json");
+
         run.scenario = "岸".repeat(200);
         run.digest = "0123456789abcdef".into();
         let name = file_name(&run);

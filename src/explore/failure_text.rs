@@ -45,7 +45,9 @@ impl FailureText {
         scenario: &Scenario,
         run: &mut RunReport,
     ) -> Result<Self, RunError> {
-        let Some(traced) = traced(system, scenario, run)? else { return Ok(Self::of(run, None)) };
+        let Some(traced) = rerun_with_trace(system, scenario, run)? else {
+            return Ok(Self::of(run, None));
+        };
 
         let mut explanation = Explanation::of_first(scenario, &traced);
         if let Some(explanation) = &mut explanation {
@@ -104,7 +106,7 @@ pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
 
 /// Repeats a run of this scenario with its trace. `None` if it has no violation, or if the
 /// repetition differs or is cut short: a violation is reported even without its explanation.
-pub(super) fn traced(
+pub(super) fn rerun_with_trace(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,

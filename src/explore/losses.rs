@@ -39,8 +39,8 @@ pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
 
 /// The losses of one node in one power failure.
 pub(crate) fn of_node(losses: &[ListedLoss], fault: usize, node: NodeId) -> Vec<Loss> {
-    let own = losses.iter().filter(|listed| listed.fault == fault && listed.node == node);
-    own.map(|listed| listed.loss.clone()).collect()
+    let matching = losses.iter().filter(|listed| listed.fault == fault && listed.node == node);
+    matching.map(|listed| listed.loss.clone()).collect()
 }
 
 /// The scenario in which power failures have these losses, and no others.

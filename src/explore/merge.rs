@@ -40,17 +40,21 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
         add_shard(&mut merged, &other.report);
     }
     for part in reports {
-        keep_doubts(&mut merged, part);
+        propagate_shard_failure(&mut merged, part);
     }
 
     // The groups are formed anew. Each takes its explanation from the shard that ran its example.
-    merged.causes = group(&mut merged.failures, false, |_| FailureText::default());
+    let is_shard = false;
+    merged.causes = group(&mut merged.failures, is_shard, |_| FailureText::default());
     for cause in &mut merged.causes {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // The example is missing only if somebody has edited a report.
-        if let Some(own) = groups.find(|group| group.example.seed == cause.example.seed) {
-            *cause =
-                CauseReport { runs: cause.runs, example: cause.example.clone(), ..own.clone() };
+        if let Some(original) = groups.find(|group| group.example.seed == cause.example.seed) {
+            *cause = CauseReport {
+                runs: cause.runs,
+                example: cause.example.clone(),
+                ..original.clone()
+            };
         }
     }
     Ok(merged)
@@ -139,7 +143,7 @@ fn shard(part: &ShardReport) -> Shard {
 
 /// Keeps the merged report from passing if this shard does not pass alone. Otherwise the runs of
 /// the other shards could outnumber its unknown ones.
-fn keep_doubts(merged: &mut SweepReport, part: &ShardReport) {
+fn propagate_shard_failure(merged: &mut SweepReport, part: &ShardReport) {
     if !merged.as_expected() {
         return;
     }
@@ -236,11 +240,13 @@ mod tests {
     fn mismatched_reports_are_rejected_with_their_file_names() {
         let one = part("a.json", Some(Shard { index: 1, of: 2 }));
         let two = part("b.json", Some(Shard { index: 2, of: 2 }));
+
         assert!(message(&[]).contains("nothing to merge"));
         assert!(message(std::slice::from_ref(&one)).contains("shard 2/2 is missing"));
         assert!(message(&[one.clone(), one.clone()]).contains("are both shard 1/2"));
         let third = part("c.json", Some(Shard { index: 3, of: 3 }));
         assert!(message(&[one.clone(), third]).contains("c.json is one of 3"));
+
         let changed = |change: fn(&mut SweepReport)| {
             let mut other = two.clone();
             change(&mut other.report);

@@ -101,6 +101,7 @@ mod tests {
             &[failure(9, "second"), failure(10, "new")],
             &Fingerprint::default(),
         );
+
         let seeds: Vec<u64> = again.iter().map(|entry| entry.seed).collect();
         assert_eq!(seeds, [4, 9, 10]);
         assert_eq!(again[1].checker, "first");

@@ -29,7 +29,7 @@
 //! the last cuts are also tried with other seeds: a cut that moves an election by a millisecond
 //! often hides the failure only by chance.
 //!
-//! Runs of real programs may take seconds. They begin with the few, bold candidates of `slow`.
+//! Runs of real programs may take seconds. They begin with the few large cuts of `slow`.
 //! Those of real servers end there. A stepped run has its own passes, in `steps`, and `forms`
 //! decides whether a failure is shrunk in steps or in times.
 //!
@@ -241,10 +241,11 @@ impl Shrunk {
         if !self.harsher.is_empty() {
             lines.push(format!("made harsher: {}", self.harsher.join("; ")));
         }
-        let mut gone = self.also.clone();
-        gone.retain(|checker| violation_by(&self.report, checker).is_none());
-        if !gone.is_empty() {
-            lines.push(format!("the original run also violates: {}", gone.join(", ")));
+        let mut no_longer_violated = self.also.clone();
+        no_longer_violated.retain(|checker| violation_by(&self.report, checker).is_none());
+        if !no_longer_violated.is_empty() {
+            lines
+                .push(format!("the original run also violates: {}", no_longer_violated.join(", ")));
         }
         lines
     }
@@ -260,11 +261,11 @@ pub fn shrink(
     scenario: &Scenario,
     options: &ShrinkOptions<'_>,
 ) -> Result<Shrunk, ShrinkError> {
-    Smallest::find(system, scenario, options, Effort::Whole)?.record(system, options)
+    SmallestFailure::find(system, scenario, options, Effort::Whole)?.record(system, options)
 }
 
 /// The smallest failing run that shrinking has found, before it is recorded and explained.
-pub(crate) struct Smallest {
+pub(crate) struct SmallestFailure {
     best: FailingRun,
     failure: FailureId,
     /// The scenario of the original run, with all that its seed has drawn.
@@ -280,7 +281,7 @@ pub(crate) struct Smallest {
     effort: Effort,
 }
 
-impl Smallest {
+impl SmallestFailure {
     /// Searches within the limits of `options`. With a brief effort, the search also ends after a
     /// fixed amount of work.
     pub fn find(
@@ -291,9 +292,11 @@ impl Smallest {
     ) -> Result<Self, ShrinkError> {
         let (original, mut run) = original_run(system, scenario, options)?;
         let violated = violated_checkers(&run);
-        let recorded = scenario.failure.iter().filter(|failure| failure.shrunk);
+
+        // Shrink for the requested checker, or else for the first one whose violation repeats.
+        let shrunk_record = scenario.failure.as_ref().filter(|failure| failure.shrunk);
         let recorded =
-            recorded.map(|failure| &failure.id.checker).find(|name| violated.contains(name));
+            shrunk_record.map(|failure| &failure.id.checker).filter(|name| violated.contains(name));
         let requested = options.checker.as_ref().or(recorded).cloned();
         let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
 
@@ -334,8 +337,12 @@ impl Smallest {
         if checkers.iter().any(|checker| violated.contains(checker)) && (options.stop)() {
             return Err(ShrinkError::Stopped);
         }
-        let (seed, verdict) = (scenario.seed, run.verdict);
-        Err(ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated })
+        Err(ShrinkError::DoesNotFail {
+            seed: scenario.seed,
+            checker: requested,
+            verdict: run.verdict,
+            violated,
+        })
     }
 
     /// Its run, until the violation.
@@ -417,14 +424,14 @@ fn original_run(
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
 
     let Scenario { calm, skips_impossible_steps, .. } = *scenario;
-    let drawing = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
+    let single_run = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
     let with_history = RunOptions { keep_history: true, ..RunOptions::default() };
-    let mut run = run_valid(system, &drawing, &with_history, options.stop)?;
+    let mut run = run_valid(system, &single_run, &with_history, options.stop)?;
     if run.was_stopped_by(StopCause::Interrupted) {
         return Err(ShrinkError::Stopped);
     }
 
-    let mut explicit = for_single_run(&expand(&drawing, &run));
+    let mut explicit = for_single_run(&expand(&single_run, &run));
     // A new failure must not shrink to a known one. But a known one alone can be shrunk too.
     if !std::mem::take(&mut run.known).is_empty() {
         explicit.known.clear();
@@ -543,7 +550,7 @@ impl<'a> Shrinker<'a> {
         shrinker
     }
 
-    /// Goes on with another form of the failure, however large that is.
+    /// Continues with another form of the failure (steps or timed faults), even if that is larger.
     fn restart_from(&mut self, failing: FailingRun) {
         self.runner.compare_with(&failing);
         self.best = failing;

@@ -326,8 +326,10 @@ impl SweepReport {
     /// Notes why a run is unknown or not deterministic, if it is.
     pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
-            let mut forms = SortedSet::new();
-            for reason in run.unknown_because.iter().filter(|reason| forms.insert(form(reason))) {
+            let mut templates = SortedSet::new();
+            for reason in
+                run.unknown_because.iter().filter(|reason| templates.insert(mask_details(reason)))
+            {
                 let runs =
                     UnknownReason { runs: 1, first_seed: run.seed, tolerance: run.tolerance };
                 self.add_unknown_reason(reason, runs);
@@ -350,16 +352,17 @@ impl SweepReport {
         insert_sorted(&mut self.failures, failure, |failure| failure.seed);
     }
 
-    /// Adds runs with this reason. Reasons of one [`form`] are counted together, in the words of
-    /// the smallest seed. If there are too many, the last form in alphabetical order is dropped, so
-    /// the result does not depend on the order of the runs.
+    /// Adds runs with this reason. Reasons that differ only in numbers and names are counted
+    /// together, with the text of the smallest seed. If there are too many, the last one in
+    /// alphabetical order is dropped, so the result does not depend on the order of the runs.
     pub(super) fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
         let all = &mut self.unknown_because;
-        let own_form = form(reason);
+        let template = mask_details(reason);
         let mut words = reason.to_owned();
 
-        let alike = all.iter().find(|(known, _)| *known == reason || form(known) == own_form);
-        if let Some((known, earlier)) = alike.map(|(known, runs)| (known.clone(), *runs)) {
+        let similar =
+            all.iter().find(|(known, _)| *known == reason || mask_details(known) == template);
+        if let Some((known, earlier)) = similar.map(|(known, runs)| (known.clone(), *runs)) {
             all.remove(&known);
             runs.runs += earlier.runs;
             runs.tolerance = runs.tolerance.min(earlier.tolerance);
@@ -371,7 +374,7 @@ impl SweepReport {
         all.insert(words, runs);
 
         if all.len() > REASONS_MAX
-            && let Some(last) = all.keys().max_by_key(|known| form(known)).cloned()
+            && let Some(last) = all.keys().max_by_key(|known| mask_details(known)).cloned()
         {
             all.remove(&last);
             self.unknown_because_cut = true;
@@ -387,7 +390,7 @@ fn count_each<'a>(counts: &mut BTreeMap<String, u64>, names: impl IntoIterator<I
 }
 
 /// A reason without the numbers and names in which runs differ.
-fn form(reason: &str) -> String {
+fn mask_details(reason: &str) -> String {
     masked(reason, &[])
 }
 
@@ -438,7 +441,9 @@ mod tests {
             }
             report
         };
-        let (forward, backward) = (summary(&mut seeds.iter()), summary(&mut seeds.iter().rev()));
+
+        let forward = summary(&mut seeds.iter());
+        let backward = summary(&mut seeds.iter().rev());
         assert_eq!(forward, backward);
         assert_eq!(forward.unknown_because.len(), REASONS_MAX);
         assert!(forward.unknown_because_cut);

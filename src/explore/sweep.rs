@@ -36,7 +36,7 @@ use crate::failure::{Failure, fault_classes, has_faults};
 use crate::failure_text::FailureText;
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
-use crate::shrink::{ShrinkError, ShrinkOptions, Shrunk, Smallest};
+use crate::shrink::{ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
 use crate::summary::{CheckerRuns, Stopped, SweepReport};
 
 /// One seed in this many is run twice, to check determinism.
@@ -189,12 +189,13 @@ pub fn sweep_with_observer(
                 let mut sample = Sample { run: finished.run.clone(), smallest: None };
                 if options.shrinks && can_be_shrunk(&sample.run) {
                     rerun_error =
-                        find_needs(system, scenario, &mut sample, failure, &shrinking).err();
+                        find_needed_faults(system, scenario, &mut sample, failure, &shrinking)
+                            .err();
                 }
                 sample
             });
         }
-        record(&mut report, finished, failure);
+        add_to_report(&mut report, finished, failure);
 
         if let Some(error) = rerun_error.take() {
             return ControlFlow::Break(Err(error));
@@ -226,14 +227,14 @@ pub fn sweep_with_observer(
     let shrinking = ShrinkOptions { stop: &|| stop() == Some(Stopped::Interrupted), ..shrinking };
     let shrinking = options.shrinks.then_some(&shrinking);
     let explanation_error = add_causes(system, scenario, shrinking, &mut report, samples);
-    conclude(report, &queue, rerun_error.or(explanation_error), end)
+    finish_report(report, &queue, rerun_error.or(explanation_error), end)
 }
 
 /// A failure among the first of its cause.
 struct Sample {
     run: RunReport,
     /// Its shrunk run, unless shrinking has stopped because no fault was left.
-    smallest: Option<Smallest>,
+    smallest: Option<SmallestFailure>,
 }
 
 /// Shrinks a failing run briefly.
@@ -242,14 +243,14 @@ fn shrink_briefly(
     scenario: &Scenario,
     run: &mut RunReport,
     options: &ShrinkOptions<'_>,
-) -> Result<Option<Smallest>, RunError> {
+) -> Result<Option<SmallestFailure>, RunError> {
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
-    ShrinkError::absorb(Smallest::find(system, &scenario, options, Effort::Brief), run)
+    ShrinkError::recover(SmallestFailure::find(system, &scenario, options, Effort::Brief), run)
 }
 
 /// Finds by shrinking which classes of faults a failure needs, and notes them in it. Most failures
 /// are never shown, so this ends as soon as no fault is left.
-fn find_needs(
+fn find_needed_faults(
     system: &dyn System,
     scenario: &Scenario,
     sample: &mut Sample,
@@ -261,19 +262,19 @@ fn find_needs(
         return Ok(());
     }
 
-    let is_settled = AtomicBool::new(false);
-    let until_settled = ShrinkOptions {
+    let is_fault_free = AtomicBool::new(false);
+    let until_fault_free = ShrinkOptions {
         pool: options.pool,
-        stop: &|| is_settled.load(Ordering::Relaxed) || (options.stop)(),
-        watch: &|progress| _ = is_settled.fetch_or(!has_faults(progress.run), Ordering::Relaxed),
+        stop: &|| is_fault_free.load(Ordering::Relaxed) || (options.stop)(),
+        watch: &|progress| _ = is_fault_free.fetch_or(!has_faults(progress.run), Ordering::Relaxed),
         ..ShrinkOptions::default()
     };
-    let smallest = shrink_briefly(system, scenario, &mut sample.run, &until_settled)?;
+    let smallest = shrink_briefly(system, scenario, &mut sample.run, &until_fault_free)?;
 
-    // The needs must not depend on the moment at which a sweep is stopped.
+    // The result must not depend on the moment at which a sweep is stopped.
     if !(options.stop)() {
         failure.needs = smallest.as_ref().map(|smallest| fault_classes(smallest.run()));
-        sample.smallest = smallest.filter(|_| !is_settled.into_inner());
+        sample.smallest = if is_fault_free.into_inner() { None } else { smallest };
     }
     Ok(())
 }
@@ -286,14 +287,16 @@ fn explain_example(
     shrinking: Option<&ShrinkOptions<'_>>,
 ) -> Result<(FailureText, Option<Shrunk>), RunError> {
     let Sample { run, smallest } = sample;
-    if let Some(options) = shrinking.filter(|_| can_be_shrunk(run)) {
+    if let Some(options) = shrinking
+        && can_be_shrunk(run)
+    {
         let options = &ShrinkOptions { command: run.replay.clone(), checker: None, ..*options };
         if smallest.is_none() {
             *smallest = shrink_briefly(system, scenario, run, options)?;
         }
 
         if let Some(smallest) = smallest.take()
-            && let Some(shrunk) = ShrinkError::absorb(smallest.record(system, options), run)?
+            && let Some(shrunk) = ShrinkError::recover(smallest.record(system, options), run)?
         {
             return Ok((FailureText::of_shrunk(&shrunk), Some(shrunk)));
         }
@@ -342,7 +345,7 @@ fn has_failed_setup(run: &RunReport) -> bool {
 }
 
 /// Notes in the report why the sweep has ended.
-fn conclude(
+fn finish_report(
     mut report: SweepReport,
     queue: &SeedQueue,
     rerun_error: Option<RunError>,
@@ -443,7 +446,7 @@ fn run_queued(
         ..RunOptions::default()
     };
 
-    let is_repeated = is_run_twice(seed) || options.repeats_first && seed == options.seeds.from;
+    let is_repeated = is_run_twice(seed) || (options.repeats_first && seed == options.seeds.from);
     let run = || {
         let (run, usage) = measure_usage(|| run_until(system, scenario, &run_options, stop));
         let mut run = run?;
@@ -467,7 +470,7 @@ pub(crate) fn is_run_twice(seed: u64) -> bool {
 }
 
 /// Adds a run to the report.
-fn record(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failure>) {
+fn add_to_report(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failure>) {
     if finished.queued.in_range {
         report.add_run(&finished.run);
     } else {

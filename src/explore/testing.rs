@@ -157,6 +157,7 @@ fn expect_ok_until(
     if let Some((&seed, difference)) = report.differences.first_key_value() {
         panic!("{}", not_deterministic(system, seed, difference));
     }
+
     let runs = report.runs;
     assert!(runs > 0, "no run of {name} has ended in time, so the test has tested nothing");
     if let Some((text, reason)) = report.untolerated_unknowns().next() {
@@ -169,7 +170,7 @@ fn expect_ok_until(
     print_summary(name, report.ok, &report.exposure, &report.faults_off);
 }
 
-/// Says what a test has tested, in which this many runs were ok. The test harness shows that with
+/// Prints a summary of a test that has passed `runs` runs. The test harness shows it with
 /// `--nocapture`.
 pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, faults_off: &[String]) {
     let mut lines = vec![format!("{name}: {} ok", count_of(runs, "run"))];
@@ -214,7 +215,7 @@ pub fn check_case(
     }
 }
 
-/// Says which searches the scenario rules out, once in each process.
+/// Prints the searches that the scenario rules out, once in each process.
 fn print_searches_off(scenario: &Scenario) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 

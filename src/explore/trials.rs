@@ -93,12 +93,12 @@ pub(crate) struct Trials<'a, T = ()> {
     /// The failure to look for; `None`: any violation.
     pub failure: Option<&'a FailureId>,
     budget: TrialBudget<'a>,
-    ledger: Mutex<Ledger<T>>,
+    state: Mutex<TrialState<T>>,
     machine_error: OnceLock<RunError>,
 }
 
-/// The work so far. Candidates are known by their digests.
-struct Ledger<T> {
+/// The work that is done so far. Candidates are identified by their digests.
+struct TrialState<T> {
     runs: u64,
     events: u64,
     rejected: SortedSet<u64>,
@@ -118,10 +118,10 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         budget: TrialBudget<'a>,
         search: impl FnOnce(&Self) -> R,
     ) -> Result<R, RunError> {
-        let ledger =
-            Ledger { runs: 0, events: 0, rejected: SortedSet::new(), cached: SortedMap::new() };
-        let ledger = Mutex::new(ledger);
-        let trials = Self { system, failure, budget, ledger, machine_error: OnceLock::new() };
+        let state =
+            TrialState { runs: 0, events: 0, rejected: SortedSet::new(), cached: SortedMap::new() };
+        let state = Mutex::new(state);
+        let trials = Self { system, failure, budget, state, machine_error: OnceLock::new() };
 
         let result = search(&trials);
         trials.check_machine().map(|()| result)
@@ -129,12 +129,12 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
 
     /// The number of candidates that count against the budget.
     pub fn runs(&self) -> u64 {
-        self.ledger().runs
+        self.state().runs
     }
 
     /// Whether no further candidate can be tried, so that some may have been left out.
     pub fn has_ended(&self) -> bool {
-        self.is_spent() || self.is_stopped()
+        self.is_budget_spent() || self.is_stopped()
     }
 
     /// Returns the error that [`scope`](Self::scope) will return, if there is one by now.
@@ -158,7 +158,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         let events_max = options.events_max.into_iter().chain(events_left).min();
         let options = RunOptions { events_max, ..options.clone() };
         let trial = self.run_until(scenario, &options, &|| false)?;
-        self.ledger().events += trial.run.events;
+        self.state().events += trial.run.events;
         Ok(trial)
     }
 
@@ -198,15 +198,15 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         summarize: impl FnOnce(u64, Result<Trial, Ended>) -> T,
     ) -> Arc<T> {
         let digest = Digest::of_debug(&(candidate, &options.added_sync));
-        if let Some(known) = self.ledger().cached.get(&digest) {
+        if let Some(known) = self.state().cached.get(&digest) {
             return Arc::clone(known);
         }
 
         let trial = if self.has_ended() { Err(Ended) } else { self.run(candidate, options) };
         let summary = Arc::new(summarize(digest, trial));
-        let mut ledger = self.ledger();
-        if ledger.cached.insert(digest, Arc::clone(&summary)).is_none() {
-            ledger.runs += 1;
+        let mut state = self.state();
+        if state.cached.insert(digest, Arc::clone(&summary)).is_none() {
+            state.runs += 1;
         }
         summary
     }
@@ -230,7 +230,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         let work = |index: usize, cancel: StopRequest<'_>| {
             let Some(mut candidate) = make(index) else { return Ok(Continue(None)) };
             let digest = digest_of(&mut candidate);
-            if self.ledger().rejected.contains(&digest) {
+            if self.state().rejected.contains(&digest) {
                 return Ok(Continue(None));
             }
 
@@ -247,11 +247,11 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         let (index, accepted, events) = self.in_order(count, work, |rejected| {
             // A candidate may occur twice, and even run twice in parallel, but counts once.
             if let Some((digest, events)) = rejected
-                && self.ledger().rejected.insert(digest)
+                && self.state().rejected.insert(digest)
             {
                 self.count_run(events);
             }
-            if self.is_spent() { Break(()) } else { Continue(()) }
+            if self.is_budget_spent() { Break(()) } else { Continue(()) }
         })?;
 
         self.count_run(events);
@@ -318,22 +318,22 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
 
         // A checker reports only its first violation, which may hide the one that we look for.
         let Some(FailureId { checker, .. }) = self.failure else { return TrialVerdict::Gone };
-        let is_open =
+        let is_undecided =
             run.violations.iter().chain(&run.withdrawn).any(|found| found.checker == *checker)
                 || run.overview.undecided.contains(&checker.as_str());
-        if is_open {
+        if is_undecided {
             return TrialVerdict::Unchecked(format!("{checker} has no verdict about this failure"));
         }
         TrialVerdict::Gone
     }
 
     fn count_run(&self, events: u64) {
-        let mut ledger = self.ledger();
-        ledger.runs += 1;
-        ledger.events += events;
+        let mut state = self.state();
+        state.runs += 1;
+        state.events += events;
     }
 
-    fn is_spent(&self) -> bool {
+    fn is_budget_spent(&self) -> bool {
         self.runs() >= self.budget.runs || self.events_left() == Some(0)
     }
 
@@ -342,11 +342,11 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
     }
 
     fn events_left(&self) -> Option<u64> {
-        self.budget.events.map(|most| most.saturating_sub(self.ledger().events))
+        self.budget.events.map(|most| most.saturating_sub(self.state().events))
     }
 
-    fn ledger(&self) -> MutexGuard<'_, Ledger<T>> {
-        self.ledger.lock().expect("nothing panics while it has the lock")
+    fn state(&self) -> MutexGuard<'_, TrialState<T>> {
+        self.state.lock().expect("nothing panics while it has the lock")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tells a fix from luck.
+//! Tests whether a bug is fixed, or only hidden from its recorded run.
 //!
 //! A recorded failure is one exact schedule. Any edit of the code shifts that schedule, so the run
 //! may pass although the bug is still there. But the bug is then near: a round trip later, or with
@@ -53,9 +53,9 @@ pub fn vanished_failure<'a>(
     let failure = record.failure.as_ref()?;
 
     // A replay also passes if its failure has been added to `known` since it was recorded.
-    let is_there = replay.digest == failure.digest
+    let still_fails = replay.digest == failure.digest
         && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
-    (has_passed && !is_there && record.expect == Expectation::Ok).then_some(failure)
+    (has_passed && !still_fails && record.expect == Expectation::Ok).then_some(failure)
 }
 
 /// Tests whether a recorded failure is fixed or only hidden, by running many slightly changed
@@ -98,8 +98,8 @@ pub(crate) fn failure_rate(
     let mut events = 0;
 
     Trials::<()>::scope(system, Some(failure), budget, |trials| {
-        let around = Neighbourhood::new(trials, scenario, &failure.checker);
-        let variation = |number: usize| around.variation(number as u64);
+        let neighbourhood = Neighbourhood::new(trials, scenario, &failure.checker);
+        let variation = |number: usize| neighbourhood.variation(number as u64);
 
         trials.each(sample_size(system) as usize, variation, &options, |_, trial| {
             rate.runs += 1;
@@ -137,8 +137,8 @@ fn run_variations(
     count: u64,
     ended: &mut dyn FnMut(bool),
 ) -> Variations {
-    let around = Neighbourhood::new(trials, record, &failure.checker);
-    let variation = |number: usize| around.variation(number as u64);
+    let neighbourhood = Neighbourhood::new(trials, record, &failure.checker);
+    let variation = |number: usize| neighbourhood.variation(number as u64);
 
     let mut found = Variations::default();
     found.report.failure = failure.clone();
@@ -148,9 +148,9 @@ fn run_variations(
         let run = &trial.run;
         let report = &mut found.report;
         let recurrence = Recurrence::in_run(run, failure);
-        // The origin may find any other bug of the system, which says nothing about this one.
+        // The unshrunk scenario may find any other bug, which says nothing about this one.
         let is_unrelated =
-            around.origin_of(report.runs).is_some() && recurrence == Some(Recurrence::Other);
+            neighbourhood.origin_of(report.runs).is_some() && recurrence == Some(Recurrence::Other);
         let fails = run.fails() && !is_unrelated;
 
         ended(fails);

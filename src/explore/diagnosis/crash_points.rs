@@ -34,7 +34,7 @@ use crate::failure::{failure_scenario, file_stem, worst_violation};
 use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
-use crate::shrink::forms::timed_twin;
+use crate::shrink::forms::to_timed_scenario;
 use crate::shrink::times::end_at;
 use crate::trials::{TrialBudget, event_cost};
 
@@ -70,8 +70,8 @@ pub fn crash_test_scenario(
     options: &CrashOptions<'_>,
 ) -> Result<ScenarioCrashReport, String> {
     scenario.validate().map_err(|error| error.to_string())?;
-    let drawn = with_drawn_faults(system, scenario, options)?;
-    let (mut base, failure) = without_power_failures(&drawn, options.file_system);
+    let explicit = with_explicit_faults(system, scenario, options)?;
+    let (mut base, failure) = without_power_failures(&explicit, options.file_system);
 
     let mut remarks = Vec::new();
     let failure = failure.unwrap_or_else(|| {
@@ -122,7 +122,7 @@ pub fn crash_test_scenario(
 
 /// Replaces the scenario's nemesis, its generator of random faults, by the list of faults that this
 /// generates in one run. The settings of real servers are not randomized.
-fn with_drawn_faults(
+fn with_explicit_faults(
     system: &dyn System,
     scenario: &Scenario,
     options: &CrashOptions<'_>,
@@ -143,12 +143,12 @@ fn with_drawn_faults(
     let run = run_valid(system, &scenario, &RunOptions::default(), options.stop);
     let run = run.map_err(|error| error.message)?;
 
-    let mut drawn = expand(&scenario, &run);
-    if drawn.steps.is_some() {
-        drawn = timed_twin(&drawn, &run);
-        end_at(&mut drawn, scenario.duration);
+    let mut explicit = expand(&scenario, &run);
+    if explicit.steps.is_some() {
+        explicit = to_timed_scenario(&explicit, &run);
+        end_at(&mut explicit, scenario.duration);
     }
-    Ok(drawn)
+    Ok(explicit)
 }
 
 /// The scenario without its power failures, and the first of them in the form in which it can
@@ -161,7 +161,7 @@ fn without_power_failures(
     fix_stream_ids(&mut base);
     base.disk.file_system = file_system;
 
-    // These are promises about the faults that the scenario has stated.
+    // These goals hold only for the scenario's original faults.
     base.watch = None;
     base.service_level = None;
     base.availability = None;
@@ -247,7 +247,10 @@ fn search(
     }
 
     let record = |case: &CrashCase| {
-        lock().iter().find(|(known, _)| known == case).expect("it was explained").1.clone()
+        let records = lock();
+        let (_, record) =
+            records.iter().find(|(known, _)| known == case).expect("it was explained");
+        record.clone()
     };
     let records = report.groups.iter().map(|group| record(&group.case)).collect();
     ScenarioCrashReport { report, records }
@@ -262,7 +265,7 @@ fn explain(
     options: &CrashOptions<'_>,
 ) -> Option<(DiagnosedFailure, (String, Scenario))> {
     let point = options.point(case.crash.at);
-    let (scenario, _) = subject.decide(&point, &case.crash.loses);
+    let (scenario, _) = subject.run_with_losses(&point, &case.crash.loses);
     let first = subject.trials.report(&scenario, RunOptions::default())?;
     let failure = worst_violation(&first)?.failure_id();
 
@@ -288,7 +291,8 @@ fn explain(
     let message =
         if explanation.checker == found.checker { &explanation.violation } else { &found.message };
     diagnosis.finding.complaint = complaint(&run, found, message);
-    scenario.about = diagnosis.finding.lines(true).join(" ");
+    let has_complaint = true;
+    scenario.about = diagnosis.finding.lines(has_complaint).join(" ");
 
     let name = format!("{}-crash-{:.6}.json", file_stem(&run), run.digest);
     let known = match &found.status {

@@ -79,13 +79,13 @@ impl StateTrials<'_> {
             (TrialVerdict::Gone, Some(_)) => StateVerdict::Passed,
             (TrialVerdict::Unchecked(reason), Some(_)) => StateVerdict::Unknown(reason.clone()),
             (_, None) => {
-                doubt_about_recovery(run).map_or(StateVerdict::Passed, StateVerdict::Unknown)
+                why_recovery_is_unproven(run).map_or(StateVerdict::Passed, StateVerdict::Unknown)
             }
         }
     }
 }
 
-/// Words a violation for the report of a crash test, with the standard error of a node whose
+/// Formats a violation for the report of a crash test, with the standard error of a node whose
 /// process has ended, if there is one.
 pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
     let ended = run.symptoms.iter().find(|node| node.symptoms.has_ended);
@@ -96,16 +96,16 @@ pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str)
 }
 
 /// The reason why a run without a violation does not show that the system has recovered. A run that
-/// is cut short leaves some checkers without anything to check, so its clients are the witnesses.
-fn doubt_about_recovery(run: &RunReport) -> Option<String> {
+/// is cut short leaves some checkers without anything to check, so a successful operation counts.
+fn why_recovery_is_unproven(run: &RunReport) -> Option<String> {
     let vacuous: Vec<String> = run
         .nothing_to_check
         .iter()
         .map(|(checker, reason)| format!("{checker}: {reason}"))
         .collect();
     // Power may fail before the first update.
-    let is_doubt = |reason: &&String| !vacuous.contains(reason) && *reason != NO_UPDATE;
-    if let Some(reason) = run.unknown_because.iter().find(is_doubt) {
+    let is_relevant = |reason: &&String| !vacuous.contains(reason) && *reason != NO_UPDATE;
+    if let Some(reason) = run.unknown_because.iter().find(is_relevant) {
         return Some(reason.clone());
     }
 

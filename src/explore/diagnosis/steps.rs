@@ -1,5 +1,5 @@
-//! The steps of nodes, from the trace of a run: their changes of the disk, their syncs, and their
-//! promises to others.
+//! The steps of nodes, from the trace of a run: their disk writes, their syncs, and the messages
+//! that they send.
 
 use std::panic::Location;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use elara_simulation::world::fault::Trigger;
 /// time seldom move it.
 pub(crate) const ARMING_UNIT: Duration = Duration::from_millis(1);
 
-/// The place of a step in its run.
+/// The position of a step in its run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StepMoment {
     pub node: NodeId,
@@ -80,7 +80,7 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         };
 
         let mut caller = None;
-        let promise = |clause| DiskStep::acknowledgement(clause, counts.last_call);
+        let acknowledgement = |clause| DiskStep::acknowledgement(clause, counts.last_call);
         let step = match &event.fact {
             Fact::Disk { action, error, file, .. } => {
                 let file = file.get().expect("a kept event has its file");
@@ -89,11 +89,11 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
                 DiskStep::of_operation(*action, *error, file)
             }
             // Nothing tells which other packets of a real server promise anything.
-            _ if has_client_programs => answers.get(&event.number).cloned().map(promise),
-            _ if is_reply => reply_clause(&words, &answers, event).map(promise),
+            _ if has_client_programs => answers.get(&event.number).cloned().map(acknowledgement),
+            _ if is_reply => reply_clause(&words, &answers, event).map(acknowledgement),
             _ => message_clause(&words, counts.last_vote, event).map(|clause| DiskStep {
                 kind: DiskStepKind::Send(clause),
-                ..promise(String::new())
+                ..acknowledgement(String::new())
             }),
         };
 

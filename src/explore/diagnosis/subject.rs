@@ -43,7 +43,7 @@ pub(crate) struct ScenarioSubject<'a> {
     /// The index of the power failure among the faults.
     pub fault: usize,
     pub mode: SubjectMode,
-    /// For each of the `steps`, its place in the run.
+    /// For each of the `steps`, its position in the run.
     pub moments: Vec<StepMoment>,
     pub steps: Vec<DiskStep>,
 }
@@ -97,7 +97,11 @@ impl ScenarioSubject<'_> {
     }
 
     /// The scenario in which power fails at this point with these losses, and its run.
-    pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<TestedState>) {
+    pub fn run_with_losses(
+        &self,
+        point: &CrashPoint,
+        losses: &[Loss],
+    ) -> (Scenario, Arc<TestedState>) {
         let scenario = self.scenario_at(point, losses);
         let rerun = self.run(point, &scenario);
         (scenario, rerun)
@@ -139,12 +143,12 @@ impl Subject for ScenarioSubject<'_> {
             verdict: StateVerdict::Unknown(reason.to_owned()),
         };
         let Some(moment) = self.moment(point) else { return unknown(0, "no step has happened") };
-        let (_, rerun) = self.decide(point, losses);
+        let (_, rerun) = self.run_with_losses(point, losses);
 
         // An added sync shortens later ones, and the two file systems sync different things.
-        let keeps_time = self.mode == SubjectMode::Search;
+        let must_keep_time = self.mode == SubjectMode::Search;
         let outage = rerun.outage(self.fault, moment.node);
-        if outage.is_some_and(|outage| outage.at == moment.at || !keeps_time)
+        if outage.is_some_and(|outage| outage.at == moment.at || !must_keep_time)
             || matches!(rerun.tested.verdict, StateVerdict::Unknown(_))
         {
             return rerun.tested.clone();
@@ -160,7 +164,8 @@ impl Subject for ScenarioSubject<'_> {
     fn place(&self, step: usize) -> Option<String> {
         let StepMoment { node, caller, .. } = self.moments[step];
         if !self.trials.system.description().host.has_processes {
-            // The files of an async node call the disk later, from a place that helps nobody.
+            // An async node's files call the disk later, from elara's code, so that caller is
+            // useless.
             let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");
             let caller = caller.filter(|caller| !is_async(caller.file()));
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));

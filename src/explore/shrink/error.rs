@@ -31,10 +31,10 @@ pub enum ShrinkError {
 }
 
 impl ShrinkError {
-    /// The result of shrinking a `run` that is known to fail, for a report that goes on without it.
-    /// Only an error of the scenario or of the machine remains one. If the nodes have proved not to
-    /// be deterministic, `run` records that.
-    pub(crate) fn absorb<T>(
+    /// Handles the result of shrinking a `run` that is known to fail, for a report that can do
+    /// without the shrunk run. Errors of the scenario or of the machine are passed on; the others
+    /// become `None`. If the nodes have proved not to be deterministic, `run` records that.
+    pub(crate) fn recover<T>(
         result: Result<T, Self>,
         run: &mut RunReport,
     ) -> Result<Option<T>, RunError> {

@@ -103,11 +103,12 @@ pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
 /// The operations that clients invoke in the best scenario, with their times and nodes.
 pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     let best = shrinker.best();
-    // The client of a real server sends no request of elara's, so a trace would tell nothing. Its
-    // server is in its command, and must stay the same if the client gets another number.
+    // A trace does not show the requests of real clients. Such a client's server depends on its
+    // number, so the script names the server, in case the client is renumbered.
     if best.host().has_client_programs {
         let servers = best.cluster.served().count() as u32;
         let to = |client: u32| Some(NodeId(client % servers));
+
         let invoked = shrinker.report().invoked();
         let entries =
             invoked.filter_map(|(_, event)| ScriptedOperation::of(event, to(event.client.0)));

@@ -30,17 +30,18 @@ const TIMED_LENGTH_MAX: Duration = Duration::from_secs(600);
 /// This many timers do not hide the other steps, however few those are.
 const FEW_TIMERS: usize = 10;
 
-/// Goes on with only the restarts of the original run, as faults at times, if that run is stepped.
-/// Returns whether these fail too. `whole` is that run, which goes on after the violation.
-pub(super) fn try_times(shrinker: &mut Shrinker<'_>, whole: &RunReport) -> bool {
-    if shrinker.original.steps.is_none() || length_of(whole) > TIMED_LENGTH_MAX {
+/// Continues with only the restarts of the original run, as timed faults, if that run is stepped.
+/// Returns whether these fail too. `original_run` is not cut at the violation.
+pub(super) fn try_times(shrinker: &mut Shrinker<'_>, original_run: &RunReport) -> bool {
+    if shrinker.original.steps.is_none() || length_of(original_run) > TIMED_LENGTH_MAX {
         return false;
     }
 
     let checks = shrinker.best().checks.clone();
-    let twin = Scenario { checks, ..timed_twin(shrinker.original, whole) };
-    let timed = shrinker.runner.run_other_form(twin);
-    timed.map(|timed| shrinker.restart_from(timed)).is_some()
+    let candidate = Scenario { checks, ..to_timed_scenario(shrinker.original, original_run) };
+    let Some(timed) = shrinker.runner.run_other_form(candidate) else { return false };
+    shrinker.restart_from(timed);
+    true
 }
 
 /// Whether the best run is unsafe after a power failure has lost data.
@@ -67,12 +68,14 @@ pub(super) fn try_steps(shrinker: &mut Shrinker<'_>) -> bool {
 
     let Some(traced) = shrinker.runner.run_with_trace(&shrinker.best) else { return false };
     // The steps of a liveness failure only lead to the state from which the nodes cannot recover.
-    let recovery = traced.overview.health.recovery_since().filter(|_| is_liveness);
-    let end = recovery.unwrap_or(found.found.at);
+    let end = match traced.overview.health.recovery_since() {
+        Some(recovery) if is_liveness => recovery,
+        _ => found.found.at,
+    };
 
     // Crashes are first placed between handlers, which is simpler, and then inside them.
-    for interrupts in [false, true] {
-        let mut steps = from_trace(&traced, end, interrupts);
+    for crashes_inside_handlers in [false, true] {
+        let mut steps = from_trace(&traced, end, crashes_inside_handlers);
         let has_messages = is_liveness || steps.iter().any(|step| matches!(step, Step::Deliver(_)));
         if steps.len() > STEPS_MAX || !has_messages {
             break;
@@ -127,7 +130,7 @@ fn with_steps(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
 }
 
 /// The scenario of a stepped run without its steps, and with its restarts as faults at their times.
-pub(crate) fn timed_twin(stepped: &Scenario, run: &RunReport) -> Scenario {
+pub(crate) fn to_timed_scenario(stepped: &Scenario, run: &RunReport) -> Scenario {
     let spans = run.overview.faults.iter().filter(|span| span.origin == FaultOrigin::Step);
     let faults = spans.map(|span| ScheduledFault {
         can_be_held_back: true,

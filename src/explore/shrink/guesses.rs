@@ -18,7 +18,7 @@ use crate::shrink::Shrinker;
 
 /// The time before the first suspect in which operations may have prepared the failure. Many
 /// servers sync once a second.
-const PRELUDE: Duration = Duration::from_secs(1);
+const LOOKBACK: Duration = Duration::from_secs(1);
 
 type Script = Vec<ScriptedOperation>;
 
@@ -123,8 +123,8 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Positions among the calls.
-type Selection = SortedSet<usize>;
+/// A set of indexes into the list of calls.
+type CallIndexes = SortedSet<usize>;
 
 /// Shorter scripts that may still cause the violation, the shortest first. Each keeps the
 /// operations that the violation is about, and more or less around them. Empty if it names none.
@@ -135,27 +135,27 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Ve
     let mut named = violation.requests.iter().chain(in_evidence).filter_map(position).peekable();
     let Some(&wrong) = named.peek() else { return Vec::new() };
 
-    let mut suspects: Selection = violation.requests.iter().filter_map(position).collect();
+    let mut suspects: CallIndexes = violation.requests.iter().filter_map(position).collect();
     suspects.extend(last_updates(calls, wrong).chain([wrong]));
-    let named: Selection = named.chain(suspects.iter().copied()).collect();
+    let named: CallIndexes = named.chain(suspects.iter().copied()).collect();
 
     let keys: SortedSet<Operation> = named.iter().flat_map(|&index| calls[index].keys()).collect();
     let first = suspects.first().map_or(Instant::ZERO, |&index| calls[index].invocation.at);
-    let is_recent = |call: &Call<'_>| call.invocation.at + PRELUDE >= first;
-    let with = |kept: &Selection, is_kept: &dyn Fn(&Call<'_>) -> bool| -> Selection {
+    let is_recent = |call: &Call<'_>| call.invocation.at + LOOKBACK >= first;
+    let with = |kept: &CallIndexes, is_kept: &dyn Fn(&Call<'_>) -> bool| -> CallIndexes {
         (0..calls.len()).filter(|index| kept.contains(index) || is_kept(&calls[*index])).collect()
     };
 
     // The first guesses replace each compare-and-set. The others keep all operations as they are.
     let simplified = [
         suspects.clone(),
-        with_earlier(calls, &suspects, |own| own.next()),
-        with_earlier(calls, &suspects, |own| own.next_back()),
+        with_earlier(calls, &suspects, |earlier| earlier.next()),
+        with_earlier(calls, &suspects, |earlier| earlier.next_back()),
         with(&suspects, &|call| is_recent(call) && call.invocation.at < first && call.may_update()),
     ];
     let literal = [
         named.clone(),
-        with_earlier(calls, &named, |own| own.next()),
+        with_earlier(calls, &named, |earlier| earlier.next()),
         with(&named, &|call| call.keys().iter().any(|key| keys.contains(key))),
         with(&named, &is_recent),
         with(&named, &|call| call.may_update()),
@@ -165,12 +165,12 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Ve
         kept.iter().filter_map(|&index| calls[index].unconditional(index == wrong)).collect()
     });
     let script =
-        |kept: &Selection| kept.iter().filter_map(|&index| calls[index].scripted()).collect();
+        |kept: &CallIndexes| kept.iter().filter_map(|&index| calls[index].scripted()).collect();
     let mut scripts: Vec<Script> = simplified.chain(literal.iter().map(script)).collect();
 
     // Without a fault, the failure is probably a race.
     if has_no_faults {
-        scripts.push(at_once(script(&named)));
+        scripts.push(with_simultaneous_start(script(&named)));
     }
     scripts.sort_by_key(Vec::len);
     scripts
@@ -193,9 +193,9 @@ fn last_updates<'a>(calls: &'a [Call<'_>], position: usize) -> impl Iterator<Ite
 /// another server during a fault.
 fn with_earlier(
     calls: &[Call<'_>],
-    kept: &Selection,
+    kept: &CallIndexes,
     choose: fn(&mut dyn DoubleEndedIterator<Item = usize>) -> Option<usize>,
-) -> Selection {
+) -> CallIndexes {
     let mut clients = SortedSet::new();
     let mut extended = kept.clone();
     for &position in kept {
@@ -210,7 +210,7 @@ fn with_earlier(
 }
 
 /// The script in which all clients begin at the same time.
-fn at_once(mut script: Script) -> Script {
+fn with_simultaneous_start(mut script: Script) -> Script {
     let first = script.first().map_or(Instant::ZERO, |entry| entry.at);
     for entry in &mut script {
         entry.at = first;
@@ -228,7 +228,8 @@ mod tests {
     /// The guesses for operations that follow each other every two seconds, of which the last has a
     /// wrong answer.
     fn guessed(operations: &[(u32, Operation, Phase)]) -> Vec<Vec<String>> {
-        let (mut history, mut script) = (Vec::new(), Vec::new());
+        let mut history = Vec::new();
+        let mut script = Vec::new();
         for (sequence, (client, mut operation, outcome)) in (1..).zip(operations.iter().cloned()) {
             operation.function = elara_workloads::resolve(None, &operation.function).1;
             let at = Instant::ZERO + Duration::from_secs(2 * sequence);
@@ -246,14 +247,18 @@ mod tests {
                 lateness: Lateness::default(),
             }));
         }
+
         let last = history.last().unwrap();
         let violation = Violation::new(last.at, "it is wrong").about(last.request);
-        let scripts = guesses(&Call::all(&history, &script), &violation, false);
-        scripts.iter().map(|all| all.iter().map(|it| it.operation.to_string()).collect()).collect()
+        let has_no_faults = false;
+        let scripts = guesses(&Call::all(&history, &script), &violation, has_no_faults);
+        let format =
+            |script: &Script| script.iter().map(|entry| entry.operation.to_string()).collect();
+        scripts.iter().map(format).collect()
     }
 
     #[test]
-    fn the_last_acknowledged_update_of_the_key_and_the_wrong_answer_need_no_other_updates() {
+    fn the_last_update_and_the_wrong_answer_are_tried_before_longer_scripts() {
         let cas = |from: i64, to: i64| {
             Operation::new(functions::CAS, 0, Value::list([from.into(), to.into()]))
         };
@@ -265,7 +270,8 @@ mod tests {
             (0, Operation::new(functions::WRITE, 1, 4), Phase::Ok),
             (1, cas(1, 5), Phase::Ok),
         ]);
-        let position = |script: &[&str]| guesses.iter().position(|it| it == script).unwrap();
+
+        let position = |script: &[&str]| guesses.iter().position(|guess| guess == script).unwrap();
         let with_connections = ["read k1", "write k0 1", "write k0 2", "read k0"];
         assert!(position(&["write k0 2", "read k0"]) < position(&with_connections));
     }

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_become_harsher_is_listed() {
+    fn only_harsher_settings_are_listed() {
         let old = scenario(
             r#""system": { "kind": "raft-kv", "options": { "snapshot-every": 50 } },
             "network": { "loss": 0.01, "duplication": 0.1 },
@@ -104,6 +104,7 @@ mod tests {
             "network": { "loss": 0.3 }, "disk": { "access": "10ms" },
             "faults": [{ "at": "1s", "crash": "n2", "draws": 1 }]"#,
         );
+
         let expected = [
             "system.options.snapshot-every 2 (was 50)",
             "network.loss 0.3 (was 0.01)",

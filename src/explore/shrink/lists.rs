@@ -114,8 +114,8 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
         return None;
     }
 
-    // A client with a fixed node must not take what it has learned to another one, such as the
-    // offset of its next poll.
+    // A client with a fixed node must not carry its state, such as the offset of its next poll, to
+    // another node.
     let mut entries = script.iter().filter(|entry| [from, to].contains(&entry.client));
     let node = entries.next()?.to;
     if scenario.workload.routing == Routing::Fixed && entries.any(|entry| entry.to != node) {

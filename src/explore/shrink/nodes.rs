@@ -37,7 +37,7 @@ impl Renaming {
     }
 
     /// Maps `size` nodes onto `remaining` ones at random. `draw` serves as the seed.
-    fn drawn(size: usize, remaining: usize, draw: u64) -> Self {
+    fn random(size: usize, remaining: usize, draw: u64) -> Self {
         let mut random = Stream::new(0, Purpose::Variation, draw, 0);
 
         let mut ids: Vec<_> = (0..remaining as u32).map(|id| Some(NodeId(id))).collect();
@@ -73,19 +73,20 @@ pub(super) fn remove(shrinker: &mut Shrinker<'_>) -> bool {
     // Pairs first, so that an odd number of voters stays odd.
     let members: Vec<NodeId> = (0..size as u32).rev().map(NodeId).collect();
     let pairs = (0..size).flat_map(|one| (one + 1..size).map(move |other| vec![one, other]));
-    let mut sets: Vec<Vec<usize>> = pairs.chain((0..size).map(|one| vec![one])).collect();
+    let mut removals: Vec<Vec<usize>> = pairs.chain((0..size).map(|one| vec![one])).collect();
     // Two nodes that elect a leader would both have to be up.
     let elects_leaders = !shrinker.report().overview.leaders.is_empty();
-    sets.retain(|set| size > set.len() && !(elects_leaders && size - set.len() == 2));
+    removals.retain(|set| size > set.len() && !(elects_leaders && size - set.len() == 2));
 
-    let deletions = 2 * sets.len();
+    // The candidates are the deletions, two per set, and then random merges of nodes.
+    let deletions = 2 * removals.len();
     let merges =
         shrinker.best().steps.is_some() && cluster.is_uniform() && size > MAJORITY_NODES_MIN;
     let count = deletions + if merges { 2 * DRAWS } else { 0 };
 
     let found = shrinker.first_failing(count, &|best, index| {
         let Some(draw) = index.checked_sub(deletions) else {
-            let removed: Vec<NodeId> = sets[index / 2].iter().map(|at| members[*at]).collect();
+            let removed: Vec<NodeId> = removals[index / 2].iter().map(|at| members[*at]).collect();
             let smaller = renamed(best, &Renaming::removing(&removed, &cluster))?;
             // Each deletion is tried a second time, with more time for redirects.
             return match index % 2 {
@@ -95,7 +96,7 @@ pub(super) fn remove(shrinker: &mut Shrinker<'_>) -> bool {
         };
 
         let remaining = (size - 2).max(MAJORITY_NODES_MIN);
-        let renaming = Renaming::drawn(cluster.size(), remaining, draw as u64);
+        let renaming = Renaming::random(cluster.size(), remaining, draw as u64);
         if draw < DRAWS {
             return renamed(best, &renaming);
         }
@@ -124,7 +125,10 @@ fn renamed(scenario: &Scenario, ids: &Renaming) -> Option<Scenario> {
         match value {
             OptionValue::Node(node) => *node = ids.of(*node)?,
             OptionValue::Nodes(nodes) => {
-                *nodes = Some(ids.of_all(nodes)).filter(|nodes| !nodes.is_empty())?;
+                *nodes = ids.of_all(nodes);
+                if nodes.is_empty() {
+                    return None;
+                }
             }
             _ => {}
         }
@@ -165,9 +169,8 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
         kinds => kinds.iter().map(|kind| ids.of_all(&kind.nodes).len()).collect(),
     };
     if system.is_built_by_user() {
-        let changed = system.kinds.iter().zip(&sizes).zip(cluster.kind_sizes());
-        for ((kind, &size), _) in changed.filter(|((_, new), old)| **new != *old) {
-            if size < kind.count_min || kind.check_count(size).is_err() {
+        for ((kind, &size), old_size) in system.kinds.iter().zip(&sizes).zip(cluster.kind_sizes()) {
+            if size != old_size && (size < kind.count_min || kind.check_count(size).is_err()) {
                 return None;
             }
         }
@@ -177,7 +180,8 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
     if system.is_built_by_user() && !cluster.is_uniform() {
         smaller = Cluster { regions: smaller.regions, ..cluster.resized(system.kinds, &sizes) };
     } else {
-        // A number in a name tells the id, which messages contain. Other names stay as they are.
+        // Numbered names must match the ids, which appear in messages. Other names stay as they
+        // are.
         let first = system.host.first_node_number.unwrap_or(1);
         let numbered = Cluster::numbered_from(first, members.len()).names;
         let keeps_names = !cluster.names.starts_with(&numbered)
@@ -195,7 +199,10 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
     }
 
     for region in &mut smaller.regions {
-        region.nodes = Some(ids.of_all(&region.nodes)).filter(|nodes| !nodes.is_empty())?;
+        region.nodes = ids.of_all(&region.nodes);
+        if region.nodes.is_empty() {
+            return None;
+        }
     }
     Some(smaller)
 }
@@ -293,6 +300,7 @@ mod tests {
     #[test]
     fn a_node_that_a_fault_needs_cannot_be_removed() {
         assert_eq!(without_node(&scenario_with(pause(&[1])), NodeId(1)), None);
+
         let pairs = PartitionShape::Pairs(vec![(NodeId(1), NodeId(2))]);
         let cut = Partition {
             shape: pairs,

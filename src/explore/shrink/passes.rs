@@ -13,26 +13,31 @@ const ROUNDS_MAX: usize = 20;
 /// the last rounds.
 const SEEDS_PER_CANDIDATE: u64 = 4;
 /// The number of seeds for removing faults and operations when nothing else helps: a chain of
-/// elections needs luck at each step.
+/// elections repeats only with some seeds.
 const SEEDS_FOR_LISTS: u64 = 16;
 /// The number of seeds for any candidate if the nodes are real programs.
 const SEEDS_OF_PROGRAMS: u64 = 2;
 
-/// Runs all passes, on the [form](forms) that explains the failure best. `whole` is the original
-/// run.
-pub(super) fn run_all(shrinker: &mut Shrinker<'_>, whole: &RunReport) {
+/// Runs all passes, on the [form](forms) that explains the failure best.
+pub(super) fn run_all(shrinker: &mut Shrinker<'_>, original_run: &RunReport) {
     let has_own_nodes = shrinker.best().has_own_nodes();
-    if shrinker.best().steps.is_some() && (has_own_nodes || !forms::try_times(shrinker, whole)) {
-        // The recovery phase of a long list may go another way as steps, where that of a short one
-        // does not.
+    if shrinker.best().steps.is_some()
+        && (has_own_nodes || !forms::try_times(shrinker, original_run))
+    {
+        // Converting the recovery phase into steps may lose the failure of a long list but keep
+        // that of a short one, so it is tried before and after shrinking.
         forms::try_steps(shrinker);
         steps::run_passes(shrinker);
         if forms::try_steps(shrinker) {
             steps::run_passes(shrinker);
         }
 
+        // The search for a missing fsync needs timed faults.
         let listed = shrinker.best.clone();
-        if has_own_nodes && forms::may_lack_fsync(shrinker) && forms::try_times(shrinker, whole) {
+        if has_own_nodes
+            && forms::may_lack_fsync(shrinker)
+            && forms::try_times(shrinker, original_run)
+        {
             run_timed(shrinker);
             if !forms::may_lack_fsync(shrinker) || shrinker.runner.must_stop() {
                 shrinker.restart_from(listed);
@@ -52,12 +57,12 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, whole: &RunReport) {
         shrinker.restart_from(timed);
     }
 
-    // A long run may lose its failure with any change, so the plain order gets a second chance.
+    // Any change may hide the failure of a long run, so FIFO order is tried again after shrinking.
     try_fifo_tasks(shrinker);
     run_timed(shrinker);
     try_fifo_tasks(shrinker);
 
-    // A long timed run often goes another way without its times, where its shrunk form does not.
+    // A shrunk run often still fails as steps, even if the long one did not.
     let timed = shrinker.best.clone();
     if forms::try_steps(shrinker) {
         steps::run_passes(shrinker);
@@ -129,7 +134,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>) {
     times::round(shrinker);
     while lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker) {}
     explicit::fix_losses(shrinker);
-    roles::name_victims(shrinker);
+    roles::target_by_role(shrinker);
 }
 
 /// Repeats all passes until none finds a simpler scenario. The last rounds try several seeds.

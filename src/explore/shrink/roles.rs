@@ -1,4 +1,4 @@
-//! Names the victims of a timed record by their roles, where that is what matters.
+//! Replaces the fixed targets of faults by roles, such as the leader, where the role matters.
 //!
 //! One more random draw in a node elects another leader, and "crash n2" then tests nothing. Another
 //! seed has the same effect, so a role replaces a name if more seeds fail with it.
@@ -23,14 +23,14 @@ pub(crate) fn with_role(fault: &Fault, role: &Target) -> Option<Fault> {
     }
 
     let mut targets = Vec::from_iter(changed.targets_mut());
-    let [victim @ Target::Node(_)] = &mut targets[..] else { return None };
-    victim.clone_from(role);
+    let [target @ Target::Node(_)] = &mut targets[..] else { return None };
+    target.clone_from(role);
     Some(changed)
 }
 
 /// Aims each fault at the node that triggers it, or at the leader, instead of at a fixed node, if
 /// more seeds fail that way. The failure then depends less on who wins an election.
-pub(super) fn name_victims(shrinker: &mut Shrinker<'_>) {
+pub(super) fn target_by_role(shrinker: &mut Shrinker<'_>) {
     if shrinker.report().overview.leaders.is_empty() || shrinker.best().host().has_slow_events() {
         return;
     }

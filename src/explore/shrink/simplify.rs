@@ -96,13 +96,15 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
 /// Lowers the system's limits, so that two operations may be enough to reach one, instead of a
 /// thousand. Returns whether it lowered any.
 pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
-    lower_limits(shrinker, true)
+    let include_defaults = true;
+    lower_limits(shrinker, include_defaults)
 }
 
 /// Lowers only the limits that differ from their default, because fewer operations may reach an
 /// even lower one. Returns whether it lowered any.
 pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
-    lower_limits(shrinker, false)
+    let include_defaults = false;
+    lower_limits(shrinker, include_defaults)
 }
 
 /// Gives each limit its original value again, unless the failure needs the lower one.
@@ -288,7 +290,7 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
         never_restart,
         restart_after_constant_time,
         single_power_failure,
-        without_aim,
+        remove_wait_for_unsynced_data,
         keep_main_effect,
         plain_partition,
     ];
@@ -332,7 +334,7 @@ fn single_power_failure(fault: &mut Fault) {
 }
 
 /// Makes a power failure happen when it is due, without waiting for a node to have unsynced data.
-fn without_aim(fault: &mut Fault) {
+fn remove_wait_for_unsynced_data(fault: &mut Fault) {
     if let Fault::PowerFailure(failure) = fault {
         failure.aim = Duration::ZERO;
     }

@@ -38,8 +38,8 @@ const MARGIN_MIN: Duration = Duration::from_micros(1);
 /// time after the violation, most faults and operations, and long idle gaps.
 pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     let history = &shrinker.report().recording.history;
-    let set_up = history.first().map_or(Instant::ZERO, |first| first.at);
-    let set_up = shrinker.report().overview.scenario_time(set_up);
+    let setup_end = history.first().map_or(Instant::ZERO, |first| first.at);
+    let setup_end = shrinker.report().overview.scenario_time(setup_end);
 
     let mut edits = explicit::faults_and_operations(shrinker);
     edits.push(times::end_soon_after(shrinker.violation_time()));
@@ -55,7 +55,7 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     }
 
     while script_length(shrinker.best()) > FEW_OPERATIONS && guesses::keep_suspects(shrinker) {}
-    times::close_long_gaps(shrinker, set_up);
+    times::close_long_gaps(shrinker, setup_end);
 }
 
 /// The last shrinking passes for real servers. No server is removed, because their commands and
@@ -94,11 +94,11 @@ fn detach_faults(shrinker: &mut Shrinker<'_>) {
 
     let later = explicit::with_fault_times(shrinker, MARGIN);
     let at_once = explicit::with_fault_times(shrinker, MARGIN_MIN);
-    let as_it_is = shrinker.best().clone();
+    let unchanged = shrinker.best().clone();
     shrinker.keep_first([
         losing_all(later),
         losing_all(at_once.clone()),
-        losing_all(as_it_is),
+        losing_all(unchanged),
         at_once,
     ]);
 }

@@ -51,7 +51,7 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     let duration = length_of(shrinker.report());
     shrinker.apply(move |scenario| scenario.duration = duration);
     shrinker.apply(simplify::default_loss_rates);
-    list_played(shrinker);
+    keep_played_steps(shrinker);
 }
 
 /// Whether a run is stepped, and has a violation at this time before its recovery phase. It must
@@ -90,14 +90,14 @@ fn played(shrinker: &Shrinker<'_>) -> Vec<Step> {
 }
 
 /// Replaces the scenario's steps by those that actually happened, as [`played`] returns them.
-fn list_played(shrinker: &mut Shrinker<'_>) {
+fn keep_played_steps(shrinker: &mut Shrinker<'_>) {
     let steps = Some(played(shrinker));
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
 }
 
 /// Tries a change at every `stride`-th position, from the end, and keeps each one that still
 /// fails. Returns whether the list has become shorter.
-fn at_each_position(
+fn try_at_each_position(
     shrinker: &mut Shrinker<'_>,
     stride: usize,
     change: impl Fn(&[Step], usize) -> Option<Vec<Step>> + Sync,
@@ -151,7 +151,7 @@ enum StepClass {
 impl StepClass {
     /// The classes to which a step belongs.
     fn of(step: &Step) -> impl Iterator<Item = Self> {
-        let own = match *step {
+        let class = match *step {
             Step::Deliver(message) if message.is_copy => Some(Self::Copies),
             Step::Deliver(message) => Some(Self::Messages(message.kind)),
             Step::Request { client, .. } | Step::Retry { client, .. } => Some(Self::Client(client)),
@@ -161,7 +161,7 @@ impl StepClass {
             Step::Stall { .. } | Step::Resume { .. } => Some(Self::Stalls),
             Step::Timer { .. } | Step::Lose(_) | Step::Reconnect(_) | Step::Wait(_) => None,
         };
-        own.into_iter().chain(step.node().map(Self::Node))
+        class.into_iter().chain(step.node().map(Self::Node))
     }
 }
 
@@ -172,8 +172,9 @@ fn remove_classes(shrinker: &mut Shrinker<'_>) -> bool {
 
     let mut is_shorter = false;
     for class in classes {
-        is_shorter |= at_each_position(shrinker, usize::MAX, |steps, _| {
-            let rest = without(steps, |at| StepClass::of(&steps[at]).any(|own| own == class));
+        // With this stride, the change is tried only once.
+        is_shorter |= try_at_each_position(shrinker, usize::MAX, |steps, _| {
+            let rest = without(steps, |at| StepClass::of(&steps[at]).any(|other| other == class));
             (rest.len() < steps.len()).then_some(rest)
         });
     }
@@ -215,29 +216,30 @@ fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let mut is_shorter = false;
     let mut size = played(shrinker).len();
     while size > 0 {
-        is_shorter |= at_each_position(shrinker, size.div_ceil(2), |steps, start| {
+        is_shorter |= try_at_each_position(shrinker, size.div_ceil(2), |steps, start| {
             Some(without(steps, |position| (start..start + size).contains(&position)))
         });
         size = (size / 2).min(played(shrinker).len());
     }
-    is_shorter | at_each_position(shrinker, 1, |steps, first| Some(without_effects(steps, first)))
+    is_shorter
+        | try_at_each_position(shrinker, 1, |steps, first| Some(without_effects(steps, first)))
 }
 
 /// Removes nodes, or else hands their steps to other nodes. Returns whether fewer remain.
 fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
-    list_played(shrinker);
+    keep_played_steps(shrinker);
     nodes::remove(shrinker)
 }
 
-/// Replaces two steps by one. A client asks the right node at once, and a node learns from any
-/// message what it has learned from an answer, such as a higher term. Returns whether the list has
-/// become shorter.
+/// Replaces two steps by one. A request and its retry become one request to the right node. A
+/// message and its answer become any other message, which may carry the same news, such as a higher
+/// term. Returns whether the list has become shorter.
 fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
-    let mut is_shorter = at_each_position(shrinker, 1, |steps, position| {
+    let mut is_shorter = try_at_each_position(shrinker, 1, |steps, position| {
         let Step::Retry { client, to } = steps[position] else { return None };
-        let is_own =
+        let is_request_of_client =
             |step: &Step| matches!(step, Step::Request { client: by, .. } if *by == client);
-        let first = steps[..position].iter().rposition(is_own)?;
+        let first = steps[..position].iter().rposition(is_request_of_client)?;
 
         let operation = steps[first].operation().cloned();
         Some(replacing(steps, [first, position], Step::Request { client, to, operation }))
@@ -250,7 +252,7 @@ fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
         }
     }
     for (from, kind) in sources {
-        is_shorter |= at_each_position(shrinker, 1, |steps, position| {
+        is_shorter |= try_at_each_position(shrinker, 1, |steps, position| {
             let Step::Deliver(answer) = steps[position] else { return None };
             let cause = sender_of(&steps[position])?;
             if answer.to == from || !matches!(steps[cause], Step::Deliver(_)) {
@@ -274,11 +276,11 @@ fn remove_ranges_and_pairs(shrinker: &mut Shrinker<'_>) -> bool {
 
     let mut is_shorter = false;
     for distance in 2..length {
-        is_shorter |= at_each_position(shrinker, 1, |steps, first| {
+        is_shorter |= try_at_each_position(shrinker, 1, |steps, first| {
             let last = first + distance;
             (last < steps.len()).then(|| without(steps, |at| (first..=last).contains(&at)))
         });
-        is_shorter |= at_each_position(shrinker, 1, |steps, first| {
+        is_shorter |= try_at_each_position(shrinker, 1, |steps, first| {
             let last = first + distance;
             (last < steps.len()).then(|| without(steps, |at| at == first || at == last))
         });
@@ -290,7 +292,7 @@ fn remove_ranges_and_pairs(shrinker: &mut Shrinker<'_>) -> bool {
 /// then so that it is a crash of the process instead of a power failure.
 fn simplify_restarts(shrinker: &mut Shrinker<'_>) {
     for keeps_power in [false, true] {
-        at_each_position(shrinker, 1, |steps, position| {
+        try_at_each_position(shrinker, 1, |steps, position| {
             let mut plain = steps.to_vec();
             match &mut plain[position] {
                 Step::Restart { loses_power, .. } if keeps_power => *loses_power = false,
@@ -306,7 +308,7 @@ fn simplify_restarts(shrinker: &mut Shrinker<'_>) {
 /// stands out.
 fn deliver_promptly(shrinker: &mut Shrinker<'_>) {
     for late in 0..played(shrinker).len().min(SHORT_LIST_MAX) {
-        at_each_position(shrinker, 1, |steps, position| {
+        try_at_each_position(shrinker, 1, |steps, position| {
             let next = sender_of(&steps[position])? + 1;
             if position != late || next == late {
                 return None;
@@ -314,7 +316,7 @@ fn deliver_promptly(shrinker: &mut Shrinker<'_>) {
 
             let mut order: Vec<usize> = (0..steps.len()).collect();
             order[next..=late].rotate_right(1);
-            Some(in_order(steps, &order))
+            Some(reordered(steps, &order))
         });
     }
 }
@@ -327,7 +329,7 @@ fn sender_of(step: &Step) -> Option<usize> {
 
 /// The steps at the positions in `order`. A delivery refers to the step that sent its message by a
 /// number from 1, so those numbers are updated. If that step is gone, the one before it is named.
-fn in_order(steps: &[Step], order: &[usize]) -> Vec<Step> {
+fn reordered(steps: &[Step], order: &[usize]) -> Vec<Step> {
     // For each old number of a step, the new one.
     let mut numbers = vec![0; steps.len() + 1];
     for (number, position) in (1..).zip(order) {
@@ -351,7 +353,7 @@ fn in_order(steps: &[Step], order: &[usize]) -> Vec<Step> {
 /// The list without some positions.
 pub(super) fn without(steps: &[Step], mut is_removed: impl FnMut(usize) -> bool) -> Vec<Step> {
     let order: Vec<usize> = (0..steps.len()).filter(|&position| !is_removed(position)).collect();
-    in_order(steps, &order)
+    reordered(steps, &order)
 }
 
 /// The steps with new ids for all nodes, and without those of a node that gets none.

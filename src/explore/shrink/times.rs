@@ -67,11 +67,11 @@ pub(super) fn end_soon_after(violation: Instant) -> ScenarioEdit {
 
 /// Shortens the longest gaps of a slow run by whole seconds, so that periodic work, such as a sync
 /// once a second, keeps its phase. Nothing moves before the end of the set-up.
-pub(super) fn close_long_gaps(shrinker: &mut Shrinker<'_>, set_up: Instant) {
+pub(super) fn close_long_gaps(shrinker: &mut Shrinker<'_>, setup_end: Instant) {
     let times: Vec<Instant> = event_times(shrinker.best()).into_iter().collect();
-    let gaps = times.windows(2).filter(|two| two[1] > set_up).map(|two| {
-        let idle = two[1].since(two[0].max(set_up)).saturating_sub(SLACK);
-        (Duration::from_secs(idle.as_secs()), two[1])
+    let gaps = times.windows(2).filter(|pair| pair[1] > setup_end).map(|pair| {
+        let idle = pair[1].since(pair[0].max(setup_end)).saturating_sub(SLACK);
+        (Duration::from_secs(idle.as_secs()), pair[1])
     });
     let mut gaps: Vec<(Duration, Instant)> = gaps.filter(|(by, _)| *by >= SAVING_MIN).collect();
     gaps.sort_unstable_by_key(|&gap| Reverse(gap));
@@ -111,9 +111,9 @@ fn healed_at(scenario: &Scenario, healing: Duration) -> Option<Scenario> {
 
     let mut is_cut_short = false;
     for fault in &mut shorter.faults {
-        let room = Some(healing.since(fault.at));
-        if fault.lasts > room {
-            fault.lasts = room;
+        let time_left = Some(healing.since(fault.at));
+        if fault.lasts > time_left {
+            fault.lasts = time_left;
             is_cut_short = true;
         }
     }
@@ -163,7 +163,7 @@ pub(super) fn remove_idle_time(shrinker: &mut Shrinker<'_>) -> bool {
     } else {
         scenario.duration / LONG_GAPS_PER_RUN
     };
-    let gaps = event_times.windows(2).map(|two| (two[1], two[1].since(two[0])));
+    let gaps = event_times.windows(2).map(|pair| (pair[1], pair[1].since(pair[0])));
     let gaps = gaps.filter(|(_, gap)| *gap >= gap_min.max(GAP_MIN));
 
     let parts = |(at, gap): (Instant, Duration)| {

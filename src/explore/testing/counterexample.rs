@@ -19,7 +19,7 @@ use elara_scenario::systems::is_built_in;
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
 use crate::failure_text::FailureText;
-use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Smallest};
+use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
 use crate::testing::{
     COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record, chosen_seed,
 };
@@ -77,7 +77,7 @@ pub(super) fn report(
 /// The part of the message that explains a shrunk run.
 fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
     let mut lines = FailureText::of(&shrunk.report, Some(&shrunk.explanation)).explanation;
-    lines.extend(last_words(&shrunk.report));
+    lines.extend(broken_node_lines(&shrunk.report));
     lines.extend(shrunk.comparison());
     lines
 }
@@ -105,11 +105,11 @@ fn try_shrink(
     let effort = if scenario.host().has_slow_start() { Effort::Brief } else { Effort::Whole };
 
     let scenario = Scenario { seed: run.seed, ..scenario.clone() };
-    let smallest = Smallest::find(system, &scenario, &options, effort);
-    ShrinkError::absorb(smallest.and_then(|smallest| smallest.record(system, &options)), run)
+    let smallest = SmallestFailure::find(system, &scenario, &options, effort);
+    ShrinkError::recover(smallest.and_then(|smallest| smallest.record(system, &options)), run)
 }
 
-/// The explanation of a run that has a violation, and the last words of a node that is broken.
+/// The explanation of a run that has a violation, and the last output of a node that is broken.
 pub(super) fn explain_run(
     system: &dyn System,
     scenario: &Scenario,
@@ -128,12 +128,12 @@ pub(super) fn explain_run(
         FailureText::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
 
-    lines.extend(last_words(run));
+    lines.extend(broken_node_lines(run));
     lines
 }
 
 /// The state of a program that is broken, and the end of its standard error.
-fn last_words(run: &RunReport) -> Vec<String> {
+fn broken_node_lines(run: &RunReport) -> Vec<String> {
     // The nodes run the same code, so one is enough. One that has ended has the most to show.
     let broken = run.symptoms.iter().rev().max_by_key(|node| node.symptoms.standard_error.len());
     let Some(NodeSymptoms { node, symptoms }) = broken else { return Vec::new() };
@@ -180,7 +180,7 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
     // neither the invariants nor the scripts of a test.
     let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
     let is_program = !record.system.commands().is_empty();
-    let is_for_elara = is_built_in(record.system.description) || is_program && is_plain;
+    let is_for_elara = is_built_in(record.system.description) || (is_program && is_plain);
 
     let program = if is_for_elara {
         Some("elara".to_owned())

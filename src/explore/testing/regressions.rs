@@ -57,8 +57,8 @@ pub fn expect_fixed(system: &dyn System, path: &str) {
     let mut problems = Vec::new();
     for file in files {
         let file = file.to_string_lossy();
-        let lines =
-            problem(system, &file).unwrap_or_else(|error| vec![format!("cannot be run: {error}")]);
+        let lines = why_not_fixed(system, &file)
+            .unwrap_or_else(|error| vec![format!("cannot be run: {error}")]);
         if !lines.is_empty() {
             problems.push(format!("{file}: {}", lines.join("\n")));
         }
@@ -68,7 +68,7 @@ pub fn expect_fixed(system: &dyn System, path: &str) {
 
 /// The lines that say why the bug of a record may not be fixed; none if it is fixed.
 #[track_caller]
-fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
+fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     let record = load_for(system, file);
     let Some(failure) = &record.failure else {
         return Ok(vec!["not a recorded failure; test a scenario with `expect_ok_on`".to_owned()]);

@@ -43,36 +43,36 @@ const SEED_LIMIT: u64 = 1 << 32;
 pub(super) struct Neighbourhood<'a> {
     trials: &'a Trials<'a>,
     /// The recorded scenario, which the variations edit.
-    centre: Scenario,
+    recorded: Scenario,
     /// The scenario that has found the failure.
     origin: Option<Scenario>,
     /// Whether a correct system may fail with other delays, or if a stated fault moves.
-    is_rigid: bool,
+    has_fixed_timing: bool,
     /// For each fault: the times of all events, if it and all later faults did not happen. The last
     /// entry is for the run with all faults.
-    moments: Vec<OnceLock<Vec<Instant>>>,
+    trace_times: Vec<OnceLock<Vec<Instant>>>,
 }
 
 impl<'a> Neighbourhood<'a> {
     /// Prepares the variations of a recorded failure that `checker` has found.
     pub fn new(trials: &'a Trials<'a>, record: &Scenario, checker: &str) -> Self {
-        let mut centre = for_single_run(record);
-        fix_stream_ids(&mut centre);
+        let mut recorded = for_single_run(record);
+        fix_stream_ids(&mut recorded);
 
-        let is_rigid = has_script(trials.system) || checks_performance(checker);
-        if !is_rigid {
-            remove_performance_goals(&mut centre);
+        let has_fixed_timing = has_script(trials.system) || checks_performance(checker);
+        if !has_fixed_timing {
+            remove_performance_goals(&mut recorded);
         }
 
         // The summary of a shrunk record is about that run alone.
-        centre.about.clear();
-        let moments = vec![OnceLock::new(); centre.faults.len() + 1];
+        recorded.about.clear();
+        let trace_times = vec![OnceLock::new(); recorded.faults.len() + 1];
         let origin = record.origin().map(|origin| Scenario {
             about: String::new(),
             coverage: Vec::new(),
             ..origin
         });
-        Self { trials, centre, origin, is_rigid, moments }
+        Self { trials, recorded, origin, has_fixed_timing, trace_times }
     }
 
     /// The unshrunk scenario that has found the failure, if the variation with this number runs it
@@ -85,7 +85,7 @@ impl<'a> Neighbourhood<'a> {
     /// with a moved fault or with random edits. It is valid, and depends only on the record, the
     /// code and `number`.
     pub fn variation(&self, number: u64) -> Scenario {
-        let random = &mut Stream::new(self.centre.seed, Purpose::Variation, number, 0);
+        let random = &mut Stream::new(self.recorded.seed, Purpose::Variation, number, 0);
         if let Some(origin) = self.origin_of(number) {
             return Scenario { seed: random.below(SEED_LIMIT), ..origin.clone() };
         }
@@ -96,18 +96,18 @@ impl<'a> Neighbourhood<'a> {
             if turn.is_multiple_of(SCAN_EVERY) { self.scan(turn / SCAN_EVERY) } else { None };
         let drawn = (0..DRAWS_MAX).map(|_| self.draw(random));
         let mut all = scanned.into_iter().chain(drawn);
-        let found = all.find(|scenario| *scenario != self.centre && scenario.validate().is_ok());
+        let found = all.find(|scenario| *scenario != self.recorded && scenario.validate().is_ok());
 
-        let seed = if self.centre.watch.is_some() { self.centre.seed } else { number };
-        found.unwrap_or_else(|| Scenario { seed, ..self.centre.clone() })
+        let seed = if self.recorded.watch.is_some() { self.recorded.seed } else { number };
+        found.unwrap_or_else(|| Scenario { seed, ..self.recorded.clone() })
     }
 
     /// Moves one fault across some events. The faults take turns, the last one first. Most edits of
     /// the code add work, so most moves go forward: by 1, 2, -1, 3, 4, -2 ... events. `turn` is the
     /// number of this move, from 0. `None` if the move is impossible.
     fn scan(&self, turn: u64) -> Option<Scenario> {
-        let faults = self.centre.faults.len() as u64;
-        if faults == 0 || self.is_rigid {
+        let faults = self.recorded.faults.len() as u64;
+        if faults == 0 || self.has_fixed_timing {
             return None;
         }
 
@@ -115,27 +115,27 @@ impl<'a> Neighbourhood<'a> {
         let fault = (faults - 1 - turn % faults) as usize;
         let distance = if round % 3 == 2 { -(round / 3) - 1 } else { round - round / 3 + 1 };
 
-        let mut scenario = self.centre.clone();
+        let mut scenario = self.recorded.clone();
         let from = scenario.faults[fault].at;
-        match trigger_count(&mut scenario.faults[fault].trigger) {
-            Some(count) => *count = count.checked_add_signed(distance as i64)?,
-            None => {
-                move_faults_from(&mut scenario, from, across(self.moments(fault), from, distance)?);
-            }
+        if let Some(count) = trigger_count(&mut scenario.faults[fault].trigger) {
+            *count = count.checked_add_signed(distance as i64)?;
+        } else {
+            let to = time_after_crossing(self.trace_times(fault), from, distance)?;
+            move_faults_from(&mut scenario, from, to);
         }
         Some(scenario)
     }
 
     /// Applies a random combination of edits. The result may be invalid or unchanged.
     fn draw(&self, random: &mut Stream) -> Scenario {
-        let mut scenario = self.centre.clone();
+        let mut scenario = self.recorded.clone();
         // With another seed, the watched minority could have the leader.
         if scenario.watch.is_some() {
             vary_delays(&mut scenario, random);
-        } else if self.is_rigid || random.one_in(2) {
+        } else if self.has_fixed_timing || random.one_in(2) {
             scenario.seed = random.below(SEED_LIMIT);
         }
-        if self.is_rigid {
+        if self.has_fixed_timing {
             return scenario;
         }
 
@@ -151,7 +151,9 @@ impl<'a> Neighbourhood<'a> {
         for _ in 0..random.below(3) {
             self.move_any(&mut scenario, random);
         }
-        for edit in [stretch, heal_later, vary_delays, vary_faults, redraw_losses, renumber_fates] {
+        for edit in
+            [widen_gaps, heal_later, vary_delays, vary_faults, redraw_losses, renumber_fates]
+        {
             if random.one_in(3) {
                 edit(&mut scenario, random);
             }
@@ -169,8 +171,8 @@ impl<'a> Neighbourhood<'a> {
         let Some(at) = times.pop() else { return };
 
         let from = *at;
-        let moments = self.moments(self.centre.faults.len());
-        match across(moments, from, distance(random)) {
+        let trace_times = self.trace_times(self.recorded.faults.len());
+        match time_after_crossing(trace_times, from, random_distance(random)) {
             Some(to) if random.one_in(2) => *at = to,
             Some(to) => move_all_from(scenario, from, to),
             None => {}
@@ -179,11 +181,11 @@ impl<'a> Neighbourhood<'a> {
 
     /// The times of all events in a run without this fault and the later ones. The first call makes
     /// that run.
-    fn moments(&self, fault: usize) -> &[Instant] {
-        self.moments[fault].get_or_init(|| {
-            let mut scenario = self.centre.clone();
+    fn trace_times(&self, fault: usize) -> &[Instant] {
+        self.trace_times[fault].get_or_init(|| {
+            let mut scenario = self.recorded.clone();
             scenario.duration += SLACK;
-            if let Some(first_removed) = self.centre.faults.get(fault) {
+            if let Some(first_removed) = self.recorded.faults.get(fault) {
                 scenario.faults.retain(|other| other.at < first_removed.at);
             }
 
@@ -204,18 +206,19 @@ impl<'a> Neighbourhood<'a> {
 }
 
 /// A number of events: mostly few, and mostly forward.
-fn distance(random: &mut Stream) -> isize {
+fn random_distance(random: &mut Stream) -> isize {
     let limit = 2 << random.below(DISTANCE_POWER_MAX);
     let events = 1 + random.below(limit) as isize;
     if random.one_in(3) { -events } else { events }
 }
 
-/// The time that `from` reaches by moving across `distance` of the sorted event times in `moments`,
-/// backwards if that is negative. It lies just after an event. `None` beyond the first or last one.
-fn across(moments: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
-    let passed = moments.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
-    let last = *moments.get(passed.checked_sub(1)?)?;
-    let next = *moments.get(passed)?;
+/// The time that `from` reaches by moving across `distance` of the sorted `trace_times`, backwards
+/// if that is negative. It lies just after an event. `None` beyond the first or last one.
+fn time_after_crossing(trace_times: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
+    let passed =
+        trace_times.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
+    let last = *trace_times.get(passed.checked_sub(1)?)?;
+    let next = *trace_times.get(passed)?;
     Some(last + (next.since(last) / 2).min(Duration::from_millis(1)))
 }
 
@@ -274,7 +277,7 @@ fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
 
 /// Widens all gaps between the scenario's faults and operations by one random amount of at most 256
 /// ms, for code that has become slower.
-fn stretch(scenario: &mut Scenario, random: &mut Stream) {
+fn widen_gaps(scenario: &mut Scenario, random: &mut Stream) {
     let times = Vec::from_iter(event_times(scenario));
     let more = Duration::from_micros(500) * (1 << random.below(10));
     let more = random.duration(more / 2, more).min(scenario.duration / times.len() as u32);
@@ -320,7 +323,7 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
         }
 
         if let Some(count) = trigger_count(&mut fault.trigger) {
-            *count = count.saturating_add_signed(distance(random) as i64).max(1);
+            *count = count.saturating_add_signed(random_distance(random) as i64).max(1);
         }
 
         let downtime = match fault.fault.restart_mut() {
@@ -352,7 +355,7 @@ fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
 fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
     for fate in &mut scenario.network.fates {
         if random.one_in(2) {
-            fate.number = fate.number.saturating_add_signed(distance(random) as i64);
+            fate.number = fate.number.saturating_add_signed(random_distance(random) as i64);
         }
     }
 }
@@ -374,6 +377,7 @@ mod tests {
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
         let record = Scenario::parse("a", json, &[]).unwrap();
         let system = shipped(&record.system).unwrap();
+
         let delays = Trials::scope(system, None, TrialBudget::until(&|| false), |trials| {
             let around = Neighbourhood::new(trials, &record, "linearizability");
             let delays = (0..5).filter_map(|turn| around.scan(turn)).map(|moved| {
@@ -381,6 +385,7 @@ mod tests {
             });
             delays.collect::<Vec<_>>()
         });
+
         let delays = delays.unwrap();
         assert!(delays.contains(&500) && delays.contains(&1_500), "{delays:?}");
     }

@@ -15,8 +15,8 @@ use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::step::{Firings, MessageName, Step, first_word};
 use elara_simulation::world::fault::{Fault, HELLO};
 
-/// The place of a step in the list: the event after which it belongs, and its own event.
-type Place = (u64, u64);
+/// Orders the steps: the number of the event after which a step belongs, and that of its own event.
+type SortKey = (u64, u64);
 
 /// The steps of a traced run until `end`. With `interrupts`, each crash comes after the same disk
 /// operation as in the run, and otherwise after a whole handler.
@@ -35,7 +35,7 @@ pub(crate) fn from_trace(run: &RunReport, end: Instant, interrupts: bool) -> Vec
     for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
         reader.read(event);
     }
-    reader.numbered()
+    reader.into_steps()
 }
 
 /// Turns the events of a trace into steps, one event after the other.
@@ -43,9 +43,9 @@ struct TraceReader<'a> {
     run: &'a RunReport,
     index: TraceIndex<'a>,
     interrupts: bool,
-    steps: SortedMap<Place, Step>,
+    steps: SortedMap<SortKey, Step>,
     /// For each event, the step that has led to it.
-    origins: SortedMap<u64, Place>,
+    origins: SortedMap<u64, SortKey>,
     latest: SortedMap<NodeId, LatestStep>,
     /// The sends of the messages that have arrived.
     arrived: SortedSet<u64>,
@@ -58,7 +58,7 @@ struct TraceReader<'a> {
 
 /// The latest step of a node, and how far its disk has got since.
 struct LatestStep {
-    place: Place,
+    key: SortKey,
     disk_waits: u32,
     now: Instant,
 }
@@ -69,25 +69,27 @@ impl TraceReader<'_> {
     fn read(&mut self, event: &Event) {
         let action = self.action_of(event);
         let Some(node) = action.map(|(node, _)| node).or(event.node) else { return };
-        let latest_place = self.latest.get(&node).map(|latest| latest.place);
+        let latest_key = self.latest.get(&node).map(|latest| latest.key);
 
         let action = action.map(|(node, action)| Step::Action { node, action });
         if let Some(step) = action.or_else(|| self.step_of(node, event)) {
             // A crash can interrupt only the step before it. Its node has done nothing in between.
-            let place = match (&step, latest_place) {
+            let key = match (&step, latest_key) {
                 (Step::Restart { .. }, Some((after, _))) => (after, event.number),
                 _ => (event.number, event.number),
             };
-            self.steps.insert(place, step);
-            self.origins.insert(event.number, place);
-            self.latest.insert(node, LatestStep { place, disk_waits: 0, now: event.at });
+            self.steps.insert(key, step);
+            self.origins.insert(event.number, key);
+            self.latest.insert(node, LatestStep { key, disk_waits: 0, now: event.at });
             return;
         }
 
-        if let Some(origin) = self.origins.get(&event.cause).copied().or(latest_place) {
+        if let Some(origin) = self.origins.get(&event.cause).copied().or(latest_key) {
             self.origins.insert(event.number, origin);
         }
-        if let (Fact::Disk { .. }, Some(latest)) = (&event.fact, self.latest.get_mut(&node)) {
+        if matches!(event.fact, Fact::Disk { .. })
+            && let Some(latest) = self.latest.get_mut(&node)
+        {
             if event.at > latest.now {
                 latest.disk_waits += 1;
             }
@@ -126,7 +128,7 @@ impl TraceReader<'_> {
             Fact::TimerFired { .. } => {
                 let name = self.run.recording.texts.get(&event.number)?.as_str();
                 if event.fact.is_deferred_work() {
-                    return Some(self.piece_of_work(node, first_word(name).into(), event));
+                    return Some(self.deferred_work_step(node, first_word(name).into(), event));
                 }
                 Some(Step::Timer { node, name: name.into(), times: Firings::ONCE })
             }
@@ -150,7 +152,7 @@ impl TraceReader<'_> {
 
     /// The step that runs one piece of deferred work. Work of that kind is stalled from the node's
     /// start on, so that each piece waits for its step.
-    fn piece_of_work(&mut self, node: NodeId, work: Arc<str>, event: &Event) -> Step {
+    fn deferred_work_step(&mut self, node: NodeId, work: Arc<str>, event: &Event) -> Step {
         let (start, stalled) = self.starts.entry(node).or_default();
         if !stalled.contains(&work) {
             stalled.push(Arc::clone(&work));
@@ -168,7 +170,9 @@ impl TraceReader<'_> {
         // One handler may send a node several messages of a kind. The step skips the earlier ones.
         let earlier = self.index.before(sent.number).iter().rev();
         let is_sibling = |other: &&Event| match other.fact {
-            Fact::Sent { to: end, kind: name, .. } if (end, name) == (to, kind) => {
+            Fact::Sent { to: other_to, kind: other_kind, .. }
+                if other_to == to && other_kind == kind =>
+            {
                 is_copy || !self.arrived.contains(&other.number)
             }
             _ => false,
@@ -209,14 +213,14 @@ impl TraceReader<'_> {
     }
 
     /// The steps in order, each delivery with the number of the step that has sent its message.
-    fn numbered(self) -> Vec<Step> {
-        let places: Vec<Place> = self.steps.keys().copied().collect();
+    fn into_steps(self) -> Vec<Step> {
+        let keys: Vec<SortKey> = self.steps.keys().copied().collect();
         let mut steps = Vec::new();
         for ((_, event), mut step) in self.steps {
             if let Step::Deliver(message) = &mut step {
                 let origin =
                     self.index.event(event).and_then(|arrival| self.origins.get(&arrival.cause));
-                let number = places.partition_point(|place| Some(place) <= origin);
+                let number = keys.partition_point(|key| Some(key) <= origin);
                 message.sent_in = Some(number.min(steps.len()) as u32);
             }
             steps.push(step);
