@@ -212,7 +212,7 @@ impl Definition {
         self.checkers.iter().map(|build| build())
     }
 
-    /// The description. `base` has what depends on the host, and is called only after a change.
+    /// The description. `base` returns the host's part of it, and is called only after a change.
     pub fn description(&self, base: impl FnOnce() -> Description) -> &'static Description {
         // A scenario keeps its description for ever, and a property test builds its cluster again
         // for each case. So equal descriptions are leaked only once.
@@ -233,12 +233,13 @@ impl Definition {
     /// The checkers that may notice a missing safeguard.
     fn checker_names(&self) -> Vec<&'static str> {
         let invariants = self.invariants.iter().map(|invariant| invariant.property);
-        let own = invariants.chain(self.checkers().map(|checker| checker.property()));
+        let custom = invariants.chain(self.checkers().map(|checker| checker.property()));
         let of_workload = self.statements.workload.and_then(Workload::default_level);
-        let properties = own.chain(of_workload.map(|level| level.property)).chain([PROGRESS]);
+        let properties = custom.chain(of_workload.map(|level| level.property)).chain([PROGRESS]);
+        let checked = properties.filter(|property| property.when != When::Sometimes);
 
         let mut names = self.statements.promises.clone().unwrap_or_default();
-        names.extend(properties.filter(|own| own.when != When::Sometimes).map(|own| own.name));
+        names.extend(checked.map(|property| property.name));
         names.sort_unstable();
         names.dedup();
         names
@@ -271,7 +272,8 @@ impl Statements {
         }
     }
 
-    /// The assumptions: the absence of each fault of members and disks that is not survived.
+    /// The assumptions that rule out the membership and disk faults that the cluster does not
+    /// survive.
     fn assumptions(&self) -> Vec<Assumption> {
         let survives = |fault| self.survives.contains(&fault);
         let mut assumptions = Vec::new();
@@ -342,7 +344,7 @@ fn check_kind(kind: &NodeKind, earlier: &[NodeKind]) -> Result<(), String> {
 /// a field `definition`, and the methods `try_scenario`, `is_bypassed` and `invariant`, which wraps
 /// the closure. Invariants see values of the type `$state`, which must have the trait `$bound`.
 ///
-/// They are no methods of a trait, which every test would have to import.
+/// This is a macro because every test would have to import a trait.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! cluster_methods {

@@ -231,7 +231,8 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         traits
     }
 
-    /// Adds the format of these nodes, and returns the rest of their code.
+    /// Adds the formatter of these nodes' state to `format`, and returns the factory of their
+    /// processes.
     pub(crate) fn into_factory(self, format: &mut StateFormat) -> Box<ProcessFactory<N::Message>>
     where
         S: Debug + 'static,
@@ -269,7 +270,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     }
 }
 
-/// Gives a value the type that a parameter of [`Nodes`] has by default, which is its own.
+/// Casts a node or a message to `S` or `H` of [`Nodes`], which by default are those same types.
 #[inline]
 fn cast<T: 'static>(value: &impl Any) -> &T {
     (value as &dyn Any).downcast_ref().expect("only a method that replaces the value changes it")

@@ -82,8 +82,8 @@ struct CaseTally {
     /// The number of cases that the test must pass.
     required: u64,
     passed: u64,
-    /// The rejected cases of which only a minority is tolerated.
-    unlucky: u64,
+    /// The number of unknown cases that are tolerated only while they are a minority.
+    unknown: u64,
     /// Whether each coverage point was reached.
     reached: BTreeMap<&'static str, bool>,
     /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
@@ -95,8 +95,8 @@ struct CaseTally {
 }
 
 /// The share of unknown cases is judged as if this many more had passed, because the first few may
-/// all be unlucky.
-const HEAD_START: u64 = 16;
+/// all be unknown.
+const ASSUMED_PASSES: u64 = 16;
 
 impl SharedByCases {
     fn tally(&self) -> MutexGuard<'_, CaseTally> {
@@ -128,7 +128,8 @@ impl Strategy for Cases {
     }
 }
 
-/// A strategy learns of the end of its test in no other way.
+/// proptest has no hook for the end of a test, so the final checks run when the strategy is
+/// dropped.
 impl Drop for Cases {
     fn drop(&mut self) {
         let tally = self.0.tally();
@@ -193,8 +194,8 @@ impl Case {
     /// `target/elara`, its explanation, and the command that replays it. Also a failure if the
     /// nodes are not deterministic, or the scenario is invalid.
     ///
-    /// A run that is *unknown* proves nothing. If a sweep would tolerate it as bad luck, it is a
-    /// rejection, and proptest draws another case. Otherwise it is a failure too.
+    /// A run that is *unknown* proves nothing. If a sweep would tolerate it, it is a rejection, and
+    /// proptest draws another case. Otherwise it is a failure too.
     pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
         // A replay runs the nodes only once, and the default scenario would run them too.
         let scenario = match recorded_scenario(system) {
@@ -205,8 +206,8 @@ impl Case {
 
         let mut tally = self.shared.tally();
         if run.verdict == RunVerdict::Unknown {
-            tally.unlucky += u64::from(run.tolerance == Tolerance::Minority);
-            if !run.tolerance.accepts(tally.unlucky, tally.passed + HEAD_START) {
+            tally.unknown += u64::from(run.tolerance == Tolerance::Minority);
+            if !run.tolerance.accepts(tally.unknown, tally.passed + ASSUMED_PASSES) {
                 let reasons = run.unknown_because.join("; ");
                 return Err(TestCaseError::fail(format!(
                     "seed {} is unknown: {reasons}",
@@ -219,12 +220,14 @@ impl Case {
             });
             return Err(TestCaseError::reject(reason.clone()));
         }
+
         tally.passed += 1;
         tally.exposure.add(&run.exposure);
         if tally.passed == 1 {
             tally.faults_off = faults_off(&scenario);
             tally.name = scenario.name;
         }
+
         for name in coverage_points(system) {
             // The scenario may have left it out.
             let has_held = run.held.iter().any(|held| held == name);
