@@ -109,6 +109,8 @@ pub struct Definition {
     pub state_format: StateFormat,
     /// The changes of the default scenario.
     pub changes: Vec<String>,
+    /// The safeguards that these changes turn off.
+    without: Vec<String>,
     /// Whether further changes would be ignored, and why.
     pub sealed_because: Option<&'static str>,
     description: OnceLock<&'static Description>,
@@ -175,10 +177,15 @@ impl Definition {
     }
 
     #[track_caller]
-    pub fn check_has_safeguard(&self, name: &str) {
+    pub fn turn_off(&mut self, name: &str) {
         let names = || self.statements.safeguards.iter().map(|(name, _)| *name);
         let is_known = names().any(|known| known == name);
         assert!(is_known, "there is no safeguard `{name}`; {}", name_hint(name, names()));
+
+        if !self.without.iter().any(|off| off == name) {
+            self.without.push(name.to_owned());
+        }
+        self.changes.push(format!("without={:?}", self.without));
     }
 
     #[track_caller]
@@ -457,14 +464,14 @@ macro_rules! cluster_methods {
         }
 
         /// Turns a [safeguard](Self::safeguard) off in the default scenario, which plants its bug.
-        /// A second call replaces the first.
+        /// Call it again to turn off another one too.
         ///
         /// # Panics
         /// If no such safeguard is declared yet.
         #[track_caller]
-        pub fn without(self, safeguard: &str) -> Self {
-            self.definition.check_has_safeguard(safeguard);
-            self.set(format!("without=[{safeguard:?}]"))
+        pub fn without(mut self, safeguard: &str) -> Self {
+            self.definition.turn_off(safeguard);
+            self
         }
 
         /// Declares a feature that is on in half of the seeds. Nodes read it with

@@ -455,3 +455,10 @@ fn a_long_idle_timer_does_not_hide_the_deadline_of_a_request() {
     let delay = Cluster::new("patient", nodes).scenario().network.link.delay.upper_bound();
     assert!(delay < Duration::from_millis(25), "{delay:?}");
 }
+
+#[test]
+fn each_call_of_without_turns_off_one_more_safeguard() {
+    let cluster = depositors().safeguard("fsync", "No fsync.").safeguard("lease", "No lease.");
+    let scenario = cluster.without("fsync").without("lease").without("fsync").scenario();
+    assert_eq!(scenario.without, ["fsync", "lease"]);
+}
