@@ -7,6 +7,8 @@ pub fn quoted(argument: &str) -> String {
     if !argument.is_empty() && argument.bytes().all(is_plain) {
         return argument.to_owned();
     }
+    // Nothing can be escaped within single quotes, so a `'` closes them, is escaped, and reopens
+    // them.
     format!("'{}'", argument.replace('\'', r"'\''"))
 }
 

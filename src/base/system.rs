@@ -219,6 +219,7 @@ impl Description {
     /// Whether a user has built it with the public builder. False for elara's own systems.
     #[must_use]
     pub const fn is_built_by_user(&self) -> bool {
+        // Only the builder sets `default_keys`.
         self.default_keys.is_some()
     }
 
@@ -436,6 +437,7 @@ impl OptionKind {
                 words.contains(word)
             }
             (Self::Voters, OptionValue::Nodes(_)) | (Self::Node, OptionValue::Node(_)) => true,
+            // Any other kind accepts the values that are of the same variant as its default.
             (kind, value) => kind.default_value().is_some_and(|default| {
                 std::mem::discriminant(&default) == std::mem::discriminant(value)
             }),

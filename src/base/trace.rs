@@ -372,6 +372,7 @@ impl Event {
         match &self.fact {
             Fact::Sent { from, .. } => Some(*from),
             Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
+                // These events are caused by the sending, which names both ends of the link.
                 let Fact::Sent { from, to, .. } = find(self.cause)?.fact else { return None };
                 Some(if matches!(self.fact, Fact::Delivered { .. }) { to } else { from })
             }
@@ -449,6 +450,7 @@ impl Trace {
     pub fn fold(&mut self, at: Instant, node: Option<NodeId>, group: GroupId, fact: &Fact) -> u64 {
         self.last_number += 1;
 
+        // The group and the node in one word; all bits are set if the fact has no node.
         let group_bits = u64::from(group.0) << 32;
         let origin = node.map_or(u64::MAX, |node| group_bits | u64::from(node.0));
         match *fact {

@@ -134,6 +134,7 @@ impl<'a> Words<'a> {
     /// The name of a node or a client.
     #[must_use]
     pub fn endpoint(&self, Endpoint(number): Endpoint) -> String {
+        // Clients are numbered after the nodes. Without a cluster, every endpoint counts as a node.
         match number.checked_sub(self.nodes.len() as u32) {
             Some(client) if !self.nodes.is_empty() => self.client(ClientId(client)),
             _ => self.node(NodeId(number)),
@@ -190,7 +191,8 @@ impl<'a> Words<'a> {
             return format!("{client}'s {}", operations::noun(&operation.invoked.operation));
         }
 
-        // A client opens a session with request 0, which is not in its history.
+        // A client opens a session with request 0, which is not in its history. The sender of the
+        // message that delivered the request shows which client it was.
         let arrival = self.index.arrivals(request).first().copied();
         let delivery = arrival.and_then(|arrival| self.index.event(arrival.cause));
         match delivery.map(|event| &event.fact) {

@@ -251,6 +251,7 @@ impl From<&'static str> for FunctionName {
         static READ: Function = Function::read("", "");
         static OTHER: Function = Function::new("", "");
 
+        // `items` reads a whole shopping cart. `is_read` knows only the reads of a key's value.
         let is_read = functions::is_read(name) || name == functions::ITEMS;
         Self { name, definition: if is_read { &READ } else { &OTHER } }
     }

@@ -16,7 +16,8 @@ pub struct Phrases {
 impl Phrases {
     /// Fills two templates. `$key` is the key, `$value` the argument, and `$0` to `$2` are its
     /// elements. A part in brackets is left out if there is no key:
-    /// `write of $value[ to key $key]`.
+    /// `write of $value[ to key $key]`. If the argument lacks an element that a template names, the
+    /// result is the default wording, that of `of_call`.
     #[must_use]
     pub fn new(operation: &Operation, noun: &str, clause: &str) -> Self {
         match (fill(noun, operation), fill(clause, operation)) {

@@ -42,6 +42,7 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
         }
     }
 
+    // The innermost frames come first. Skip those of the panic hook, which took the backtrace.
     let first =
         frames.iter().position(|(function, _)| function.contains(PANIC_HOOK_FRAME)).unwrap_or(0);
     frames[first..]

@@ -3,6 +3,10 @@
 //! The event loop does not depend on the type of the nodes. It calls a [`Host`], which stores the
 //! processes of the cluster and their messages, and refers to messages and timers by small keys. So
 //! the loop is compiled once for all systems. [`NodeHost`] is the host for any [`Node`].
+//!
+//! An *orphan* is a TCP connection whose process has ended. As in Linux, its machine goes on
+//! serving it until it is closed. The *kind* of a node is the code that it runs; the kind of a
+//! message is the name of its type.
 
 mod actions;
 mod messages;
@@ -256,6 +260,7 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
         true
     }
 
+    /// Offers the message to each orphaned connection of the machine, until one takes it.
     fn deliver_to_orphan(&mut self, node: NodeId, message: MessageKey, now: Instant) -> bool {
         let content = self.messages.get(message);
         let mut orphans = self.orphans.get_mut(&node).into_iter().flatten();
@@ -283,6 +288,8 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
         self.orphans.remove(&node);
     }
 
+    /// The message may be a segment of a connection that is now an orphan. The orphan must then
+    /// take it back, because it was never sent.
     fn withdraw(&mut self, node: NodeId, message: MessageKey) {
         let content = self.messages.remove(message);
         for orphan in self.orphans.get_mut(&node).into_iter().flatten() {

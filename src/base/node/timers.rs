@@ -129,6 +129,7 @@ impl Timers {
             return;
         }
 
+        // Forget any event that is still queued, so that `set` asks for a new one.
         entry.queued = Instant::MAX;
         self.set(key, earliest);
         self.entries[key as usize].is_deferred = true;
@@ -200,14 +201,17 @@ impl Timers {
         true
     }
 
-    /// Notes that the event of a timer was taken out of the queue. The timer stays set.
+    /// Notes that the event of a timer was taken out of the queue, by a scheduler that fires timers
+    /// itself. The timer stays set.
     pub fn forget_event(&mut self, key: TimerKey) {
         self.entries[key as usize].queued = Instant::MAX;
     }
 
-    /// Queues new events for the timers that have lost theirs, unless their deadlines have passed.
+    /// Queues new events for the timers that have lost theirs in `forget_event`, unless their
+    /// deadlines have passed.
     pub fn restore_events(&mut self, now: Instant) {
         for (key, entry) in (0..).zip(&mut self.entries) {
+            // An event at or before the deadline is enough. Without any, `queued` is the maximum.
             let lacks_event = now <= entry.deadline && entry.deadline < entry.queued;
             if lacks_event && !entry.is_deferred {
                 entry.queued = entry.deadline;

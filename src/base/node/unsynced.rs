@@ -309,6 +309,7 @@ impl Unsynced {
         let lost = self.lost_changes(listed);
         let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
 
+        // Add the listed losses of data, if they overlap unsynced sectors of their file.
         let files: BTreeMap<_, _> =
             self.files.iter().map(|file| ((&file.path, file.back), file)).collect();
         let mut listed_tails = BTreeMap::new();
@@ -329,8 +330,9 @@ impl Unsynced {
         losses
     }
 
-    /// Adds the tails of files that ext4 loses together with the `lost` changes. `listed_tails`
-    /// has, by inode, the offset from which a file is lost already.
+    /// Adds the tails of files that ext4 loses together with the `lost` changes. A tail is all
+    /// unsynced data from some offset on. `listed_tails` has, by inode, the offset from which a
+    /// file is lost already.
     fn add_ext4_tails(
         &self,
         lost: &[&PendingChange],
@@ -339,6 +341,7 @@ impl Unsynced {
     ) {
         let Some(first_lost) = lost.first() else { return };
 
+        // If a truncation is lost, so are the data that were written beyond the new length.
         let mut truncations = BTreeMap::new();
         for change in lost {
             if let Some((old, new)) = change.lengths
@@ -418,6 +421,7 @@ impl PendingChange {
     #[must_use]
     pub fn sync_target(&self) -> SyncTarget {
         let directory = match self.kind {
+            // A length or an attribute is part of the inode, so the inode itself needs the sync.
             ChangeKind::Resize | ChangeKind::Attribute(_) if !self.is_directory => {
                 return SyncTarget::File(self.inode);
             }
@@ -431,7 +435,8 @@ impl PendingChange {
         SyncTarget::Directory(directory.to_owned())
     }
 
-    /// Whether losing the `earlier` change loses this one too, on every file system.
+    /// Whether losing the `earlier` change loses this one too, on every file system. The resizes of
+    /// one inode survive in order, as do its attribute changes, and all moves of directories.
     fn depends_on(&self, earlier: &Self) -> bool {
         let moves_directory = |change: &Self| change.is_directory && change.new_path.is_some();
         let are_alike = matches!(

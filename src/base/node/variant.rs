@@ -37,6 +37,7 @@ pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
     })
 }
 
+/// Converts an ASCII name from `AppendEntries` to `append-entries`.
 fn kebab_case(name: &[u8]) -> String {
     let mut text = String::new();
     // A capital begins a new word after a lowercase letter or a digit.
@@ -60,8 +61,8 @@ struct NameWriter {
 
 impl Write for NameWriter {
     fn write_str(&mut self, part: &str) -> fmt::Result {
-        let word = part.bytes().take_while(u8::is_ascii_alphanumeric).count();
-        let count = word.min(NAME_BYTES_MAX - self.length);
+        let word_length = part.bytes().take_while(u8::is_ascii_alphanumeric).count();
+        let count = word_length.min(NAME_BYTES_MAX - self.length);
         self.text[self.length..][..count].copy_from_slice(&part.as_bytes()[..count]);
         self.length += count;
 

@@ -141,6 +141,7 @@ impl Distribution {
             Self::Exponential(mean) => mean * 7,
             // A normal sample exceeds 3.1 standard deviations about once in 1,000.
             Self::LogNormal { median, sigma } => {
+                // The bound is median * e^(3.1 * sigma), and e^x is 2^(x * log2 e).
                 let exponent = fixed_mul(u64::from(sigma) * ONE / 1_000 * 31 / 10, LOG2_E);
                 Duration::from_nanos(scale(nanos(median), exp2(exponent)))
             }
@@ -160,6 +161,7 @@ fn log_normal(median: u64, sigma: u32, word: u64) -> u64 {
     let distance = (sum - MEAN).unsigned_abs();
     let z = distance * 100 * ONE / DEVIATION_HUNDREDTHS as u64;
 
+    // Fixed-point numbers have no sign, so for a negative z this divides by e^(sigma * |z|).
     let exponent = fixed_mul(z * u64::from(sigma) / 1_000, LOG2_E);
     if sum >= MEAN {
         scale(median, exp2(exponent))

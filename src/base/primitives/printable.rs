@@ -43,6 +43,7 @@ pub const EXCERPT_MAX: usize = 160;
 /// control a terminal.
 #[must_use]
 pub fn excerpt(text: &str) -> String {
+    // One character more than fits, so that `printable_line` marks the cut with ` ...`.
     let start: String = text.trim_end().chars().take(EXCERPT_MAX + 1).collect();
     printable_line(&start.replace(['\n', '\t'], " "), EXCERPT_MAX)
 }

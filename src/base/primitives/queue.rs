@@ -77,6 +77,7 @@ impl<T: Copy> EventQueue<T> {
 
     /// All items, not sorted by time.
     pub fn items(&self) -> impl Iterator<Item = &(Instant, T)> {
+        // Leave out the empty buckets at the end, and the items of bucket 0 that were popped.
         let used = BUCKETS - self.occupied.leading_zeros() as usize;
         self.buckets[..used].iter().flatten().skip(self.front)
     }
@@ -109,6 +110,7 @@ impl<T: Copy> EventQueue<T> {
         let mut is_chosen = |&mut (at, item): &mut (Instant, T)| is_chosen(at, item);
         taken.extend(self.buckets[0].extract_if(self.front.., &mut is_chosen));
 
+        // Visit only the other buckets that have items: one for each set bit.
         let mut unvisited = self.occupied;
         while unvisited != 0 {
             let bit = unvisited.trailing_zeros();
@@ -171,6 +173,7 @@ impl<T: Copy> EventQueue<T> {
 
     /// Moves the items of a bucket to lower buckets, relative to their minimum.
     fn redistribute(&mut self, bucket: usize) {
+        // Fast path: a single item is the minimum, so it goes straight to bucket 0.
         if let [(at, item)] = self.buckets[bucket][..] {
             self.buckets[bucket].clear();
             self.last = at;

@@ -171,6 +171,8 @@ impl Stream {
         loop {
             let product = u128::from(self.word()) * u128::from(bound);
             let low = product as u64;
+            // Reject the words for which `low` is below 2^64 mod `bound`: they would cause the
+            // bias. That remainder is below `bound`, so the first test mostly saves the division.
             if low >= bound || low >= bound.wrapping_neg() % bound {
                 return (product >> 64) as u64;
             }

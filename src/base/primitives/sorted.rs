@@ -137,6 +137,7 @@ impl<K, V> SortedMap<K, V> {
         });
     }
 
+    /// Removes the entry at a position, and its chunk if that becomes empty.
     fn remove_at(&mut self, (chunk, index): Position) -> (K, V) {
         let entry = self.chunks[chunk].remove(index);
         if self.chunks[chunk].is_empty() {
@@ -145,7 +146,9 @@ impl<K, V> SortedMap<K, V> {
         entry
     }
 
-    /// The entries from one position up to another one.
+    /// The entries from position `from` up to, but not including, position `to`. The iterator has
+    /// three parts: the end of the first chunk, the whole chunks between, and the start of the
+    /// last.
     fn between(&self, from: Position, to: Position) -> Iter<'_, K, V> {
         if from >= to {
             return Iter { front: [].iter(), chunks: [].iter(), back: [].iter() };
@@ -299,6 +302,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        // The position of the first entry whose key is greater than the one that was looked up.
         let after = |found: Result<Position, Position>| match found {
             Ok((chunk, index)) => (chunk, index + 1),
             Err(at) => at,
@@ -328,6 +332,7 @@ impl<K: Ord, V> SortedMap<K, V> {
             return Self::new();
         }
 
+        // The key's chunk is cut in two. Either half may be empty, and no empty chunk may remain.
         let first = self.chunks[chunk].split_off(index);
         let mut chunks = self.chunks.split_off(chunk + 1);
         if !first.is_empty() {

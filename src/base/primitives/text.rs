@@ -107,6 +107,7 @@ impl From<String> for Text {
             } else if first.is_alphanumeric() {
                 rest.trim_start_matches(char::is_alphanumeric)
             } else {
+                // Skip a whole string literal, or else this one character.
                 &rest[literal_length(rest).unwrap_or(first.len_utf8())..]
             };
         }
@@ -148,6 +149,7 @@ impl<Other: AsRef<str>> PartialEq<Other> for Text {
 }
 
 /// The length of the string literal with which a text begins, if it begins with a complete one.
+/// The length includes both quotes.
 fn literal_length(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let content = text.strip_prefix('"')?.find(|letter| {

@@ -75,7 +75,8 @@ impl SystemConfig {
         Self { node_names, ..self }
     }
 
-    /// Sets the number of nodes of each kind, and the nodes that have a twin.
+    /// Sets the number of nodes of each kind. `originals` are the nodes that have a twin: a second
+    /// machine with the same id, which imitates a Byzantine node.
     #[must_use]
     pub fn with_kinds(self, kind_sizes: Vec<usize>, originals: Vec<NodeId>) -> Self {
         let identities = kind_sizes.iter().sum::<usize>() as u32;
@@ -217,7 +218,8 @@ impl SystemConfig {
         }
     }
 
-    /// The initial voters; `None`: all nodes.
+    /// The initial voters; `None`: all nodes. No other kind of option has a list of nodes as its
+    /// value, so this needs no name.
     #[must_use]
     pub fn voters(&self) -> Option<&[NodeId]> {
         self.options.iter().find_map(|(_, value)| match value {

@@ -201,6 +201,7 @@ impl Deployment {
     pub fn host_name(&self, machine: NodeId) -> String {
         match self.nodes().nth(machine.index()) {
             Some((_, kind, number)) => format!("{}{number}", kind.name),
+            // The machines of clients are numbered after those of the servers.
             None => format!("c{}", machine.index() - self.size()),
         }
     }

@@ -88,7 +88,9 @@ impl NodeKind {
         self.may_lose != AtMost::NONE
     }
 
-    /// Checks that the tolerance and the twins make sense for this many nodes.
+    /// Checks that `may_lose`, `may_stop` and `twins` make sense for `count` nodes. A lost node is
+    /// also down, so no more may be lost than stopped. A node with a twin is Byzantine, so at least
+    /// one node must have none.
     ///
     /// # Errors
     /// A clause about the contradiction.

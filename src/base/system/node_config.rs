@@ -66,6 +66,8 @@ impl NodeConfig {
     #[track_caller]
     pub fn is_on(&self, name: &str) -> bool {
         let description = self.system.system;
+        // A safeguard is on unless the scenario turns it off, as `--without` does. A switch is an
+        // option with the values `on` and `off`.
         if description.ablations.iter().any(|safeguard| safeguard.name == name) {
             return !self.system.is_off(name);
         }
@@ -73,7 +75,8 @@ impl NodeConfig {
         let is_switch = description.options.iter().any(|option| option.name == name)
             && SWITCH.contains(&self.system.word(name));
         assert!(is_switch, "the cluster has no safeguard or switch `{name}`");
-        self.system.word(name) == SWITCH[0]
+        let on = SWITCH[0];
+        self.system.word(name) == on
     }
 
     /// The value of a limit, which is at least 1.

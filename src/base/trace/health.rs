@@ -8,6 +8,9 @@
 //!
 //! A question about a time is answered for the state after all events at that time. So a period
 //! includes its start, and excludes its end.
+//!
+//! The final recovery phase of a run may heal only a majority of the nodes, the *core*. The other
+//! nodes may stay down or cut off.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -262,6 +265,7 @@ impl Health {
         let latest = health.downtimes[begun_count.checked_sub(1)?];
 
         let downtime = &self.downtimes[latest];
+        // `finish` cuts an open downtime at the end of the run, but the node is still down then.
         let is_open = health.open_downtime() == Some(latest);
         (at < downtime.to || is_open).then_some(downtime)
     }
@@ -350,6 +354,8 @@ impl Health {
         let recovery = self.recovery_since.unwrap_or(Instant::MAX);
         let faults = self.fault_periods.iter().take_while(|fault| fault.from < recovery);
 
+        // Collect the gap before each fault. Faults may overlap, so `since` is the latest end so
+        // far, and a gap may be empty.
         let mut free = Vec::new();
         let mut since = period.start;
         for fault in faults.filter(|fault| counts(fault.kind)) {

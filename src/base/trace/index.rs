@@ -242,6 +242,7 @@ impl<'a> TraceIndex<'a> {
 
         // A handler's events need not be adjacent: its input may wait for earlier handlers, and
         // other requests arrive while it waits for the disk. So scan until another handler begins.
+        // Scan from the event that caused the handler; without a cause, from `event` itself.
         let from = if event.cause == 0 { event.number - 1 } else { event.cause };
         for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
             let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
@@ -273,7 +274,7 @@ impl<'a> TraceIndex<'a> {
         }
 
         // No node has executed it. But if the handler that created it created no other entry, the
-        // entry belongs to that handler's input.
+        // entry belongs to that handler's input: a request, or else the election that it has won.
         let created = values_of_key(&self.entries, &digest).next()?;
         let handler = self.handler_of(created);
         let mut created_entries = handler.iter().filter_map(|event| self.entry_created_by(event));

@@ -170,6 +170,7 @@ fn set_bits(word: u64) -> impl Iterator<Item = usize> {
             return None;
         }
         let bit = rest.trailing_zeros() as usize;
+        // Clear the lowest set bit.
         rest &= rest - 1;
         Some(bit)
     })

@@ -27,6 +27,7 @@ impl NoticeReader {
     pub fn read<'a>(&mut self, event: &'a Event) -> Option<(NoticeKind, &'a str)> {
         match (&event.fact, event.node) {
             (Fact::Intervened(result), Some(node)) if result.is_pause() => {
+                // A fault has paused one process or thread. The release will have the same cause.
                 self.paused.insert((node, Some(event.cause)));
                 self.stopping.remove(&node);
             }
@@ -61,6 +62,8 @@ impl NoticeReader {
                     IncidentKind::Exception => NoticeKind::UncaughtException,
                     IncidentKind::RetriedCheck => NoticeKind::RetriedCheck,
                     IncidentKind::Killed => NoticeKind::KilledClient,
+                    // Taking the server out of `stopping` keeps the kill that follows from being
+                    // reported a second time.
                     IncidentKind::Overdue if self.stopping.remove(&node?) => {
                         NoticeKind::IgnoredSignal
                     }

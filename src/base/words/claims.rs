@@ -10,7 +10,8 @@ use crate::primitives::ids::{Generation, LogIndex};
 use crate::words::Words;
 
 impl Words<'_> {
-    /// A claim as a clause about its node: `votes for n2 in generation 3`.
+    /// A claim as a clause about its node: `votes for n2 in generation 3`. A generation is a term
+    /// in Raft, and a ballot in Paxos.
     #[must_use]
     pub fn claim(&self, claim: &Claim) -> String {
         match *claim {
@@ -31,6 +32,7 @@ impl Words<'_> {
             Claim::Vote { generation, candidate } => {
                 let generation = self.generation(generation);
                 let candidate = self.node(candidate);
+                // In a run of Paxos, a vote is an acceptor's promise.
                 if self.index.has_promises() {
                     format!("promises {candidate} to accept nothing older than {generation}")
                 } else {

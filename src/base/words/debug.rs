@@ -32,7 +32,9 @@ struct Enclosing<'a> {
 }
 
 impl Enclosing<'_> {
-    /// Whether the name of a type says nothing after the name of its field or of its variant.
+    /// Whether the name of a type can be left out. That is so if it repeats its variant, as in
+    /// `Append(AppendRequest { .. })`; if its field explains it, as in `commit: LogIndex(7)`; or if
+    /// it only wraps a value, like `Some`.
     fn makes_redundant(self, composite: &Composite<'_>) -> bool {
         let name = composite.name;
         let repeats_variant =
@@ -63,6 +65,8 @@ impl Words<'_> {
         self.plain_value(text, Enclosing { field, ..Enclosing::default() })
     }
 
+    /// One value of a `Debug` text in plain words: a node by its name, a variant in lower case, a
+    /// struct or a list part by part, and `1..=3` as `1 to 3`. Anything else stays as it is.
     fn plain_value(&self, text: &str, around: Enclosing<'_>) -> String {
         if around.depth == DEPTH_MAX {
             return text.to_owned();
@@ -86,6 +90,8 @@ impl Words<'_> {
         }
     }
 
+    /// A struct, a tuple or a collection in plain words: its name, unless that is redundant, and
+    /// then its parts, separated by commas.
     fn plain_composite(&self, composite: &Composite<'_>, around: Enclosing<'_>) -> String {
         let is_tuple_variant = composite.brackets == Brackets::Round && !composite.name.is_empty();
         let inner = Enclosing { depth: around.depth + 1, ..Enclosing::default() };
@@ -107,6 +113,8 @@ impl Words<'_> {
         });
         let parts = parts.collect::<Vec<_>>().join(", ");
 
+        // A tuple variant loses its brackets, and a struct gets round ones. A truncated text has no
+        // closing bracket.
         let (open, close) = match composite.brackets {
             Brackets::Round if is_tuple_variant => ("", ""),
             Brackets::Curly if !composite.is_struct() => ("{", "}"),
@@ -127,6 +135,8 @@ impl Words<'_> {
 /// becomes `ping timeout`. Such a text is the only name that a node's timer has.
 pub(super) fn rust_name(text: &str) -> String {
     let mut inner = text;
+    // Descend into the first field of each tuple variant, while that begins with a name. A node's
+    // id is an argument, and not a name.
     while let Some(composite) = Composite::parse(inner)
         && composite.brackets == Brackets::Round
         && let Some(&(_, first)) = composite.parts.first()

@@ -43,6 +43,7 @@ impl Words<'_> {
             (Fact::Claimed(_), Some(node)) if event.group.0 != 0 => self.replica(node, event.group),
             _ => self.endpoint_of(event).map(|end| self.endpoint(end)).unwrap_or_default(),
         };
+        // The name of a timer, in plain words, from the `Debug` text that the trace has for it.
         let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
 
         match &event.fact {
@@ -173,6 +174,7 @@ impl Words<'_> {
     /// Names some links, such as "between n1 and (n2, n3)", or counts them if they have no short
     /// description.
     fn links(&self, links: &LinkSet) -> String {
+        // Each group is a list of senders, and the receivers that they have in common.
         let groups = links.groups();
         let named: usize = groups.iter().map(|(from, to)| from.len() + to.len()).sum();
         if named > LINK_NAMES_MAX {
@@ -190,12 +192,14 @@ impl Words<'_> {
             if !is_mutual {
                 clauses.push(format!("from {} to {}", side(from), side(to)));
             } else if from < to {
+                // A two-way cut appears as two groups, so only one of them is named.
                 clauses.push(format!("between {} and {}", side(from), side(to)));
             }
         }
         clauses.join(", or ")
     }
 
+    /// A node's reply to a client in a few words, without its result.
     fn reply(&self, reply: &Reply) -> String {
         match *reply {
             Reply::Ok { .. } => "ok".into(),
@@ -243,6 +247,7 @@ fn incident_clause(Incident { kind, text, .. }: &Incident) -> String {
     }
 }
 
+/// The damage that a fault has done to a file, as a clause to follow the name of its node.
 fn damage_clause(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
     let start = with_thousands_separators(bytes.start);
     let count = bytes.end - bytes.start;
@@ -321,6 +326,8 @@ const fn disk_verb(action: DiskAction) -> &'static str {
     }
 }
 
+/// A disk operation as a clause to follow the name of its node. `bytes` is the amount that it has
+/// read or written.
 fn disk_clause(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
     if let Some(error) = error {
         return format!("cannot {}: {error}", disk_verb(action));

@@ -93,6 +93,7 @@ pub fn severity(line: &str) -> LogSeverity {
         .iter()
         .find(|(_, markers)| markers.iter().any(|marker| line.contains(marker)));
     let severity = row.map_or(LogSeverity::Plain, |(severity, _)| *severity);
+    // A line such as "Fatal error, exiting" looks severe, but explains nothing.
     if severity > LogSeverity::Plain && gives_no_reason(line) {
         LogSeverity::Noise
     } else {
@@ -122,8 +123,8 @@ pub fn message(line: &str) -> String {
     let Some(time) = time_position(line) else { return line.trim().to_owned() };
     let (_, mut rest) = first_word(&line[time..]);
     while !rest.is_empty() {
-        // Skip the time zone, a process id, or a symbol for the level. But a number may also begin
-        // the message.
+        // Skip the time zone, the end of a bracketed prefix, and words without letters, such as a
+        // process id. But a number before a lowercase word begins the message: "3 peers are down".
         let (word, after) = first_word(rest);
         let is_count = word.parse::<u64>().is_ok() && after.starts_with(char::is_lowercase);
         let is_prefix = word == "UTC" || (word.ends_with(']') && !word.contains('['));
@@ -174,6 +175,7 @@ pub fn masked(text: &str, nodes: &[String]) -> String {
         let word = part.trim_end_matches(|letter| !is_in_word(letter));
         if varies(word) {
             match mask_end {
+                // The previous word was masked too: drop the separator, and keep that one `#`.
                 Some(end) => result.truncate(end),
                 None => result.push('#'),
             }

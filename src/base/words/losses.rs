@@ -2,6 +2,10 @@
 //!
 //! A clause gives the state of a file ("is empty") only if no other loss can make that untrue.
 //! Otherwise it only names the loss.
+//!
+//! A *change* is an unsynced creation, rename, removal, resize or the like. A *tail* is all
+//! unsynced data of a file from some offset on. A file's `durable_len` is its length without its
+//! unsynced writes, and `first_written` is the lowest offset that they have set.
 
 use std::ops::Range;
 
@@ -228,7 +232,9 @@ impl EffectiveLosses<'_> {
             return None;
         }
 
-        // A sector is torn if the loss begins inside it, in the middle of a write.
+        // A sector is torn if the loss begins inside it, in the middle of a write, and ends with
+        // the sector or the file. Otherwise, lost bytes below `durable_len` keep their old content,
+        // and lost bytes that were appended read as zeros.
         let sector = start / SECTOR * SECTOR;
         let is_end_of_write = start == file.durable_len || file.lengths.contains(&start);
         let appended = start.max(file.durable_len)..end;

@@ -30,6 +30,7 @@ pub fn short_request(operation: &Operation) -> String {
 pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
     let is_informative = match invoked.function.definition().result {
         ValueShape::Acknowledgement | ValueShape::Argument => false,
+        // A result that only repeats the argument says nothing new.
         ValueShape::Any => completed.value != invoked.value,
         ValueShape::NumberOrNil => completed.value != Value::Nil,
         _ => true,
@@ -43,7 +44,7 @@ pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
 pub fn result(invoked: &Operation, result: &Value) -> String {
     let completed = Operation { value: result.clone(), ..invoked.clone() };
     let words = (invoked.function.definition().result_words)(&completed);
-    words.map_or_else(|| result.to_string(), |(result, _)| result)
+    words.map_or_else(|| result.to_string(), |(long, _)| long)
 }
 
 /// A successful operation, to follow its client: `read of key 0 is answered with 5`, `write of 5 to

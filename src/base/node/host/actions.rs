@@ -64,8 +64,10 @@ impl<N: Node> Actions<N> {
         text
     }
 
-    /// The action with this text, if the generator yields one.
+    /// The action with this text, if the generator yields one. It tries the draws in order, and
+    /// remembers their texts, so that the next search continues where this one has stopped.
     pub(super) fn find(&mut self, node: NodeId, text: &str) -> Option<Box<dyn DrawnAction<N>>> {
+        // The table is taken out and put back, because `generate` borrows all of `self`.
         let mut table = self.tables.remove(&node).unwrap_or_default();
         while !table.draws.contains_key(text) && table.next_draw < DRAWS {
             let action = self.generate(node, table.next_draw);
@@ -78,7 +80,8 @@ impl<N: Node> Actions<N> {
         Some(self.generate(node, draw?))
     }
 
-    /// Calls the generator with the random stream of this number.
+    /// Calls the generator with the random stream of this number. The stream's seed is always 0,
+    /// and not that of the run, so that a draw yields the same action in every run.
     fn generate(&self, node: NodeId, draw: u64) -> Box<dyn DrawnAction<N>> {
         (self.draw)(node, &mut Stream::new(0, Purpose::Fault, draw, 0))
     }

@@ -64,6 +64,7 @@ impl<M> MessageTraits<M> {
         }
     }
 
+    /// For a type that implements `Message`: takes the functions from that trait and from `Hash`.
     pub(super) fn of_trait() -> Self
     where
         M: Message,
@@ -100,7 +101,8 @@ impl<M: Debug> MessageStore<M> {
         Self { by_key: Slab::default(), traits, sent: Vec::new(), is_named_by_variant: false }
     }
 
-    /// Stores a new message, and returns the event loop's handle for it.
+    /// Stores a new message, and returns the event loop's handle for it. It also counts the message
+    /// for the run's statistics, unless a function states its kind (`Naming::Stated`).
     #[inline]
     pub(super) fn send(&mut self, message: M) -> MessageHandle {
         if !matches!(self.traits.naming, Naming::Stated(_)) {
@@ -129,11 +131,13 @@ impl<M: Debug> MessageStore<M> {
         &self.by_key[key as usize]
     }
 
+    /// The name of a message's type, such as `append-entries`, from the source that `Naming` gives.
     pub(super) fn kind(&self, message: &M) -> &'static str {
         match self.traits.naming {
             Naming::Variant => variant_of(message).unwrap_or("message"),
             Naming::Part(part_of) => {
                 let part = part_of(message);
+                // A part that is no variant, such as a string, is named by its text without quotes.
                 variant_of(&part).unwrap_or_else(|| interned(format!("{part:?}").trim_matches('"')))
             }
             Naming::Stated(kind_of) => kind_of(message),
@@ -169,6 +173,8 @@ impl<M: Debug> MessageStore<M> {
             Some(sent) => sent.count += 1,
             None => self.sent.push(SentCount { variant, kind, count: 1 }),
         }
+        // A wrapper such as `Box` has one discriminant for all kinds. So the fast path above is
+        // safe only once two different discriminants were seen.
         self.is_named_by_variant = matches!(self.traits.naming, Naming::Variant)
             && self.sent.iter().any(|sent| sent.variant != variant);
     }

@@ -145,6 +145,8 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         self.kernel_of(node).map(|kernel| kernel.take_orphans(node)).unwrap_or_default()
     }
 
+    /// Calls the node's handler for `input`. Then it moves the messages that the handler has sent
+    /// to `messages`, and applies its changes of timers to `timers`.
     fn handle(
         &mut self,
         mut input: Input,
@@ -155,7 +157,8 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         let Self { by_node, outbox, role_of, kernel, actions, twins, group, .. } = self;
         let machine_id = machine.node;
 
-        // A twin runs on its own machine, but sees itself and its peers under their identities.
+        // A twin is a second machine with the id of another node, to imitate a Byzantine node. It
+        // sees itself and its peers under these ids, their identities.
         if let Some(twins) = twins {
             machine.node = twins.identity(machine_id);
             machine.nodes = twins.identities;
@@ -209,6 +212,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         }
 
         if let Some(twins) = twins {
+            // A message to a node that has a twin goes to both machines.
             twins.route(machine_id, machine.effects, &mut outbox.messages);
         }
         drain_each(&mut outbox.messages, |message| {
@@ -264,6 +268,8 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         self.kernel_of(node)?.detach()
     }
 
+    /// Drops the messages of a handler that has panicked. It pops them one at a time, because
+    /// dropping one may panic too.
     fn clear(&mut self) {
         while self.outbox.messages.pop().is_some() {}
     }
@@ -330,6 +336,7 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
         let index = self.keys.partition_point(|(other, _)| *other < timer);
         self.keys.insert(index, (timer, key));
 
+        // A key is either the next unused number, or a freed one whose slot exists already.
         if self.timers.len() == key as usize {
             self.timers.push(timer);
         } else {

@@ -13,13 +13,15 @@ use crate::node::effects::{Effect, Effects};
 use crate::primitives::ids::{NodeId, Twins};
 
 impl Twins {
+    /// The machine of a node's twin, if it has one. These machines are numbered after all others.
     fn twin_of(&self, original: NodeId) -> Option<NodeId> {
         let position = self.originals.iter().position(|node| *node == original)?;
         Some(NodeId(self.identities + position as u32))
     }
 
-    /// Addresses the messages of a handler to machines. A message to the node's own identity stays
-    /// on its machine.
+    /// Addresses the messages of a handler to machines. A message to a node with a twin is copied,
+    /// so that both get it. A message to the sender's own identity stays on its machine, `from`.
+    /// `sent` has one message for each `Send` in `effects`, in order; both are rewritten.
     pub(super) fn route<M: Clone>(&self, from: NodeId, effects: &mut Effects, sent: &mut Vec<M>) {
         let mut messages = take(sent).into_iter();
         for (at, effect) in take(&mut effects.list) {

@@ -80,6 +80,7 @@ impl<'a> Composite<'a> {
         let items = split_outside_brackets(body, ", ")?;
         let has_one_item = items.len() == 1;
 
+        // An empty item comes from empty brackets, and `..` stands for fields that `Debug` omits.
         let mut parts = Vec::new();
         for item in items.into_iter().map(str::trim).filter(|item| !["", ".."].contains(item)) {
             parts.push(match brackets {
@@ -106,6 +107,7 @@ impl<'a> Composite<'a> {
 /// Splits an item such as `term: 3` into its key and its value.
 fn split_key(item: &str) -> Option<(&str, &str)> {
     match split_outside_brackets(item, ": ")?[..] {
+        // The value is all the rest, which may have further colons.
         [key, _, ..] => Some((key, &item[key.len() + ": ".len()..])),
         _ => None,
     }
@@ -123,6 +125,7 @@ fn split_outside_brackets<'a>(text: &'a str, separator: &str) -> Option<Vec<&'a 
 
     while at < bytes.len() {
         match bytes[at] {
+            // Skip the character that a backslash escapes.
             b'\\' => at += 1,
             b'"' => is_quoted = !is_quoted,
             _ if is_quoted => {}
