@@ -1,4 +1,8 @@
 //! The checkers of a run: each observes the events that it needs, and returns a verdict at the end.
+//!
+//! A *group* is a set of replicas with one log, such as a shard; some checkers have an instance for
+//! each. A checker awaits *convergence* if the nodes must still reach some state by themselves,
+//! without the help of clients' requests.
 
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
@@ -166,6 +170,8 @@ impl Check {
         Self::new(property, Losses::INTEREST, Box::new(checker))
     }
 
+    /// Passes an event to the checker. If each group has its own instance, that instance is built
+    /// at the group's first claim. `run.group` is the index of the event's group.
     #[inline]
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Build::ForEachGroup(build) = self.build else {
@@ -183,7 +189,8 @@ impl Check {
         self.instances[run.group].observe(event, run)
     }
 
-    /// Stops the checker after its violation, unless it should continue.
+    /// Stops the checker after its violation. It continues only if `triage` finds that the
+    /// violation may be known or excused, and the checker is able to continue.
     #[cold]
     fn on_violation(&mut self, violation: &Violation, triage: &mut Triage) -> Novelty {
         let novelty = triage(&self.property, violation);
@@ -191,6 +198,8 @@ impl Check {
         novelty
     }
 
+    /// Whether the checker still runs, and waits for the nodes to converge. A checker with an
+    /// instance for each group never counts.
     fn awaits_convergence(&self, now: Instant, run: &RunState) -> bool {
         !self.is_stopped
             && !matches!(self.build, Build::ForEachGroup(_))
@@ -202,6 +211,8 @@ impl Check {
         if let Some(verdict) = self.early_verdict.take() {
             return verdict;
         }
+        // Under a lasting partial cut, even a correct node may lag for ever, because it cannot hear
+        // the leader.
         if run.recovery.has_partial_cut()
             && self.awaits_convergence(end, run)
             && let Some(faults) = run.recovery.lasting_faults()
@@ -282,8 +293,8 @@ impl Checkers {
         self
     }
 
-    /// Why the recovery phase must go on, if a checker [awaits](Checker::awaits) anything. Data
-    /// takes precedence.
+    /// Why the recovery phase must go on, if a checker [awaits](Checker::awaits) anything. Of
+    /// several reasons it returns the greatest: `Data`, then `Nodes`, then `Convergence`.
     pub fn awaited(&mut self, now: Instant) -> Option<Awaited> {
         let mut awaited = None;
         for check in &self.active {
@@ -296,6 +307,7 @@ impl Checkers {
                 awaited = awaited.max(checker.awaits(now, &self.run));
             }
 
+            // A required checker that stays without claims would make the run unknown, so wait.
             let needs_claim = check.property.is_required
                 && check.instances.iter().any(|checker| checker.lacks_first_claim());
             if needs_claim {
@@ -312,8 +324,9 @@ impl Checkers {
         waiting.map(|check| check.property.name).collect()
     }
 
-    /// Settles the verdicts of the checkers that await convergence now, before the requests of
-    /// clients can repair anything.
+    /// Takes the final verdicts of the checkers that still await convergence, and stores them.
+    /// Later requests of clients could repair the nodes, and hide that they did not converge by
+    /// themselves.
     pub fn settle_convergence_verdicts(&mut self, now: Instant) {
         for check in &mut self.active {
             if check.awaits_convergence(now, &self.run) {
@@ -322,8 +335,8 @@ impl Checkers {
         }
     }
 
-    /// Takes the violations that [`settle_convergence_verdicts`](Self::settle_convergence_verdicts) has found. They
-    /// stand however the run has ended since.
+    /// Takes the violations that `settle_convergence_verdicts` has found, and stops their checkers.
+    /// These violations stand however the run has ended since.
     pub fn take_early_violations(&mut self) -> Vec<(Property, Violation)> {
         let mut violations = Vec::new();
         for check in &mut self.active {
@@ -379,7 +392,8 @@ impl Checkers {
     ) {
         let Self { run, active, by_class, triage, .. } = self;
 
-        // The meter needs the health of the cluster even if no checker does.
+        // Faults and claims change the shared state. Faults are tracked even without checkers,
+        // because the meter, which computes the run's metrics, needs the health of the cluster.
         let changes_state =
             class == Interest::FAULTS || (!active.is_empty() && class.intersects(Interest::CLAIMS));
         if changes_state {
@@ -396,6 +410,7 @@ impl Checkers {
             }
         }
 
+        // The state is updated last, so that checkers can compare the event with the state before.
         if changes_state {
             run.observe(event);
         }
@@ -409,7 +424,8 @@ impl Checkers {
         &mut self.run.meter
     }
 
-    /// Moves the watched period, whose times count from the end of a set-up that took this long.
+    /// Delays the period in which the scenario's `watch` checks a partitioned minority. The
+    /// scenario counts its times from the end of the cluster's set-up, which has taken `by`.
     pub fn postpone_watch(&mut self, by: std::time::Duration) {
         if let Some(watch) = &mut self.run.options.watch {
             watch.from = watch.from + by;

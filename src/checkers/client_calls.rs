@@ -36,6 +36,7 @@ impl ClientCall {
     /// The violation that its end proves together with that of an earlier call.
     #[must_use]
     pub fn contradicts(&self, earlier: &Self, message: String) -> Violation {
+        // A call may contradict itself. Then it is the only evidence.
         if earlier.end == self.end {
             return self.violation(message);
         }
@@ -47,6 +48,7 @@ impl ClientCall {
         Violation::new(self.end.at, message).about(self.ended.request)
     }
 
+    /// The call's latest event as evidence. Its fact replaces the empty remark of `Evidence::new`.
     fn evidence(&self) -> Evidence {
         let observation = Observation::Fact(Fact::History(Box::new(self.ended.clone())));
         Evidence { observation, ..Evidence::new(self.end, self.ended.client, "") }

@@ -131,7 +131,8 @@ impl Violation {
         self
     }
 
-    /// The node whose own failure it is: the end of its program, or its report of a bug.
+    /// The node whose own failure this violation is. That is so if the only evidence is the end of
+    /// that node's program, or its report of a bug.
     #[must_use]
     #[doc(hidden)]
     pub fn failed_node(&self) -> Option<NodeId> {

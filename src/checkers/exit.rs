@@ -1,5 +1,7 @@
 //! Checks the exits of programs. Every run of programs or async services has this checker.
 //!
+//! A *server* is a program that a supervisor restarts; any other program is a *node* here.
+//!
 //! A node must never exit. A server may, since its supervisor starts it again. But it must not
 //! crash, and after the faults it must not stay in a crash loop until the limit `recovery`. The
 //! recovery phase goes on until each server has been up for a while.
@@ -63,6 +65,7 @@ impl ProgramStatus {
     fn is_stable(&self, now: Instant) -> bool {
         let time_to_fail = match self.exits {
             None => Duration::ZERO,
+            // After one exit, it must outlast a failure at start-up; after more, its last lifetime.
             Some(ConsecutiveExits { count: 1, .. }) => START_MAX,
             Some(_) => self.lifetime,
         };
@@ -77,15 +80,19 @@ impl ExitChecker {
         Self { is_supervised: true, ..Self::default() }
     }
 
+    /// Handles a program that has ended by itself. A crash is a violation, and so is any exit of a
+    /// node. The plain exit of a server is only counted, to detect a crash loop.
     fn on_exit(&mut self, node: NodeId, event: &Event) -> Result<(), Violation> {
         let status = self.nodes.entry(node).or_default();
         status.is_up = false;
         let earlier = status.exits.take().map_or(0, |exits| exits.count);
+        // A program that crashes or exits reports an incident first. Other stops are not checked.
         let Some(reason) = status.incident.take() else { return Ok(()) };
 
         if reason.kind != IncidentKind::Exit || !self.is_supervised {
             let message = Text::from(format!("the program of {node} ended: ")).quote(&reason.text);
             let violation = Violation::new(event.at, message).because(event);
+            // `mark` notes if a fault has damaged the node's disk, which may excuse the violation.
             return Err(self.damaged.mark(violation.with_signature(reason.signature), reason.kind));
         }
 
@@ -94,7 +101,8 @@ impl ExitChecker {
         Ok(())
     }
 
-    /// The servers that should be up, and have not shown that they stay up.
+    /// The servers that should be up, and have not shown that they stay up. If the recovery phase
+    /// heals only a majority, the core, then the other servers need not be up.
     fn unstable(&self, now: Instant) -> impl Iterator<Item = (NodeId, &ProgramStatus)> {
         let core = self.recovery.health().core();
         let servers = self.nodes.iter().map(|(node, status)| (*node, status));
@@ -124,7 +132,7 @@ impl ExitChecker {
             Text::from(format!("{node} {problem}{}: ", status.fault_phrase)).quote(&reason.text);
         let violation = Violation {
             ends_run: true,
-            // It may only lack another server.
+            // The server may only be waiting for another one, so this may be a matter of liveness.
             kind: ViolationKind::Either,
             ..Violation::new(last.at, message).because(last)
         };
@@ -191,6 +199,7 @@ impl Checker for ExitChecker {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
+        // A server that has exited repeatedly and is not stable yet may be entering a crash loop.
         for (node, status) in self.unstable(end) {
             if let Some(ConsecutiveExits { count: count @ 2.., reason, .. }) = &status.exits
                 && !self.damaged.contains(node)

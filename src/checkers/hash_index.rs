@@ -28,6 +28,7 @@ impl HashIndex {
                 return None;
             }
 
+            // The lower half of a slot is `id + 1`, and the upper half is that of the hash.
             let id = slot as u32 - 1;
             if slot >> 32 == hash >> 32 && is_item(id) {
                 return Some(id);
@@ -54,6 +55,8 @@ impl HashIndex {
         self.len += 1;
     }
 
+    /// Stores a packed entry in the first free slot from its home slot on. The entry's upper half
+    /// is that of its hash, so it stands in for the hash.
     fn insert_slot(&mut self, slot: u64) {
         let mut slot_index = self.home_slot(slot);
         while self.slots[slot_index] != EMPTY {

@@ -248,6 +248,8 @@ pub(super) struct InvariantChecker {
 }
 
 impl InvariantChecker {
+    /// Calls the invariant's closure, and records whether it holds and since when. A panic, such as
+    /// a failed `assert!`, means that it is false; the panic's message becomes the problem.
     fn evaluate(&mut self, at: Instant, nodes: &[NodeMemory<'_>], handled_by: Option<NodeId>) {
         // Almost any statement about all of no nodes is true.
         if nodes.is_empty() {
@@ -274,7 +276,8 @@ impl InvariantChecker {
         matches!(self.current, Some(Evaluation { holds: false, .. }))
     }
 
-    /// Whether it is false, or has been so a moment ago.
+    /// Whether it is false, or is not trusted to stay true yet. An invariant that has relapsed
+    /// (become false after it was true) must hold for the time `STEADY`.
     fn is_unsteady(&self, now: Instant) -> bool {
         let is_recent = self.current.is_some_and(|current| now < current.since + STEADY);
         self.is_false() || (self.has_relapsed && is_recent)
@@ -325,6 +328,8 @@ impl BuiltInChecker for InvariantChecker {
         Ok(())
     }
 
+    /// Evaluates the invariant if it is due: an `always` after each handler, an `eventually` on the
+    /// live nodes during the recovery phase, and a `sometimes` until it has held once.
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
         let Inspection { moment, input_at, handled_by, nodes, unfinished, dump } = inspection;
         match (self.when, handled_by) {
@@ -332,6 +337,8 @@ impl BuiltInChecker for InvariantChecker {
                 if unfinished.is_empty() {
                     self.evaluate(moment.at, nodes, handled_by);
                 } else {
+                    // Leave out the nodes whose memory is ahead of the run: they wait for their
+                    // disks.
                     let finished = nodes.iter().filter(|(node, _)| !unfinished.contains(node));
                     self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>(), handled_by);
                 }

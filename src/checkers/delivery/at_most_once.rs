@@ -55,6 +55,7 @@ impl AtMostOnce {
             return Ok(());
         }
 
+        // The message names the groups only if the two executions are in different logs.
         let position = |entry_group: GroupId, index: LogIndex| {
             if first.group == group {
                 index.to_string()

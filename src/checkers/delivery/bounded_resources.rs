@@ -1,8 +1,8 @@
 //! **Bounded resources**: queues, disks, stalls and fan-outs stay under their stated caps.
 //!
 //! A queue that grows without bound is a delayed failure: by Little's law, the waiting time grows
-//! with fact. Source: Little 1961; Joshi 2023, chapters 5 (low-water mark) and 31 (request batch),
-//! for ways to bound them.
+//! with its length. Source: Little 1961; Joshi 2023, chapters 5 (low-water mark) and 31 (request
+//! batch), for ways to bound them.
 //!
 //! Input: `Gauge`, whenever the value has grown. Not covered: resources without a gauge, and
 //! whether a cap is sensible.

@@ -53,6 +53,7 @@ struct FrameClaim {
 struct Channel {
     /// The frames in flight.
     sent: SortedMap<FramePosition, FrameClaim>,
+    /// The last frame that was dropped from `sent` to bound the memory.
     evicted_through: Option<FramePosition>,
     last_delivered: Option<FrameClaim>,
 }
@@ -64,6 +65,7 @@ struct OrderedChannel {
 }
 
 impl Channel {
+    /// Remembers a sent frame until it arrives. If too many are in flight, it forgets the oldest.
     fn send(&mut self, frame: ChannelFrame, node: NodeId, at: Moment) {
         self.sent.insert((frame.epoch, frame.sequence), FrameClaim { frame, node, at });
         if self.sent.len() > CAPACITY {
@@ -124,6 +126,7 @@ impl Channel {
                     Evidence::claimed(sent.at, sent.node, Delivery::FrameSent(sent.frame));
                 Err(violation(message).because(evidence))
             }
+            // The frame may have been sent and then evicted, so its absence proves nothing.
             None if self.evicted_through.is_some_and(|position| (epoch, sequence) <= position) => {
                 Ok(())
             }

@@ -53,6 +53,7 @@ struct Change {
 #[derive(Debug, Default)]
 struct Changes {
     recent: VecDeque<Change>,
+    /// The last revision that was dropped from `recent` to bound the memory.
     evicted_through: u64,
 }
 
@@ -168,6 +169,7 @@ impl WatchCompleteness {
             return Err(violation.because(event));
         }
 
+        // A resumed watch must not start beyond a change that the watcher has not seen.
         if let Some(changes) = self.changes.get(&object)
             && let Some(missed) = changes.first_after(watch.through)
             && missed.revision <= through
@@ -188,6 +190,8 @@ impl WatchCompleteness {
         Ok(())
     }
 
+    /// Checks that a notification is of the next change of its object: not a repeat, not after a
+    /// gap, and not invented. Notifications of unknown or ended watches are ignored.
     fn on_notified(
         &mut self,
         event: &Event,
@@ -233,7 +237,8 @@ impl WatchCompleteness {
         Ok(())
     }
 
-    /// The violation if a watcher has been waiting for a notification since before `limit`.
+    /// The violation if a watcher has been waiting for a notification since before `limit`. The
+    /// wait counts only while the watch is active, and its node is up and connected.
     fn missing_notification(&self, limit: Instant, run: &RunState) -> Option<Violation> {
         self.watches.iter().find_map(|((watcher, object), watch)| {
             let missed = self.changes.get(object)?.first_after(watch.through)?;
@@ -249,7 +254,8 @@ impl WatchCompleteness {
     }
 }
 
-/// The violation of a watcher that missed this change.
+/// The violation of a watcher that missed this change. `action` is a clause about what the watcher
+/// did instead, such as `is notified of revision 7 of object 1`.
 fn gap(
     now: Instant,
     watcher: u64,
@@ -271,6 +277,7 @@ impl BuiltInChecker for WatchCompleteness {
                 self.on_claim(event, node, claim)
             }
             (Fact::Stopped(_), Some(node)) => {
+                // A stopped node expects no notification until it resumes its watches.
                 for watch in self.watches.values_mut().filter(|watch| watch.node == node) {
                     watch.since = None;
                 }
@@ -281,6 +288,7 @@ impl BuiltInChecker for WatchCompleteness {
     }
 
     fn awaits(&self, now: Instant, run: &RunState) -> Option<Awaited> {
+        // Some notification may always be on its way, so only those that are not recent count.
         self.missing_notification(stale_before(now), run).map(|_| Awaited::Nodes)
     }
 

@@ -114,7 +114,8 @@ struct Calls {
 }
 
 impl Calls {
-    /// The end of a call that shows the function to be broken, if it has never succeeded.
+    /// The end of a call that shows the function to be broken, if it has never succeeded. If calls
+    /// fail by conflicts, as a CAS does, it takes `FAILURES_MIN` failures to rule out bad luck.
     fn proof(&self) -> Option<&(Event, RequestId)> {
         if self.has_conflict && self.unexplained_failures < FAILURES_MIN {
             return None;
@@ -132,6 +133,8 @@ pub struct EachFunctionSucceeds {
 }
 
 impl EachFunctionSucceeds {
+    /// Counts the end of a call for its function. A failure is held against the function only if
+    /// all nodes are up, and no fault or start was recent.
     fn on_completion(&mut self, history: &HistoryEvent, event: &Event) {
         let ready_at = |since: Instant| since.max(self.recovery.last_node_back()) + READY_WITHIN;
         let may_be_unavailable = self.recovery.is_any_node_away()
@@ -139,6 +142,7 @@ impl EachFunctionSucceeds {
 
         let function = history.operation.function;
         let fails = function.definition().fails;
+        // Even a healthy system may always reject some functions, so their errors show nothing.
         let is_error = history.phase != Phase::Ok && history.ended_by != EndedBy::Timeout;
         if fails == Fails::Freely && is_error {
             return;

@@ -103,6 +103,8 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
     may_be_stale: impl Fn(&Call) -> bool,
     options: SearchOptions,
 ) -> HistoryVerdict {
+    // Late failures are failed updates that were pending during another operation's answer. The
+    // explanation compares their lines with those of the calls, so they are renumbered too.
     let late_failures = recording.failures.late.iter_mut().map(|(call, _)| call);
     let calls = recording.calls.iter_mut().chain(late_failures).collect();
     let old_lines = backdate_invocations(calls, bound, may_be_stale);
@@ -133,8 +135,9 @@ struct TimedLine {
     is_answer: bool,
 }
 
-/// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all
-/// lines. Returns the old lines.
+/// Moves the invocation of each call that may be stale earlier by the bound. The search orders
+/// calls by their *lines*, the positions of invocations and answers in the history, so this
+/// renumbers all lines by time. Returns the old line for each new one.
 fn backdate_invocations(
     mut calls: Vec<&mut Call>,
     bound: Duration,

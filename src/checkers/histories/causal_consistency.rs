@@ -121,7 +121,8 @@ fn writers(calls: &[Call]) -> Result<Writers<'_>, String> {
     Ok(writers)
 }
 
-/// The write that a read reads from; `None` for writes and for reads of nil.
+/// The write that a read reads from; `None` for writes and for reads of nil. Fails with
+/// `ThinAirRead` if no write of that value can have taken effect.
 fn writer_of(
     call: &Call,
     writers: &Writers<'_>,
@@ -145,7 +146,8 @@ fn writer_of(
     );
     let found = counterexample(message, &[call], Vec::new());
 
-    // A write of this value could explain the read until it failed.
+    // A write of this value that was still pending could explain the read until it failed. So the
+    // violation is certain only from that failure on.
     let failed_writes = failures.late.iter().filter(|(write, _)| {
         write.operation.key == call.operation.key && write.operation.value == *answer
     });
@@ -248,10 +250,12 @@ impl<'a> CausalOrder<'a> {
         Ok(())
     }
 
+    /// The previous operation of the same process, and for a read the write that it reads from.
     fn direct_causes(&self, index: usize) -> Vec<usize> {
         self.previous[index].into_iter().chain(self.reads_from[index]).collect()
     }
 
+    /// Whether one operation causes another, directly or through a chain, by their vector clocks.
     fn is_cause(&self, cause: usize, effect: usize) -> bool {
         let ProcessPosition { process, number } = self.positions[cause];
         cause != effect && self.clocks[effect][process] >= number
@@ -277,10 +281,13 @@ impl<'a> CausalOrder<'a> {
         for read in reads {
             for other in self.last_writes(read) {
                 match self.reads_from[read] {
+                    // The read returns nil, although it knows of a write.
                     None => return Err(self.stale_read(None, other, read).into()),
+                    // The read returns a value that `other` has overwritten.
                     Some(write) if self.is_cause(write, other) => {
                         return Err(self.stale_read(Some(write), other, read).into());
                     }
+                    // The read knows both writes and returns `write`, so `other` comes first.
                     Some(write) if write != other => {
                         conflicts[write].push(WriteConflict { earlier_write: other, read });
                     }
@@ -385,6 +392,8 @@ impl<'a> CausalOrder<'a> {
     }
 }
 
+/// The violation that these calls prove, dated at their last event. `facts` are sentences about
+/// the order of the calls.
 fn counterexample(message: String, calls: &[&Call], facts: Vec<String>) -> Counterexample {
     let at = calls
         .iter()

@@ -110,6 +110,8 @@ impl BuiltInChecker for ConsistentOffsets {
         self.add(event, &|known, _, invoked| run.recovery.must_show(known, invoked))
     }
 
+    /// Asks for another round of final polls while polls still lack events. That is useless if a
+    /// node is down or cut off, because only it may have them, or if a loss is already proven.
     fn awaits(&self, _: Instant, run: &RunState) -> Option<Awaited> {
         let has_unpolled = self.logs.values().any(|log| log.unpolled_count() > 0);
         let is_behind = self.has_short_poll || (self.has_consumers && has_unpolled);
@@ -136,6 +138,8 @@ impl ConsistentOffsets {
         self.logs.entry(key.clone()).or_insert_with(|| EventLog::new(key.clone()))
     }
 
+    /// Adds an event of the history to the log that it is about, and checks it against all earlier
+    /// answers.
     fn add(&mut self, event: &Event, must_show: MustShow<'_>) -> Result<(), Violation> {
         let Fact::History(history) = &event.fact else { return Ok(()) };
         let operation @ Operation { function, key, value } = &history.operation;
@@ -184,6 +188,9 @@ impl ConsistentOffsets {
         self.pending.insert(history.process, (operation.clone(), history.at));
     }
 
+    /// Checks the answer to a poll, log by log: its events were sent there, are in order, and skip
+    /// nothing. An empty answer says that the logs end, so no event may be due beyond the requested
+    /// offsets.
     fn check_poll(
         &mut self,
         invoked: &Operation,
@@ -218,6 +225,7 @@ impl ConsistentOffsets {
         let is_due = |known| must_show(known, history, invoked_at);
         for (key, from) in logs::offsets(invoked) {
             if is_consumer {
+                // Another consumer's poll may still return the event, so only note the miss.
                 self.log(key).add_miss(from, is_due, answer);
             } else {
                 let log = self.log(key);
@@ -255,6 +263,8 @@ impl ConsistentOffsets {
         Err(contradiction(witness.unwrap_or(answer), answer, message))
     }
 
+    /// The verdict so far: a violation if a consumer's poll missed an event that was due, and no
+    /// poll has returned that event since.
     fn verdict(&self) -> Verdict {
         match self.logs.values().find_map(EventLog::unseen) {
             Some(violation) => Verdict::Violation(violation),

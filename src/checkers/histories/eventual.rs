@@ -2,9 +2,12 @@
 //! time to spread, every node returns all of them.
 //!
 //! An update is *known* from its acknowledgement on, or from the first read that returns it.
-//! [`VisibilityDeadline`] decides when a read must show it. A run is *ok* only if every node has answered a
-//! read in the recovery phase that shows all. While one lacks something, the final reads are
-//! repeated.
+//! [`VisibilityDeadline`] decides when a read must show it. A run is *ok* only if every node has
+//! answered a read in the recovery phase that shows all. While one lacks something, the final reads
+//! are repeated.
+//!
+//! So there are two deadlines. A read that lacks an update which it *should* show is only
+//! incomplete. A read that lacks an update which it *must* show is a violation.
 //!
 //! Source: Jepsen's checker `set-full`, and Maelstrom's workload `pn-counter`.
 
@@ -72,7 +75,9 @@ struct Reads {
 }
 
 impl Reads {
-    /// Tracks the pending operations. `update` is the name of the function that updates the object.
+    /// Tracks the pending operations, and the nodes that got them. Returns the event if it begins
+    /// or ends an update, or answers a read. `update` is the name of the function that updates the
+    /// object.
     fn observe<'a>(&mut self, update: &str, event: &'a Event) -> Option<ClientEvent<'a>> {
         let history = match &event.fact {
             Fact::History(history) => history,
@@ -124,6 +129,8 @@ impl Reads {
         self.checked.values().any(|is_complete| !is_complete)
     }
 
+    /// The verdict if no read was a violation. It is *ok* if the last late read of every node was
+    /// complete. A read is late if it should show some update.
     fn verdict(&self, has_known_update: bool) -> Verdict {
         if !has_known_update {
             return Verdict::Vacuous("no update was acknowledged".into());
@@ -192,8 +199,9 @@ struct Element {
 }
 
 impl Element {
-    /// The time from when it was known until the last read that lacked it began; `None` unless a
-    /// later read returned it.
+    /// The time that the element took to spread (Jepsen's stable latency): from when it became
+    /// known to the invocation of the last read that lacked it. `None` unless a later read returned
+    /// it.
     fn stable_latency(&self) -> Option<Duration> {
         let known_at = self.witness.as_ref()?.event.at;
         let is_stable = self.last_present.is_some() && self.last_absent <= self.last_present;
@@ -243,6 +251,8 @@ impl Union {
         Self { name, function, reads, elements: SortedMap::new(), duplicates: 0 }
     }
 
+    /// Checks the set that a read returns, and records whether the read was complete. `event` is
+    /// its answer.
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
         let returned: SortedSet<&Value> = match &read.answer.operation.value {
             Value::List(values) => values.iter().collect(),
@@ -266,6 +276,7 @@ impl Union {
                 Some(_) => continue,
             };
             let violation = violation(format!("returns {value}, {why}")).because(event);
+            // If an addition has failed, name its request too.
             return Err(failed.into_iter().fold(violation, Violation::about));
         }
 

@@ -49,8 +49,8 @@ struct Attempts {
 }
 
 impl Attempts {
-    /// Whether the nodes answer that the state does not allow the call, and elara cannot tell
-    /// whether that is right.
+    /// Whether the last attempt may have failed for a good reason: a node has rejected an update
+    /// that no workload defines. elara cannot tell whether the state allows such an update.
     fn may_rightly_fail(&self) -> bool {
         self.last_end.as_ref().is_some_and(|end| {
             end.phase == Phase::Fail
@@ -73,6 +73,8 @@ struct Progress {
 }
 
 impl Progress {
+    /// Counts a client's attempts at a function. A success resets the count, and before the
+    /// recovery phase any end does. It also records which functions have succeeded in that phase.
     fn on_operation(&mut self, event: &HistoryEvent, run: &RunState) {
         let function = event.operation.function;
         let key = (event.client, function);
@@ -93,7 +95,8 @@ impl Progress {
             attempts.reasons_differ |= earlier.is_some_and(|end| end.reason != event.reason);
         }
 
-        // A read of the load is not repeated if it fails, and its function may have no final read.
+        // An update must succeed once it is invoked in the recovery phase. A read counts only if it
+        // succeeds: a failed read of the load is not repeated, and may have no final read.
         let is_new_update = event.phase == Phase::Invoke && !event.operation.is_read();
         if is_recovering && (is_new_update || event.is_served()) {
             *self.has_succeeded.entry(function).or_default() |= event.is_served();
@@ -102,7 +105,8 @@ impl Progress {
 
     /// The verdict on a client that gives up now.
     fn verdict_on_unserved(&self, client: ClientId, now: Instant, run: &RunState) -> Verdict {
-        // Between its attempts, a client may call other functions that could make them succeed.
+        // Between its attempts, a client may call other functions that could make them succeed. So
+        // blame the function that it has tried most often.
         let own = self.attempts.values().filter(|attempts| attempts.first.client == client);
         let Some(attempts) = own.max_by_key(|attempts| (attempts.count, attempts.first.at)) else {
             return Verdict::Unknown(format!(
@@ -127,8 +131,8 @@ impl Progress {
         Verdict::Violation(violation.because(Evidence::quoting(at, client, text).about(request)))
     }
 
-    /// The sentence about an operation that never succeeds. Reports print it, and `known` matches
-    /// it.
+    /// The sentence about an operation that never succeeds. Reports print it, and the scenario's
+    /// list of `known` failures matches it.
     fn describe(&self, attempts: &Attempts, run: &RunState) -> Text {
         let is_clock_wrong = self.has_clock_fault && !run.options.corrects_clocks;
         let except_clocks = if is_clock_wrong { " but those of clocks" } else { "" };
@@ -138,7 +142,7 @@ impl Progress {
             None => format!("though all faults{except_clocks} are over"),
         };
 
-        // An explanation shows the first attempt.
+        // An explanation shows the first attempt, so say if this reason is from another one.
         let last = if attempts.reasons_differ { ", in its last attempt" } else { "" };
         let outcome = match attempts.last_end.as_ref().map(|end| (end.phase, end.reason)) {
             None => format!("never gets a result, {though}"),
@@ -161,6 +165,7 @@ impl BuiltInChecker for Progress {
         match &event.fact {
             Fact::FaultBegan { kind: FaultKind::Clock, .. } => self.has_clock_fault = true,
             Fact::History(history) => self.on_operation(history, run),
+            // A client gives up. The first violation stands; an unknown verdict may be replaced.
             Fact::Recovery(Milestone::Unserved(client))
                 if !self.unserved.as_ref().is_some_and(Verdict::is_violation) =>
             {

@@ -65,10 +65,13 @@ struct SlowOperation {
 }
 
 impl ServiceLevelChecker {
+    /// Counts the end of an operation that was due in the window. Its latency runs from the time at
+    /// which it was due, so it includes the wait of a client that had fallen behind.
     fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let is_answer = is_answer(event);
         let Some(invocation) = self.pending.remove(&event.client) else { return };
         let latency = event.at.since(invocation.due());
+        // The throughput is measured only until the recovery phase begins.
         self.answered += u64::from(is_answer && run.recovery.phase_began().is_none());
         let is_in_time =
             is_answer && run.options.service_level.is_some_and(|level| latency <= level.within);
@@ -103,6 +106,7 @@ impl ServiceLevelChecker {
     }
 }
 
+/// The invocation of a slow operation as evidence. `outcome` ends the clause: `no answer`.
 fn evidence(invocation: &HistoryEvent, outcome: &str) -> Evidence {
     let HistoryEvent { at, client, request, operation, lateness: Lateness(late), .. } = invocation;
     let late =
@@ -125,6 +129,7 @@ fn long_outage(outage: TimeSpan, limit: Duration, end: Instant) -> Violation {
 
 impl BuiltInChecker for ServiceLevelChecker {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        // The window of the metrics decides what counts. If its start moves, count from zero again.
         let started_at = run.meter.service.start;
         if started_at != self.started_at {
             *self = Self { started_at, ..Self::default() };
@@ -143,6 +148,8 @@ impl BuiltInChecker for ServiceLevelChecker {
         Ok(())
     }
 
+    /// Checks the promises in this order: the longest outage, the share of operations that were
+    /// answered in time, and the throughput.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         let (started_at, promised) = match self.started_at.zip(run.options.service_level) {
             Some(both) if self.invoked > 0 => both,
@@ -157,6 +164,7 @@ impl BuiltInChecker for ServiceLevelChecker {
             return Verdict::Violation(long_outage(longest, limit, end));
         }
 
+        // Operations that were due, but that a busy client never invoked, count as late.
         let invoked = self.invoked + run.meter.service.missed_before_recovery;
         let in_time = self.in_time;
         let duration = run.recovery.phase_began().unwrap_or(end).since(started_at);
@@ -164,7 +172,8 @@ impl BuiltInChecker for ServiceLevelChecker {
 
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
-            // Any share below 100 % allows a slow operation, in a run that is long enough.
+            // Any share below 100 % allows a slow operation, in a run that is long enough. So a
+            // single one proves nothing if this run is too short to allow it.
             let tolerates_none = (1.0 - share.as_f64()) * (invoked as f64) < 1.0;
             let is_outlier = in_time > 0 && in_time + 1 == invoked;
             if is_outlier && tolerates_none && share != Probability::ALWAYS {

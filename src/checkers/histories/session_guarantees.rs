@@ -59,6 +59,8 @@ struct SessionGuarantees {
 }
 
 impl SessionGuarantees {
+    /// Checks that an answer's version is at least the newest one that its session has seen, and
+    /// then remembers it.
     fn on_answer(&mut self, history: &HistoryEvent, run: &RunState) -> Result<(), Violation> {
         let HistoryEvent { at, client, version, request, ref operation, .. } = *history;
         self.has_read |= operation.function == functions::READ_SESSION;

@@ -1,5 +1,5 @@
 //! **Binding votes**: a node keeps its word, even across restarts. It votes for one candidate per
-//! generation, and after a promise it accepts nothing of an older generation.
+//! generation (term in Raft), and after a Paxos promise it accepts nothing of an older generation.
 //!
 //! Source: Ongaro and Ousterhout 2014, figure 2; Lamport, *Paxos Made Simple*, 2001, section 2.2.
 //! Only the newest vote of a node is remembered, and none from before a fault of its disk.
@@ -45,10 +45,13 @@ struct BindingVotes {
 }
 
 impl BuiltInChecker for BindingVotes {
+    /// Remembers the newest vote of each node, and checks its later votes and acceptances against
+    /// that vote.
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some(node) = event.node else { return Ok(()) };
         let Fact::Claimed(claim) = event.fact else {
             if matches!(event.fact, Fact::Wiped | Fact::Restored(_)) {
+                // With an empty or older disk, the node cannot know its vote.
                 self.votes.remove(&node);
             }
             return Ok(());

@@ -91,6 +91,8 @@ impl Consensus {
         let has_evicted = self.instances.has_evicted();
         let instance = self.instances.entry(id);
 
+        // Once old instances were evicted to bound the memory, the proposal may have been
+        // forgotten.
         if !instance.proposed.contains_key(&value) && !has_evicted {
             let message =
                 format!("{value:#018x} is chosen for instance {id}, but no node has proposed it");
@@ -116,8 +118,8 @@ impl Consensus {
         Err(violation.because_both(earlier.evidence(id), new.evidence(id)))
     }
 
-    /// Fails if a proposer that has been up since its proposal has been waiting for the chosen
-    /// value since before `limit`.
+    /// Checks that proposers learn the chosen value. It fails if one has been waiting since before
+    /// `limit`. Only a proposer that has stayed up since its proposal counts.
     fn check_termination(&self, limit: Instant, run: &RunState) -> Result<(), Violation> {
         for (&id, instance) in self.instances.iter() {
             for (&node, &proposed) in &instance.proposers {
@@ -176,6 +178,7 @@ impl BuiltInChecker for Consensus {
     }
 
     fn awaits(&self, now: Instant, run: &RunState) -> Option<Awaited> {
+        // Some proposal may always be on its way, so only those that are not recent count.
         self.check_termination(stale_before(now), run).err().map(|_| Awaited::Nodes)
     }
 

@@ -83,9 +83,12 @@ struct Durability {
 }
 
 impl Durability {
+    /// Tracks a client's write from its invocation to its end.
     fn on_history(&mut self, history: &HistoryEvent, run: &RunState) {
         match history.phase {
             Phase::Invoke => {
+                // Forget the settled writes whenever the records have doubled, which keeps it
+                // cheap.
                 if self.records.len() > self.settle_above {
                     self.settle(run);
                     self.settle_above = 2 * self.records.len() + SETTLE_INTERVAL_MIN;
@@ -142,7 +145,8 @@ impl Durability {
         }
     }
 
-    /// Forgets the writes that every node has in a snapshot.
+    /// Forgets the writes that every node has in a snapshot, which are those up to the log's
+    /// `floor`. A write stays if nodes have applied different entries at its index.
     fn settle(&mut self, run: &RunState) {
         let contested = &self.contested;
         self.records.settle(|entry| {
@@ -155,7 +159,8 @@ impl Durability {
         FinalLog::new(run.log_of(entry.group), &self.contested, self.last_success).status(entry)
     }
 
-    /// Whether the claims leave open if some acknowledged write is in the final log.
+    /// Whether the nodes' claims are not enough to tell if some acknowledged write is in the final
+    /// log.
     fn has_unknown_status(&self, run: &RunState) -> bool {
         self.records
             .unsettled()
@@ -164,9 +169,13 @@ impl Durability {
             .any(|entry| self.status(entry, run) == EntryStatus::Unknown)
     }
 
-    /// Whether a write may still be applied: it was acknowledged recently, and no later write has
-    /// overtaken it. It can survive a restart or an election only as an entry of the final log.
-    /// `Append` does not name its request, so any unapplied entry may be this write.
+    /// Whether an acknowledged write that no node has applied may still be applied. That is so in
+    /// the recovery phase, unless one of these has happened since the acknowledgement:
+    ///
+    /// - a write was invoked, and applied;
+    /// - the limit of the recovery phase passed;
+    /// - a leader was elected or a node came back, and the final log has no unapplied entry. (If it
+    ///   has one, that may be this write, because `Append` does not name its request.)
     fn may_yet_be_applied(&self, record: &WriteRecord, run: &RunState) -> bool {
         let mut last_change = self.records.newest_applied;
         if !run.has_unapplied_entries() {
@@ -257,6 +266,7 @@ impl BuiltInChecker for Durability {
         } else if let Some((node, &Claim::Apply { index, digest, request })) = event.claim() {
             let entry =
                 AppliedEntry { index, digest, group: event.group, node, at: event.moment() };
+            // The first entry that any node has applied at this index, before this event.
             let first = run.log().applied.get(index);
             self.contested.on_apply(entry, first);
 
@@ -275,6 +285,7 @@ impl BuiltInChecker for Durability {
         Ok(())
     }
 
+    /// Keeps the recovery phase going while an acknowledged write may still be applied.
     fn awaits(&self, _: Instant, run: &RunState) -> Option<Awaited> {
         if self.records.vacuous_reason().is_some() {
             return None;

@@ -1,4 +1,4 @@
-//! **Election safety**: for each generation at most one node claims to lead.
+//! **Election safety**: for each generation (term in Raft) at most one node claims to lead.
 //!
 //! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*, 2014,
 //! figure 3. The votes of recent generations are kept as evidence: they show which node voted

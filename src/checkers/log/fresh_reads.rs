@@ -47,6 +47,8 @@ struct FreshReads {
 }
 
 impl BuiltInChecker for FreshReads {
+    /// When a read is invoked, notes the last acknowledged write to its key. The version in the
+    /// read's answer is the index that its node had applied, and must reach that write's index.
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Fact::History(history) = &event.fact else { return Ok(()) };
         let key = &history.operation.key;

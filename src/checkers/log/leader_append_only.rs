@@ -38,6 +38,7 @@ impl BuiltInChecker for LeaderAppendOnly {
         let node_log = run.log().node(node);
         let Some(led_generation) = node_log.led_generation() else { return Ok(()) };
 
+        // This is the leader's log before the claim.
         let log = &node_log.log;
         let last = log.last();
         let action = match *claim {

@@ -1,9 +1,9 @@
 //! **Leader completeness**: an entry that a leader commits is durable on a majority, and is in the
 //! log of each later leader from its election on.
 //!
-//! Source: Ongaro and Ousterhout 2014, figure 3 and section 5.4. *Later* means a newer generation,
-//! not a later time: a candidate of an older generation may learn late that it was elected, have no
-//! followers, and lack newer commits.
+//! Source: Ongaro and Ousterhout 2014, figure 3 and section 5.4. *Later* means a newer generation
+//! (term in Raft), not a later time: a candidate of an older generation may learn late that it was
+//! elected, have no followers, and lack newer commits.
 //!
 //! The majority is counted only if the number of voters is known and constant. A node whose disk
 //! was replaced or damaged still counts towards the majority for every index that was durable
@@ -88,6 +88,8 @@ impl LeaderCompleteness {
             return Err(Violation::new(event.at, message).because(event));
         }
 
+        // Check the entries after this leader's last commit, or after its snapshot (`base`). The
+        // majority is counted only if no leader has committed this far before.
         let is_new = index > self.committed.last();
         let from = claimed.base.max(*self.committed_through(node)).next();
         for index in (from.0..=index.0).map(LogIndex) {
@@ -135,6 +137,7 @@ impl LeaderCompleteness {
             return Err(Violation::new(at, message).because_both(first.evidence(index), found));
         }
 
+        // This also evicts the entries through `floor`, which no checker needs any more.
         self.committed.set(index, new, log.floor);
         for (node, node_log) in log.nodes() {
             if let Some(generation) = node_log.led_generation()
@@ -223,6 +226,7 @@ impl BuiltInChecker for LeaderCompleteness {
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
                 *self.committed_through(node) = LogIndex(0);
 
+                // A new leader must have each entry that a leader of an older generation committed.
                 let log = run.log();
                 let is_missing = |(index, committed): &(LogIndex, &CommittedEntry)| {
                     committed.leader_generation < generation

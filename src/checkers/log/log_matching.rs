@@ -1,5 +1,5 @@
-//! **Log matching**: if two logs have an entry of the same generation at the same index, they are
-//! equal up to this index.
+//! **Log matching**: if two logs have an entry of the same generation (term in Raft) at the same
+//! index, they are equal up to this index.
 //!
 //! Source: Ongaro and Ousterhout 2014, figure 3. It is enough to compare each entry with all others
 //! of its index and generation: the contents must be equal, and so must the generations of the
@@ -58,7 +58,8 @@ struct LogMatching {
 }
 
 impl LogMatching {
-    /// Compares an append with the first one of the same index and generation.
+    /// Compares an append with the first one of the same index and generation. Their contents must
+    /// be equal, and so must the generations of their previous entries, where both are known.
     fn on_append(
         &mut self,
         index: LogIndex,
@@ -103,7 +104,9 @@ impl LogMatching {
     }
 }
 
-/// The first index at which two logs that should match differ, if both still have the entries.
+/// The first index at which two logs that should match differ, with the entry of each there.
+/// `one` and `other` are their appends at the index `last`. `None` if the logs differ only in
+/// entries that one of them no longer has.
 fn first_difference(
     log: &ReplicatedLog,
     last: LogIndex,

@@ -2,6 +2,9 @@
 //!
 //! A node's log survives stops: until a restarted node has claimed its log again (`Recovering` ...
 //! `Recovered`), its previous log stands for the contents of the disk.
+//!
+//! A *generation* is a term in Raft. A disk is *suspect* if a fault may have made it lose synced
+//! data.
 
 use std::collections::VecDeque;
 
@@ -70,6 +73,7 @@ impl ClaimedLog {
         self.entries.back().map_or(Generation(0), |entry| entry.generation)
     }
 
+    /// Puts an entry at `index`, in place of any entries from there on.
     fn append(&mut self, index: LogIndex, entry: LogEntry) {
         self.truncate(index);
         if index != self.last().next() {
@@ -81,13 +85,15 @@ impl ClaimedLog {
         self.entries.push_back(entry);
     }
 
+    /// Removes the entries from `from` on. They no longer count as durable.
     fn truncate(&mut self, from: LogIndex) {
         let retained = from.0.saturating_sub(self.base.0 + 1);
         self.entries.truncate(retained as usize);
         self.durable = self.durable.min(self.last());
     }
 
-    /// Keeps the entries after the snapshot only if the log agrees with it at `index`.
+    /// Replaces the log through `index` by a snapshot, unless it has a newer one. As in Raft, the
+    /// entries after `index` stay only if the entry there is of the snapshot's generation.
     fn snapshot(&mut self, index: LogIndex, generation: Generation) {
         if index < self.base {
             return;
@@ -152,6 +158,7 @@ impl NodeLog {
         self.before_restart.is_some()
     }
 
+    /// Updates the node's log and role with one of its claims.
     fn on_claim(&mut self, claim: &Claim) {
         match *claim {
             Claim::Role { generation, role, .. } => self.role = Some((generation, role)),
@@ -177,12 +184,16 @@ impl NodeLog {
             }
             Claim::Recovering => {
                 let log = std::mem::take(&mut self.log);
+                // If an earlier recovery was interrupted, the log from before that one still
+                // counts.
                 self.before_restart.get_or_insert(log);
                 self.applied = None;
                 self.snapshot_index.get_or_insert(LogIndex(0));
             }
             Claim::Recovered { applied, .. } => {
                 if let Some(before) = self.before_restart.take() {
+                    // The recovered entries that were durable before still are. If a suspect disk
+                    // has lost others, note how far the node may have acknowledged.
                     let retained = before.durable.min(self.log.last());
                     self.log.durable = self.log.durable.max(retained);
                     if self.has_suspect_disk && retained < before.durable {
@@ -232,6 +243,7 @@ pub(crate) struct ReplicatedLog {
 }
 
 impl ReplicatedLog {
+    /// Updates the logs with a claim of a node, its start or stop, or a fault of its disk.
     pub fn observe(&mut self, event: &Event) {
         self.in_recovery_phase |= event.fact == Fact::PhaseBegan(Stage::Recovery);
         let Some(node) = event.node else { return };
@@ -246,6 +258,7 @@ impl ReplicatedLog {
             Fact::Started { .. } | Fact::Stopped(_) => {
                 node_log.role = None;
                 node_log.applied = None;
+                // A recovery has failed if the node exits in the middle of it, after the faults.
                 node_log.failed_recovery = match event.fact {
                     Fact::Stopped(Stop::Exit(reason))
                         if self.in_recovery_phase && node_log.is_recovering() =>
@@ -255,6 +268,7 @@ impl ReplicatedLog {
                     _ => None,
                 };
                 if matches!(event.fact, Fact::Started { .. }) {
+                    // From its first start on, a node without a snapshot holds the floor back.
                     node_log.snapshot_index.get_or_insert(LogIndex(0));
                 }
             }

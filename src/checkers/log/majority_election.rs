@@ -42,7 +42,8 @@ struct MajorityElection {
 }
 
 impl MajorityElection {
-    /// Checks that the new leader has the votes of a majority of the `total` voters.
+    /// Checks that the new leader has the votes of a majority of the `total` voters. `election` is
+    /// its claim to lead `generation` (its term, in Raft).
     fn check_majority(
         &mut self,
         election: &Event,

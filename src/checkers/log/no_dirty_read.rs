@@ -63,6 +63,9 @@ struct NoDirtyRead {
 }
 
 impl NoDirtyRead {
+    /// Checks an entry that a node has shown to a reader. It must not be above the high-water mark
+    /// of its answer, and must equal the entry that was first shown at its index. In the end, the
+    /// mark must also cover the highest entry that any node has shown.
     fn on_shown(&mut self, entry: ShownEntry, run: &RunState) -> Result<(), Violation> {
         let mark = entry.mark;
         if mark < entry.index {
@@ -116,6 +119,7 @@ impl BuiltInChecker for NoDirtyRead {
         self.on_shown(ShownEntry { index, digest, mark, node, at: event.moment() }, run)
     }
 
+    /// Keeps the recovery phase going until a reader gets a mark that covers all shown entries.
     fn awaits(&self, _: Instant, _: &RunState) -> Option<Awaited> {
         (self.highest.is_some() && !self.is_covered).then_some(Awaited::Nodes)
     }

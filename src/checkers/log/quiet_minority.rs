@@ -111,6 +111,7 @@ fn side_of(node: NodeId, severed: &LinkSet, nodes: usize) -> Vec<NodeId> {
     let mut others: Vec<NodeId> =
         (0..nodes as u32).map(NodeId).filter(|other| *other != node).collect();
 
+    // Breadth-first search. The end of `side`, from `next` on, is the queue.
     let mut next = 0;
     while let Some(&receiver) = side.get(next) {
         let reaches = |sender: &mut NodeId| !severed.contains((*sender).into(), receiver.into());
@@ -132,7 +133,8 @@ impl QuietMinority {
         watch.nodes.iter().all(|node| self.is_checked(*node, at, watch))
     }
 
-    /// Updates the cuts of the watched nodes after the severed links have changed.
+    /// Updates the cuts of the watched nodes after the severed links have changed. A node's *side*
+    /// is the nodes that can still get a message to it.
     fn on_severed(
         &mut self,
         now: Instant,
@@ -149,7 +151,8 @@ impl QuietMinority {
                 continue;
             }
 
-            // A node that joins the side may bring a newer generation or log, as a heal does.
+            // A node that joins the side may bring a newer generation or log, as a heal does. So
+            // that counts as a new cut, and the time to notice it starts again.
             let before = self.cuts.remove(&node);
             let same_cut = before.filter(|cut| side.iter().all(|member| cut.side.contains(member)));
             let time_to_notice = *self.time_to_notice.get_or_insert(watch.from.since(now));
@@ -161,7 +164,7 @@ impl QuietMinority {
             return Ok(());
         }
 
-        // The pending writes may complete from now on.
+        // The pending writes may complete from now on. So only check their wait so far.
         let pending = std::mem::take(&mut self.pending);
         pending.iter().try_for_each(|(client, pending)| pending.check_refusal(now, *client, watch))
     }
@@ -169,6 +172,7 @@ impl QuietMinority {
     /// Stops checking the write of a client that asks a node outside the minority, if the two can
     /// exchange messages. Such a client is not cut off.
     fn on_request(&mut self, from: Endpoint, to: Endpoint, at: Instant, run: &RunState) {
+        // The endpoints of clients are numbered after those of the nodes.
         let Some(client) = from.0.checked_sub(run.options.nodes as u32).map(ClientId) else {
             return;
         };
@@ -235,6 +239,8 @@ impl QuietMinority {
             return Ok(());
         }
 
+        // The write has ended in time. That is right unless a node has answered it without
+        // refusing it.
         let outcome = match (history.phase, history.ended_by) {
             (Phase::Ok, _) => "succeeds",
             (Phase::Info, EndedBy::Answer) => "ends with an unknown outcome",
@@ -275,6 +281,8 @@ impl PendingWrite {
 }
 
 impl BuiltInChecker for QuietMinority {
+    /// Tracks the cuts and the watched clients' writes. While a watched node must be quiet, it is a
+    /// violation if the node changes its generation (term in Raft), appends, or sends too much.
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some(watch) = &run.options.watch else { return Ok(()) };
         if !self.has_checked && watch.from <= event.at && event.at <= watch.to {
@@ -302,6 +310,8 @@ impl BuiltInChecker for QuietMinority {
         let is_checked = self.is_checked(node, event.at, watch);
         let action = match event.fact {
             Fact::Stopped(_) | Fact::Paused => {
+                // A node that is down cannot refuse a write. So check the waits so far, and excuse
+                // the rest.
                 for (client, pending) in &mut self.pending {
                     pending.check_refusal(event.at, *client, watch)?;
                     pending.may_hang = true;

@@ -42,6 +42,7 @@ fn reads(accesses: &[Access]) -> impl Iterator<Item = (usize, &Access)> {
     accesses.iter().enumerate().filter(|(_, access)| !access.writes)
 }
 
+/// Whether each read is explained by some order of its causes that respects the causal order.
 fn is_causal(accesses: &[Access]) -> bool {
     let Some(is_cause) = causes(accesses) else { return false };
 
@@ -55,6 +56,8 @@ fn is_causal(accesses: &[Access]) -> bool {
     })
 }
 
+/// Whether one order of all writes respects the causal order and explains every read. A read sees
+/// only the writes that are among its causes.
 fn is_convergent(accesses: &[Access]) -> bool {
     let Some(is_cause) = causes(accesses) else { return false };
 

@@ -1,4 +1,8 @@
 //! The knowledge of clients about one log, and the contradictions that a new answer can add.
+//!
+//! As in Kafka, clients *send* values to the log, and *poll* them from an offset on. A value in
+//! the log is an *event*. The *witness* of an event is the first answer that showed it. To bound
+//! the memory, the oldest events are *evicted*, and no longer checked.
 
 use std::ops::Range;
 
@@ -99,6 +103,8 @@ impl EventLog {
         self.sends.entry(value.clone()).or_default().possible += 1;
     }
 
+    /// Records that a send has failed. That is a violation if the log now has the value more often
+    /// than the other sends can explain.
     pub fn fail_send(&mut self, value: &Value, answer: &Event) -> Result<(), Violation> {
         let Some(sends) = self.sends.get_mut(value) else { return Ok(()) };
         sends.possible = sends.possible.saturating_sub(1);
@@ -106,6 +112,7 @@ impl EventLog {
         self.check_copies(value)
     }
 
+    /// Records that a send has stored `value` at `offset`, and checks that against earlier answers.
     pub fn acknowledge_send(
         &mut self,
         value: &Value,
@@ -134,7 +141,8 @@ impl EventLog {
         Err(contradiction(&earlier.witness, answer, message))
     }
 
-    /// Whether nobody has sent this value to the log.
+    /// Whether nobody has sent this value to the log. After an eviction that cannot be known, so
+    /// the result is false.
     pub fn is_foreign(&self, value: &Value) -> bool {
         self.evicted.is_none() && !self.has_send_of(value)
     }
@@ -149,7 +157,8 @@ impl EventLog {
     }
 
     /// Records that an answer shows `value` at `offset`. Returns whether the event is new and was
-    /// not evicted.
+    /// not evicted. Fails if the offset has another value, if the log now has the value too often,
+    /// or if an earlier poll has passed over this offset.
     fn record(&mut self, offset: i64, value: &Value, answer: &Event) -> Result<bool, Violation> {
         if Some(offset) <= self.evicted {
             return Ok(false);
@@ -168,6 +177,7 @@ impl EventLog {
             return Err(contradiction(&known.witness, answer, message));
         }
 
+        // A gap that a poll has passed over is stored with the event that follows it.
         let gap_before_next = next.and_then(|(_, next)| next.gap.clone());
         let stored = StoredEvent { value: value.clone(), witness: answer.clone(), gap: None };
         self.events.insert(offset, stored);
@@ -221,7 +231,8 @@ impl EventLog {
     }
 
     /// Adds the events that a poll has returned, in its order. `from` is the offset that it asked
-    /// for, if that is known.
+    /// for, if that is known. The offsets must increase from `from` on, and no event may be in the
+    /// gaps between them.
     pub fn add_polled(
         &mut self,
         from: Option<i64>,
@@ -275,6 +286,7 @@ impl EventLog {
         if let Some((&offset, _)) = self.events.range(from..until).next() {
             return Err(self.skipped(offset, answer));
         }
+        // Keep the widest gap with the event that ends it. `record` checks new events against it.
         if let Some(end) = self.events.get_mut(&until)
             && end.gap.as_ref().is_none_or(|known| from < known.from)
         {
@@ -292,9 +304,10 @@ impl EventLog {
         contradiction(witness, poll, message)
     }
 
-    /// Checks that the offsets before the first one that a poll returned have no event that was
-    /// known when the poll was invoked. With `has_retention`, the log may have dropped the events
-    /// that were polled before.
+    /// Checks that a poll has skipped no event at its beginning. `passed_over` are the offsets from
+    /// the requested one up to the first returned one. Only events that were known before the poll
+    /// was invoked count. With `has_retention`, the log may have dropped the events that were
+    /// polled before.
     pub fn check_beginning(
         &self,
         passed_over: Range<i64>,
@@ -311,8 +324,9 @@ impl EventLog {
         }
     }
 
-    /// Checks an empty answer to the poll of this log alone. `is_due` takes the time since which an
-    /// event is known.
+    /// Checks an empty answer to a poll of this log alone: no event from offset `from` on may be
+    /// due. `is_due` gets the time since which an event is known, and says whether the poll had to
+    /// return it.
     pub fn check_end(
         &self,
         from: i64,
@@ -331,8 +345,8 @@ impl EventLog {
         Err(contradiction(witness, answer, message))
     }
 
-    /// Records an empty answer to a consumer. It is a violation if no other poll returns the event
-    /// that was due.
+    /// Records an empty answer to a consumer's poll from offset `from`, if the next event that
+    /// nobody has polled was due. `unseen` reports that event, unless another poll returns it.
     pub fn add_miss(&mut self, from: i64, is_due: impl Fn(Instant) -> bool, answer: &Event) {
         if let Some(&offset) = self.unpolled.range(from..).next()
             && is_due(self.events[&offset].witness.at)
@@ -356,6 +370,8 @@ impl EventLog {
         self.unpolled.len() as u64
     }
 
+    /// Records that a client tries to commit this offset. It counts from the invocation on, because
+    /// the commit may take effect without an answer.
     pub fn begin_commit(&mut self, offset: i64) {
         self.committed = self.committed.max(Some(offset));
     }

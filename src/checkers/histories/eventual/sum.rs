@@ -49,6 +49,8 @@ impl Sum {
         Self { reads: Reads { visibility, ..Reads::default() }, ..Self::default() }
     }
 
+    /// Compares a read with two deadlines. If it lacks additions that it should show, it only
+    /// counts as incomplete. If it lacks additions that it must show, it is a violation.
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
         // Skip a read that need not show even the oldest possible addition.
         let is_expected = |at| self.reads.should_show(at, read);
@@ -67,7 +69,8 @@ impl Sum {
         self.compare(read, event, &|at| self.reads.must_show(at, read))
     }
 
-    /// Checks a read that must show the additions whose acknowledgements are due.
+    /// Checks that a read returns the sum of all due additions, plus any subset of the others.
+    /// `is_due` gets the time of an addition's acknowledgement.
     fn compare(
         &self,
         read: &Read<'_>,
@@ -83,6 +86,7 @@ impl Sum {
                 optional.push(i128::from(delta));
             }
         }
+        // The lowest sum has all negative optional additions, and the highest all positive ones.
         let lowest = certain + optional.iter().map(|delta| delta.min(&0)).sum::<i128>();
         let highest = certain + optional.iter().map(|delta| delta.max(&0)).sum::<i128>();
 

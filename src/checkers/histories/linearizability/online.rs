@@ -1,5 +1,10 @@
 //! The online checker: it decides one segment of the history after another, and keeps only the
 //! possible configurations at the end of each.
+//!
+//! A *line* is the position of an invocation or an answer in the history. A *configuration* is a
+//! state of the object, with the pending or unknown operations that have taken effect in it. An
+//! operation is *settled* once it has taken effect in every configuration. Until then it is
+//! *carried* into the next segment.
 
 use std::collections::VecDeque;
 
@@ -101,7 +106,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         self.objects.values().map(|object| object.recording.calls.len()).sum()
     }
 
-    /// Observes one line of a history.
+    /// Adds one line of a history to the operations on its key. If the line ends an operation, the
+    /// key's current segment may be checked.
     ///
     /// # Errors
     /// The violation, soon after the line that proves it.
@@ -149,7 +155,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         }
     }
 
-    /// Ends the history: pending operations never get an outcome.
+    /// Ends the history, and checks the last segment of each object. Pending operations never get
+    /// an outcome. If the checker has given up on an object, the verdict is at best unknown.
     pub fn finish_history(&mut self) -> HistoryVerdict {
         let objects = std::mem::take(&mut self.objects);
         let ignored: usize = objects.values().map(|object| object.recording.ignored).sum();
@@ -201,13 +208,16 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         }
     }
 
-    /// Checks the current segment, if enough of its operations have ended.
+    /// Checks the current segment, if enough of its operations have ended. It searches for all
+    /// configurations in which the segment can end, and starts the next segment in them. If there
+    /// is none, the history is not linearizable. `Ok` also means that nothing was checked yet.
     fn check_segment<S: SequentialSpecification<State = T> + ?Sized>(
         &mut self,
         specification: &S,
         segment_min: usize,
         options: SearchOptions,
     ) -> HistoryVerdict {
+        // Failed operations are only evidence, so the last few are enough.
         let failed = &mut self.recording.failures.calls;
         failed.drain(..failed.len().saturating_sub(EVIDENCE_MAX));
 
@@ -241,6 +251,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
             Some(true) => {
                 let ends = search.ends(calls);
                 self.start_next_segment(count, end, ends.into_iter().collect());
+                // Each search handles the carried operations again. The more there are, the more
+                // new operations it waits for.
                 self.threshold_busy = segment_min.max(self.carried);
                 self.threshold_idle = 1 + self.carried / 4;
                 HistoryVerdict::Ok
@@ -267,8 +279,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
     }
 
     /// Applies an operation that overlaps no other one, without a search. Returns false, and
-    /// changes nothing, if its answer is wrong in some configuration, or if an operation of unknown
-    /// outcome could matter right before it.
+    /// changes nothing, if its answer is wrong in some configuration. It also declines if a carried
+    /// operation of unknown outcome could take effect right before, and so lead to another state.
     fn try_fast_path<S: SequentialSpecification<State = T> + ?Sized>(
         &mut self,
         specification: &S,
@@ -311,6 +323,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         }
     }
 
+    /// The verdict on an object with too many undecided operations. `reason` ends the sentence.
     fn give_up(&self, reason: &str) -> HistoryVerdict {
         let calls = &self.recording.calls;
         let key = &calls[0].operation.key;
@@ -342,6 +355,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         let mut fewest_pending = usize::MAX;
         for count in min_count..=completed {
             let end = end_line(count);
+            // Those that were invoked before `end` and have an answer, less those answered by then.
             let pending = answered - answer_lines.partition_point(|&line| line < end);
             if pending <= fewest_pending {
                 fewest_pending = pending;
@@ -353,7 +367,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
     }
 
     /// Starts the next segment in these configurations, and forgets the operations that no longer
-    /// matter.
+    /// matter. The finished segment had the first `count` operations, and ended before line `end`.
     fn start_next_segment(&mut self, count: usize, end: usize, mut starts: Vec<Configuration<T>>) {
         let later_calls = self.recording.calls.split_off(count);
 

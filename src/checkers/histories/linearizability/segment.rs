@@ -1,6 +1,9 @@
 //! Checks a segment of a history, or a whole history: it searches for a legal order of the
 //! operations on each key. If a key has none, it explains the violation with the shortest prefix
 //! that has no legal order.
+//!
+//! A *line* is the position of an invocation or an answer in the history. A *configuration* is a
+//! state of the object, with the pending or unknown operations that have taken effect in it.
 
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::time::Instant;
@@ -101,7 +104,8 @@ pub(super) struct Segment<T> {
     pub recent: Vec<Call>,
 }
 
-/// Searches for a legal order of each object's operations.
+/// Searches for a legal order of each object's operations. The searches take turns, in rounds of
+/// growing length, and share the step budget of `options`.
 pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
     segments: &[Segment<S::State>],
     failures: &Failures,
@@ -143,6 +147,8 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
     HistoryVerdict::Ok
 }
 
+/// The verdict if the searches on `keys` keys have run out of steps. `calls` are the operations on
+/// the first of these keys.
 fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict {
     let steps = options.steps;
     let count = calls.len();
@@ -157,8 +163,9 @@ fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryV
     })
 }
 
-/// Explains why the operations on one key have no legal order. `steps` is the number of steps that
-/// this verdict took.
+/// Explains why the operations on one key have no legal order. It finds the first answer that no
+/// order explains, and shows the longest legal order up to that answer. `steps` is the number of
+/// steps that the verdict took; it sets the budget of the searches here.
 pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,
@@ -212,7 +219,8 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let failed_writes = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
     evidence.extend(failed_writes.map(failure_evidence));
 
-    // An update that was pending at the answer could explain it, until the update failed.
+    // An update that was pending at the answer could explain it, until the update failed. So the
+    // violation may be certain only from such a failure on.
     let was_pending = |(call, failed_at): &&(Call, Instant)| {
         call.operation.key == operation.key && call.line < last && answer.at < *failed_at
     };
@@ -229,6 +237,8 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     }
 }
 
+/// The evidence that an update had failed. A call from a file may have no time, so it is
+/// identified by its request.
 fn failure_evidence(call: &Call) -> Evidence {
     let text = Evidence::from(format!("{} had failed", call.noun()));
     if call.is_from_a_file {
@@ -248,6 +258,8 @@ fn last_needed_failure<S: SequentialSpecification + ?Sized>(
     pending: &[&(Call, Instant)],
     steps: u64,
 ) -> Option<Instant> {
+    // `pending` is in the order of the failures. A failure is needed if a legal order may still
+    // exist right before it, when that update and all later ones may yet take effect.
     let is_needed = |&index: &usize| {
         let mut calls = calls.to_vec();
         calls.extend(pending[index..].iter().map(|(call, _)| call.clone()));
@@ -282,6 +294,7 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
         let mut search = Search::starting_at(specification, starts, &prefix(calls, last), None);
         search.run(steps) == Some(false)
     };
+    // The whole segment is known to have no legal order, so its last answer needs no search.
     let shortest = lines[..lines.len() - 1].partition_point(|&last| !has_no_order(last));
     lines[shortest]
 }

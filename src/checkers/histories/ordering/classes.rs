@@ -96,6 +96,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         class
     }
 
+    /// Asks the specification which state an operation needs for this answer, and precomputes the
+    /// state after it where that is always the same.
     fn precondition(
         &mut self,
         object: usize,
@@ -104,6 +106,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
     ) -> Precondition {
         let apply = |state: &S::State| self.apply(state, operation, answer);
         match self.specification.required_state(operation, answer) {
+            // The operation ignores the state, as a write does, so any state gives its result.
             RequiredState::Any => match apply(&self.specification.initial()) {
                 Some(after) => Precondition::Any { after: self.intern_state(object, after) },
                 None => Precondition::Depends,
@@ -116,6 +119,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         }
     }
 
+    /// The state after an operation; `None` if it cannot take effect in `state`, or would give
+    /// another answer. Without an `answer`, any answer will do.
     fn apply(
         &self,
         state: &S::State,
@@ -134,6 +139,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         objects.map(|object| self.intern_state(object, self.specification.initial())).collect()
     }
 
+    /// The id of this state of an object. A new state gets the next id.
     pub fn intern_state(&mut self, object: usize, state: S::State) -> StateId {
         let hash = Digest::of(&(object, &state));
         let existing = self.state_index.find(hash, |id| {
@@ -158,6 +164,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
             Precondition::Depends => {}
         }
 
+        // The result depends on the state. Look it up in the cache, or else compute and cache it.
         let hash = Digest::of(&(u64::from(state) << 32 | u64::from(class)));
         let existing = self.step_index.find(hash, |step| {
             let cached = &self.steps[step as usize];

@@ -22,7 +22,8 @@ pub(in crate::histories) struct LongestOrder<'a, S: SequentialSpecification + ?S
 }
 
 impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
-    /// `order` contains indices into `calls`. Each object starts in the state `initial`.
+    /// Replays `order`, which contains indices into `calls`, to find the state of each object after
+    /// it. Each object starts in the state `initial`.
     pub fn new(
         specification: &'a S,
         calls: &'a [Call],
@@ -90,6 +91,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
             evidence.push(format!("and {} more do not fit", unplaced.len() - LISTED_MAX).into());
         }
 
+        // Operations of unknown outcome may or may not have taken effect, so show them too.
         let unknown = self.calls.iter().filter(|call| call.answer.is_none());
         evidence.extend(unknown.take(LISTED_MAX).map(Call::evidence));
         evidence

@@ -2,7 +2,7 @@
 //!
 //! Answered operations are *required*; they are indexed in the order of invocation. Operations of
 //! unknown outcome are *optional*: they may take effect at any time from their invocation on, or
-//! never.
+//! never. A *line* is the position of an invocation or an answer in the history.
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -99,6 +99,8 @@ impl Frontier for RealTime {
         }
     }
 
+    /// Lists the remaining operations that were invoked before the first answer of any remaining
+    /// one. An operation that was invoked after that answer must wait, so it cannot be next.
     fn next(&mut self, next: &mut Vec<u32>) {
         next.clear();
         self.horizon = NEVER;
@@ -129,6 +131,7 @@ impl Frontier for RealTime {
     fn place(&mut self, call: u32) {
         let call = call as usize;
         self.placed[call / 64] |= 1 << (call % 64);
+        // The extra bit that is never set ends this loop.
         while self.is_placed(self.base) {
             self.base += 1;
         }
@@ -148,6 +151,8 @@ impl Frontier for RealTime {
         self.base as u32
     }
 
+    /// Takes the first remaining operations: twice as many as lie between `base` and `limit`, and
+    /// `LOOKAHEAD` more.
     fn lookahead(&self) -> (Vec<(u32, Span)>, usize) {
         let remaining = (self.base..self.spans.len()).filter(|&call| !self.is_placed(call));
         let mut remaining = remaining.map(|call| (call as u32, self.spans[call]));
@@ -162,6 +167,7 @@ impl Frontier for RealTime {
     }
 
     fn key(&self, key: &mut Vec<u64>) {
+        // All bits before `base` are set, and none from `limit` on, so the words between suffice.
         key.push(self.base as u64);
         key.extend_from_slice(&self.placed[self.base / 64..=self.limit / 64]);
     }
@@ -194,6 +200,8 @@ impl Frontier for ProgramOrder {
     /// them.
     const CLASSES_ARE_INTERCHANGEABLE: bool = false;
 
+    /// Numbers the processes from 0, and lists the required operations of each. An optional
+    /// operation may take effect after the required ones that precede it in its process.
     fn new(required: &[&Call], optional: &[&Call]) -> Self {
         let mut process_ids: SortedMap<u64, u32> = SortedMap::new();
         let mut process_id = |call: &&Call| {
@@ -244,6 +252,7 @@ impl Frontier for ProgramOrder {
     }
 
     fn is_remaining(&self, call: u32) -> bool {
+        // The operations of a process take effect in the order of their indices.
         let process = self.process_of[call as usize] as usize;
         let next = self.processes[process].get(self.placed_counts[process] as usize);
         next.is_some_and(|next| *next <= call)

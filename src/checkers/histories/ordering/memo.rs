@@ -1,5 +1,8 @@
 //! The visited configurations. They are stored completely, so that the verdict does not depend on
 //! hashes.
+//!
+//! A *key* encodes the state, and the answered operations that have taken effect. Operations of
+//! unknown outcome are *optional*, and those with the same input form a *group*.
 
 use elara_base::primitives::digest::Digest;
 
@@ -41,7 +44,8 @@ struct MemoAlternative {
 
 impl Memo {
     /// Records a visit. Returns false if an earlier visit with the same key used the same optional
-    /// operations, or fewer.
+    /// operations, or fewer. That visit had at least the same choices left, so this one adds
+    /// nothing.
     pub fn enter(&mut self, key: &[u64], used: &UseCounts) -> bool {
         let mut hash = Digest::default();
         for word in key {
@@ -81,6 +85,7 @@ impl Memo {
     }
 }
 
+/// Counts one more operation of this group as having taken effect.
 pub(super) fn increment(used: &mut UseCounts, group: u32) {
     match used.binary_search_by_key(&group, |&(group, _)| group) {
         Ok(index) => {
@@ -91,6 +96,7 @@ pub(super) fn increment(used: &mut UseCounts, group: u32) {
     }
 }
 
+/// Undoes `increment`. A count of zero is removed.
 pub(super) fn decrement(used: &mut UseCounts, group: u32) {
     let index = used.binary_search_by_key(&group, |&(group, _)| group);
     let index = index.expect("only used operations are undone");

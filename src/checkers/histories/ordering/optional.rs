@@ -31,7 +31,9 @@ pub(super) struct Optional {
 }
 
 impl Optional {
-    /// `calls` contains the class of each optional operation.
+    /// Groups the optional operations by their class, which stands for their object and input.
+    /// `calls` contains the class of each. A group that ignores the old state, like a write, is a
+    /// setter; any other group is a modifier.
     pub fn new<S: SequentialSpecification + ?Sized>(
         classes: &Classes<'_, S>,
         calls: &[ClassId],

@@ -1,5 +1,9 @@
 //! The states that remaining answers need, and whether remaining operations can still produce them
 //! (rule 3 of [`ordering`](super)).
+//!
+//! A *required* operation has an answer, and must take effect; an *optional* one need not. A
+//! *class* is all operations with the same object, input and answer. An update is *state-dependent*
+//! if its result depends on the state before, as for an append.
 
 use elara_base::primitives::sorted::SortedSet;
 
@@ -48,6 +52,9 @@ impl Reachability {
             }
         }
 
+        // For each state that some operation produces, find the needed states that state-dependent
+        // updates may turn it into. This compares all pairs, so it is skipped if there are too
+        // many.
         let has_state_dependent =
             classes.all().any(|class| class.precondition == Precondition::Depends);
         if has_state_dependent && produced.len() * needed.len() <= PAIRS_MAX {
@@ -60,7 +67,8 @@ impl Reachability {
         counts
     }
 
-    /// Adds `delta` to the number of remaining required operations of this class.
+    /// Adds `delta` to the number of remaining required operations of this class. They count like
+    /// optional ones, and in addition their states are needed.
     pub fn count_required<S: SequentialSpecification + ?Sized>(
         &mut self,
         classes: &Classes<'_, S>,
@@ -73,7 +81,8 @@ impl Reachability {
         self.count_optional(classes, class, delta);
     }
 
-    /// Adds `delta` to the number of remaining optional operations of this class.
+    /// Adds `delta` to the number of remaining optional operations of this class. They can produce
+    /// states, but need none.
     pub fn count_optional<S: SequentialSpecification + ?Sized>(
         &mut self,
         classes: &Classes<'_, S>,
@@ -116,8 +125,8 @@ impl Reachability {
         has_no_source && !classes.may_reach(current, state)
     }
 
-    /// Whether a step can make other states unreachable than the one that it leaves. That is
-    /// possible only if some updates depend on the state.
+    /// Whether a step can make a state unreachable besides the one that it leaves. That is possible
+    /// only if some updates depend on the state.
     pub const fn needs_lookahead(&self) -> bool {
         self.sources.is_some()
     }

@@ -98,7 +98,8 @@ impl Recording {
         recording
     }
 
-    /// Reads the next line.
+    /// Adds the event at position `line` of the history. An invocation becomes a new call, and any
+    /// other event ends the pending call of its process.
     pub fn add<S: SequentialSpecification + ?Sized>(
         &mut self,
         line: usize,
@@ -148,6 +149,7 @@ impl Recording {
             Phase::Fail => {
                 let failed = self.calls.remove(index);
                 if failed.effect == Effect::Update {
+                    // Another operation was answered while this update was pending.
                     if failed.line < self.last_answer_line {
                         self.failures.late.push((failed.clone(), event.at));
                     }
@@ -179,7 +181,8 @@ impl Recording {
         position.expect("pending operations are listed")
     }
 
-    /// Forgets the late failures that precede every answer in `calls`.
+    /// Forgets the late failures that precede every answer in `calls`. These updates had failed
+    /// already, so they could not explain any of these answers.
     pub fn prune_late_failures(&mut self) {
         if self.failures.late.is_empty() {
             return;

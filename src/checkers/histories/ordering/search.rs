@@ -1,4 +1,9 @@
 //! The search; [`ordering`](super) describes the algorithm and its pruning rules.
+//!
+//! It looks depth-first for a legal order of the operations. A *required* operation has an answer,
+//! and must take effect; an *optional* one has an unknown outcome, and need not. A *class* is all
+//! operations with the same object, input and answer, and a *group* is the optional ones of a
+//! class. A *configuration* is the operations that have taken effect, and the resulting states.
 
 mod ends;
 
@@ -156,6 +161,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             self.stack.last_mut().expect("the top frame was read above").next += 1;
 
             let trail = self.trail.len();
+            // `apply` rejects a dead end, and `enter` says whether the order is complete.
             if !self.apply(self.moves[next]) {
                 self.undo(trail);
             } else if self.enter(trail) {
@@ -228,7 +234,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         })
     }
 
-    /// The next operations, the optional ones last.
+    /// The next operations, the optional ones last, for the specification to detect a dead end. The
+    /// list has all remaining operations that were invoked before the line `complete_until`.
     fn lookahead(&self) -> Vec<RemainingOperation<'_>> {
         let (next, complete_until) = self.frontier.lookahead();
         let remaining_operation = |class: ClassId, is_required, span| {
@@ -242,6 +249,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         };
 
         let required = next.into_iter().map(|(call, span @ (_, answered))| {
+            // An operation is marked as required only if all that may precede it are in the list.
             let is_required =
                 answered <= complete_until && self.deferred.binary_search(&call).is_err();
             remaining_operation(self.required[call as usize], is_required, span)
@@ -276,6 +284,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     fn count_remaining(&mut self, call: u32, delta: i32) {
         let class = self.required[call as usize];
         if self.deferred.binary_search(&call).is_ok() {
+            // It may take effect in the next segment instead, so here it is like an optional one.
             self.reachability.count_optional(&self.classes, class, delta);
         } else {
             self.remaining = self.remaining.wrapping_add_signed(delta as isize);
@@ -301,14 +310,17 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         }
     }
 
-    /// Enters the current configuration, unless it was visited before. Returns whether the search
-    /// has succeeded.
+    /// Enters the current configuration, unless it was visited before or is a dead end, and pushes
+    /// a frame with its candidate steps. Returns whether the search has succeeded. `trail` is the
+    /// length of the undo log before the step that led here; without a new frame, the search goes
+    /// on from there.
     fn enter(&mut self, trail: usize) -> bool {
         self.apply_reads();
         if self.remaining == 0 && !self.finds_all_ends {
             return true;
         }
 
+        // The key identifies the configuration among the visited ones.
         self.key.clear();
         self.frontier.key(&mut self.key);
         let state_words = self
@@ -339,7 +351,9 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         false
     }
 
-    /// Executes the read-only operations whose answers the current states explain (rule 1).
+    /// Executes the read-only operations whose answers the current states explain (rule 1). Each
+    /// may let further operations be next, so this repeats until none fits. It leaves the remaining
+    /// candidates in `self.next`.
     fn apply_reads(&mut self) {
         let mut next = std::mem::take(&mut self.next);
         loop {
@@ -383,6 +397,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             self.collect_moves_of(Choice::Required(call), class);
         }
 
+        // Optional operations that depend on the state are steps of their own. Those that overwrite
+        // it are tried only right before an operation that needs them, in `collect_moves_of`.
         for object in 0..self.classes.object_count() {
             for index in 0..self.optional.by_object[object].modifiers.len() {
                 let group = self.optional.by_object[object].modifiers[index];
@@ -415,6 +431,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             self.moves.push(Move { setter: None, choice, class, after });
         }
 
+        // Try each state that an optional operation could set first: only the required state if
+        // there is one, or all of them if the result depends on the state.
         let setters = &self.optional.by_object[object].setters;
         let needed: Vec<StateId> = match precondition {
             Precondition::Exactly { before, .. } if setters.contains_key(&before) => vec![before],
@@ -432,6 +450,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         }
     }
 
+    /// Saves the current order if it has more required operations than any before.
     fn update_longest(&mut self) {
         let placed = self.required.len() - self.remaining;
         // Copying the order is expensive, so it is done for explanations only.
@@ -449,6 +468,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let index = |change: &Change| match *change {
             Change::Placed(call) => self.required_indices[call as usize],
             Change::TookOptional(group) => {
+                // The n-th use of a group stands for its n-th operation.
                 let uses = &mut used[group as usize];
                 *uses += 1;
                 let group = &self.optional.groups[group as usize];

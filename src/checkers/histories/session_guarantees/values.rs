@@ -187,6 +187,7 @@ impl<'a> VersionGraph<'a> {
         Ok(())
     }
 
+    /// Adds an edge from nil to each other value, because every key begins as nil.
     fn make_nil_oldest(&mut self) {
         let Some(nil) = self.nodes.get(&Value::Nil).copied() else { return };
         let others: Vec<usize> = self.nodes.values().copied().filter(|node| *node != nil).collect();
@@ -226,6 +227,9 @@ impl<'a> VersionGraph<'a> {
             }
         }
 
+        // From one value to the next, the path passes through summary nodes. Only the edges from
+        // and to a value have labels, so the labels come in pairs: the earlier and the later
+        // operation.
         let mut calls = Vec::new();
         let mut node = to;
         while let Some(&(before, label)) = came_from.get(&node) {
@@ -248,6 +252,8 @@ impl View for VersionGraph<'_> {
     }
 }
 
+/// The violation that a cycle of values proves. It names the guarantee behind each pair of
+/// operations, since these cannot all hold.
 fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
     let guarantee = |(earlier, later): &Pair<'_>| Guarantee::between(earlier.effect, later.effect);
     let broken: SortedSet<Guarantee> = cycle.iter().map(guarantee).collect();

@@ -1,4 +1,7 @@
 //! The final log, as far as the nodes' claims show it.
+//!
+//! It is the log of the node that leads at the end of a run. An index is *contested* if nodes have
+//! applied different entries there.
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
@@ -47,7 +50,8 @@ pub(super) enum EntryStatus {
 pub(super) struct ContestedIndices(SortedMap<(GroupId, LogIndex), Vec<AppliedEntry>>);
 
 impl ContestedIndices {
-    /// Records an entry that was applied after `first` at the same index.
+    /// Records an applied entry if its index is contested, or becomes so now. `first` is the first
+    /// entry that any node has applied at that index.
     pub fn on_apply(&mut self, entry: AppliedEntry, first: Option<&FirstClaim>) {
         let key = (entry.group, entry.index);
         if let Some(entries) = self.0.get_mut(&key) {
@@ -86,17 +90,21 @@ pub(super) struct FinalLog<'a> {
 }
 
 impl<'a> FinalLog<'a> {
+    /// `last_success` is the time at which an operation of a client last succeeded.
     pub fn new(
         log: &'a ReplicatedLog,
         contested: &'a ContestedIndices,
         last_success: Instant,
     ) -> Self {
         let is_new = log.last_leader_since.is_some_and(|since| since > last_success);
+        // Nodes that do not claim their appends show only the entries that they have applied. A new
+        // leader may then have more entries than it has shown.
         let logs_are_hidden = log.nodes().all(|(_, node_log)| !node_log.claims_log);
         let may_catch_up = log.has_lost_leader() || (is_new && logs_are_hidden);
         Self { log, contested, leader: log.leader(), may_catch_up }
     }
 
+    /// Whether the leader's log has this entry; without a leader, whether any node's log has it.
     pub fn status(&self, entry: &AppliedEntry) -> EntryStatus {
         if let Some(leader) = self.leader {
             return self.status_on_node(leader, entry);
@@ -120,11 +128,13 @@ impl<'a> FinalLog<'a> {
         EntryStatus::Lost(reasons.unwrap_or_default())
     }
 
+    /// Whether the log on this node's disk has the entry.
     fn status_on_node(&self, node: NodeId, entry: &AppliedEntry) -> EntryStatus {
         let AppliedEntry { index, digest, .. } = *entry;
         let node_log = self.log.node(node);
         let log = node_log.on_disk();
 
+        // A node that cannot recover its log from an undamaged disk has lost all of it.
         if let Some((_, reason)) = node_log.failed_recovery
             && !node_log.has_suspect_disk
         {

@@ -72,6 +72,7 @@ impl WriteRecords {
         }
     }
 
+    /// Records that a write has succeeded, so that it must not be lost from now on.
     pub fn on_acknowledge(&mut self, history: &HistoryEvent) {
         let Some(record) = self.writes.get_mut(&history.request) else { return };
         record.acknowledged = Some(history.at);
@@ -79,7 +80,8 @@ impl WriteRecords {
 
         if record.entries.is_empty() {
             self.unapplied_count += 1;
-            // If nodes never claim their requests, no write ever settles.
+            // If nodes never claim their requests, no write ever settles. So stop keeping writes,
+            // to bound the memory.
             if self.unapplied_count > UNAPPLIED_MAX && self.applied_count == 0 {
                 self.writes.remove(&history.request);
             }
@@ -90,6 +92,7 @@ impl WriteRecords {
         self.writes.remove(&request);
     }
 
+    /// Adds an entry that has executed this request to its write, unless the write has it already.
     pub fn on_apply(&mut self, request: RequestId, entry: AppliedEntry) {
         self.applied_count += 1;
         let Some(record) = self.writes.get_mut(&request) else { return };
@@ -103,8 +106,8 @@ impl WriteRecords {
         }
     }
 
-    /// Forgets acknowledged writes whose entries are all settled, except for the last of each
-    /// group.
+    /// Forgets acknowledged writes whose entries are all settled. The one with the highest index in
+    /// each group goes to `last_settled`, to check that the final log reaches that far.
     pub fn settle(&mut self, is_settled: impl Fn(&AppliedEntry) -> bool) {
         let last_settled = &mut self.last_settled;
         self.writes.retain(|&request, record| {

@@ -1,5 +1,9 @@
 //! The start of a search, in one or many configurations, and the configurations in which a segment
 //! of a history can end.
+//!
+//! A *required* operation has an answer, and an *optional* one has an unknown outcome. A required
+//! operation is *deferred* if its answer comes after the end of the segment, so that it may also
+//! take effect later. A *line* is the position of an invocation or an answer in the history.
 
 use elara_base::primitives::sorted::SortedSet;
 
@@ -51,6 +55,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         Self::build(specification, calls, None, None)
     }
 
+    /// Prepares a search; `starts` and `end` are those of `starting_at`. Without `starts`, each
+    /// object begins in its initial state.
     fn build(
         specification: &'a S,
         calls: &[Call],
@@ -62,6 +68,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         let initial = classes.initial();
         let start_states: Option<Vec<StateId>> = starts.map(|starts| {
             assert!(initial.len() <= 1, "a segment belongs to one object");
+            // The only object has the index 0.
             starts.iter().map(|start| classes.intern_state(0, start.state.clone())).collect()
         });
 
@@ -100,6 +107,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             classes,
         };
 
+        // Count all operations as remaining, so that the search knows which states are still
+        // needed, and which can still be produced.
         let optional_classes: Vec<ClassId> =
             search.optional_indices.iter().map(|&call| call_classes[call]).collect();
         search.optional = Optional::new(&search.classes, &optional_classes);
@@ -183,6 +192,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             }
         }
 
+        // Drop this start if some answer needs a state that it can never reach. Undoing to 0
+        // empties the undo log.
         if !self.finds_longest && self.reachability.any_is_unreachable(&self.classes, &start.states)
         {
             self.undo(0);

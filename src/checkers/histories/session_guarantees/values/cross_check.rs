@@ -15,6 +15,7 @@ fn holds(accesses: &[Access], guarantees: &[Guarantee]) -> bool {
         .collect();
 
     let fits = |order: &[usize]| {
+        // A value that nobody wrote is the initial one. It is the oldest, with rank 0.
         let rank = |value: i64| {
             order.iter().position(|other| *other == value as usize).map_or(0, |rank| rank + 1)
         };
