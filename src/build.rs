@@ -9,10 +9,13 @@ use std::{env, fs, io};
 /// The scenarios in this folder need their clients beside them, so they cannot be run by name.
 const SERVERS: &str = "servers/";
 
+/// Walks `scenarios/`, and writes two lists to `OUT_DIR`: the scenarios by name, and the files of
+/// real servers (scenarios and Python clients) by path.
 fn main() -> io::Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     println!("cargo::rerun-if-changed={}", folder.display());
     let (mut scenarios, mut servers) = (Vec::new(), Vec::new());
+    // The folders that are left to read, each with its path below `scenarios/`.
     let mut folders = vec![(String::new(), folder)];
     while let Some((prefix, folder)) = folders.pop() {
         for entry in fs::read_dir(folder)? {
