@@ -255,7 +255,8 @@ impl Meter {
         let Metrics { mut service, mut groups, functions, .. } = self.service.finish(end);
         let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, load_end);
 
-        // An outage that only the forced healing has ended might have lasted longer.
+        // The recovery phase heals faults that would never end. An outage that lasted until that
+        // healing might have gone on without it, so its length is only a lower bound.
         let services = groups.values_mut().chain([&mut service]);
         let outages = services
             .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);

@@ -99,6 +99,7 @@ pub fn replay(checker: &mut dyn Checker, history: &[HistoryEvent]) -> HistoryVer
 
 /// Finds the lines of the operations that a violation from [`replay`] refers to.
 fn counterexample_of(violation: Violation, history: &[HistoryEvent]) -> Counterexample {
+    // `replay` numbers the events from 1, in the order of the lines.
     let event_numbers = violation.evidence.iter().filter_map(|fact| fact.event);
     let witnesses = event_numbers.map(|number| history[number as usize - 1].request);
     let requests: SortedSet<RequestId> = witnesses.chain(violation.requests.clone()).collect();
@@ -112,8 +113,10 @@ fn counterexample_of(violation: Violation, history: &[HistoryEvent]) -> Countere
     Counterexample::new(Violation { evidence: Vec::new(), ..violation }, operations)
 }
 
-/// The lengths of a history at the moments when a disk may have lost data. A checker of whole
-/// histories reports one violation of many, and the loss may excuse that one but no earlier one.
+/// The lengths of a history at the moments when a disk may have lost data.
+///
+/// A checker of whole histories reports only one of its violations. A loss may excuse the
+/// violations after it, but not those before it. So the checker must report an early one.
 #[derive(Debug, Default)]
 pub(crate) struct Losses(Vec<usize>);
 
@@ -131,8 +134,8 @@ impl Losses {
         }
     }
 
-    /// Shortens a history that has a violation to the first loss before which it has one too.
-    /// Returns whether there is such a loss.
+    /// Cuts a violating history at the first loss by which it is already violated. Returns whether
+    /// there is such a loss.
     pub fn shorten<T>(&self, history: &mut Vec<T>, is_violated: impl Fn(&[T]) -> bool) -> bool {
         let first = self.0.partition_point(|&length| !is_violated(&history[..length]));
         let Some(&length) = self.0.get(first) else { return false };
@@ -175,6 +178,7 @@ impl BuiltInChecker for HistoryChecker {
             verdict = (self.check)(&self.history);
         }
 
+        // A violation in a run refers to requests, not to lines of the history.
         match verdict {
             HistoryVerdict::Violation(mut found) if found.violation.requests.is_empty() => {
                 let requests = found.operations.iter().map(|line| self.history[*line].request);

@@ -3,6 +3,9 @@
 //!
 //! No checker has a deadline of its own. It says what it still [awaits](Awaited), and the
 //! simulation goes on until no checker awaits anything, or until the limit `recovery` has passed.
+//!
+//! The recovery phase may heal only a majority of the nodes, the *core*. The other nodes then stay
+//! down, paused or partitioned. A *cut* is a set of links that lose all messages.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,7 +18,8 @@ use elara_base::trace::{Event, Fact, Health, Milestone};
 /// for this long is taken to be stable, and work that has been pending for this long may be stuck.
 pub const STEADY: Duration = Duration::from_millis(500);
 
-/// The time before which pending work may be stuck. Nodes may always have some newer work.
+/// The time `STEADY` before `now`, or zero. Only pending work from before that time may be stuck:
+/// healthy nodes may always have some newer work.
 pub(crate) fn stale_before(now: Instant) -> Instant {
     Instant::ZERO + now.since(Instant::ZERO + STEADY)
 }
@@ -149,6 +153,8 @@ impl RecoveryPhase {
     /// counts only if the node is live now, and only since it has been.
     #[must_use]
     pub fn longest_without_faults(&self, node: NodeId, period: Range<Instant>) -> Duration {
+        // The length of a fault-free part. If it reaches into the recovery phase, only the longer
+        // of two pieces counts: the one before that phase, or the one since the node is live.
         let length = |part: Range<Instant>| {
             let recovery_start = match self.phase_began() {
                 Some(began) if began < part.end => began,
@@ -191,7 +197,8 @@ impl RecoveryPhase {
         self.health.is_any_node_away()
     }
 
-    /// Whether the recovery phase has left a node unavailable. One that stops later does not count.
+    /// Whether a node is paused, is still partitioned, or has been down since the recovery phase
+    /// began. A node that stopped later in that phase does not count.
     pub(crate) fn is_left_out(&self, node: NodeId) -> bool {
         let downtime = self.health.downtime_at(node, NOW);
         downtime.is_some_and(|down| down.is_pause() || Some(down.from) <= self.phase_began())
@@ -289,8 +296,9 @@ impl RecoveryPhase {
         self.limit_passed
     }
 
-    /// Whether a read that was invoked at `invoked` is incomplete without an update that has been
-    /// known since `known`. While a node is away, no read is: only that node may have the update.
+    /// Whether a read should show an update. The read was invoked at `invoked`, and the update has
+    /// been known since `known`. Only reads of the recovery phase should, and none while a node is
+    /// away: that node may be the only one with the update.
     pub(crate) fn should_show(&self, known: Instant, invoked: Instant) -> bool {
         let is_after_faults = self.phase_began().is_some_and(|began| began <= invoked);
         is_after_faults && known <= invoked && !self.is_any_node_away()

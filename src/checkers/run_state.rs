@@ -56,6 +56,7 @@ impl RunState {
 
     /// Updates the state with an event that the checkers have observed.
     pub fn observe(&mut self, event: &Event) {
+        // A claim belongs to one group. Other events, such as a crash, concern all groups.
         if matches!(event.fact, Fact::Claimed(_)) {
             self.logs[self.group].log.observe(event);
         } else {

@@ -280,9 +280,10 @@ fn ordered_graph(table: &TransactionTable<'_>, order: Order) -> GraphBuilder {
     graph
 }
 
-/// A shortcut for levels that search for an order of versions without the help of real time:
-/// whether the level holds with an order that agrees with real time. Most stores have one, even
-/// with stale reads. It leaves only concurrent writes to order.
+/// Whether the level holds if the versions are ordered as their writes were in real time.
+///
+/// This is a shortcut for levels that ignore real time. It leaves only concurrent writes to order,
+/// and it succeeds for most stores, even with stale reads. `false` proves nothing.
 fn is_explained_by_real_time(table: &mut TransactionTable<'_>, consistency: Consistency) -> bool {
     if consistency.order == Order::RealTime || consistency.isolation < Isolation::Snapshot {
         return false;
@@ -305,6 +306,7 @@ enum Analysis<'a> {
 }
 
 impl Analysis<'_> {
+    /// Adds a cycle to the findings, with the reason for each of its dependencies.
     fn report(&self, cycle: &Cycle, table: &TransactionTable<'_>, findings: &mut Findings) {
         let transactions: Vec<u32> = cycle.steps.iter().map(|step| step.from).collect();
         findings.add_with_evidence(cycle.name, table, &transactions, || {

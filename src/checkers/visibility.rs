@@ -31,8 +31,9 @@ impl VisibilityDeadline {
         self.recovery.observe(event);
     }
 
-    /// Whether a read that was invoked at `invoked` must show what has been known since `known`.
-    /// While a node is down, no read has to: that node may be the only one with the update.
+    /// Whether it is a violation if `read` lacks an update. The read was invoked at `invoked`, and
+    /// the update has been known since `known`. While a node is down, it never is: that node may be
+    /// the only one with the update.
     #[must_use]
     pub fn must_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
         match &self.stated {

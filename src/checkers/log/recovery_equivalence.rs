@@ -56,6 +56,7 @@ struct RecoveryEquivalence {
 type Problem = (String, Evidence);
 
 impl RecoveryEquivalence {
+    /// Remembers that `entry` was appended at `index`. Evicts the indices through `floor`.
     fn record_append(&mut self, index: LogIndex, entry: LogEntry, floor: LogIndex) {
         match self.appended.get_mut(index) {
             None => self.appended.set(index, vec![entry], floor),
@@ -98,6 +99,7 @@ impl RecoveryEquivalence {
                 *index > before.last() && new.generation >= before.last_generation();
             let is_unknown = match self.appended.get(*index) {
                 Some(entries) => !entries.contains(new),
+                // An earlier index may have been evicted, so its entry counts as known.
                 None => *index > self.appended.last(),
             };
             is_unknown && !may_be_unclaimed
@@ -131,7 +133,8 @@ fn different_state(
     Some((message, Evidence::new(at, other, text)))
 }
 
-/// The first durable entry that is missing.
+/// The first entry that was durable in the log `before` the restart, and is missing from the log
+/// that the node has `found`. The `base` of a log is the last index that its snapshot covers.
 fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Option<Problem> {
     if is_replaced_by_snapshot(before, found) {
         return None;
@@ -187,6 +190,7 @@ impl BuiltInChecker for RecoveryEquivalence {
         let log = run.log();
 
         match *claim {
+            // A suspect disk may have lost synced data, which is not the node's fault.
             Claim::Recovered { last, applied, state } if !log.node(node).has_suspect_disk => {
                 let node_log = log.node(node);
                 let before = node_log.before_restart.as_ref();
@@ -211,6 +215,7 @@ impl BuiltInChecker for RecoveryEquivalence {
         Ok(())
     }
 
+    /// Fails if a node has given up recovering durable entries from a sound disk.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         for (node, node_log) in run.log().nodes() {
             let Some((at, reason)) = node_log.failed_recovery else { continue };

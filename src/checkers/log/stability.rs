@@ -62,7 +62,8 @@ struct Stability {
 }
 
 impl Stability {
-    /// Notes whether an event of the leader stops, pauses or resumes it.
+    /// Notes whether an event of the leader stops, pauses or resumes it. Such a fault excuses a new
+    /// election. `is_watched` is whether the period of the scenario's key `watch` has begun.
     fn track_interruption(&mut self, event: &Event, leader: NodeId, is_watched: bool) {
         let at = event.at;
         match event.fact {
@@ -113,7 +114,8 @@ impl BuiltInChecker for Stability {
             return Ok(());
         }
 
-        // The leader has changed, or stepped down.
+        // The leader has changed, or stepped down. That is a violation in the watched period,
+        // unless a fault has stopped or paused the leader.
         match previous {
             Some(leader) if is_watched && self.interruption.is_none() => {
                 Err(leader.deposed_by(event))

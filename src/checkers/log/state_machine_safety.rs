@@ -49,6 +49,7 @@ impl BuiltInChecker for StateMachineSafety {
                     return Err(Violation::new(event.at, message).because(event));
                 }
 
+                // Compare with the first claim of any node about this index.
                 let Some(first) = log.applied.get(index) else { return Ok(()) };
                 if first.digest == digest {
                     return Ok(());

@@ -53,6 +53,8 @@ impl<T> IndexWindow<T> {
 
         // Many small jumps must not fill the memory either.
         let gap_max = if self.items.len() < GAPS_UNTIL { SLACK } else { 1 };
+
+        // Grow at the front. A value that lies too far back is dropped.
         if index.0 < self.first {
             if self.first - index.0 > gap_max {
                 return;
@@ -63,6 +65,7 @@ impl<T> IndexWindow<T> {
             self.first = index.0;
         }
 
+        // Grow at the back. After a jump that is too far, the window starts anew.
         let mut position = index.0 - self.first;
         if position > self.items.len() as u64 + gap_max {
             self.items.clear();

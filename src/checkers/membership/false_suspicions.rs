@@ -45,6 +45,7 @@ struct FalseSuspicions {
 }
 
 impl FalseSuspicions {
+    /// Records a false suspicion. Fails if the pair's previous one is less than a minute old.
     fn on_suspicion(&mut self, pair: Pair, event: &Event) -> Result<(), Violation> {
         let mistake = HeldOpinion { opinion: Opinion::Suspects, since: event.moment() };
         let Some(earlier) = self.latest.insert(pair, mistake) else { return Ok(()) };
@@ -64,6 +65,7 @@ impl BuiltInChecker for FalseSuspicions {
             return Ok(());
         }
 
+        // Only a new suspicion between two live nodes counts.
         if let Some((pair, Opinion::Suspects)) = Opinions::parse_claim(event)
             && self.opinions.get(pair).is_none_or(|held| held.opinion != Opinion::Suspects)
             && self.opinions.both_live_since(pair).is_some()

@@ -63,6 +63,8 @@ struct LeaderAgreement {
 }
 
 impl LeaderAgreement {
+    /// Checks the claim of `node` that `leader` leads `view`, against the first claim about this
+    /// view and against the node's previous leader. A view's id identifies its members.
     fn on_view(
         &mut self,
         event: &Event,
@@ -83,6 +85,7 @@ impl LeaderAgreement {
         }
 
         let previous = self.leaders.get(&node).copied();
+        // If the leader stays the same, remember that the node has removed it already.
         let has_left = previous.is_some_and(|old| old.leader == leader && old.has_left);
         self.leaders.insert(node, NamedLeader { view, leader, at, has_left });
 

@@ -15,8 +15,11 @@ use crate::metrics::TimeSpan;
 
 #[derive(Debug, Default)]
 pub(super) struct Detection {
+    /// The longest time from a stop until the first suspicion.
     pub first: Option<TimeSpan>,
+    /// The longest time from a stop until no watcher trusted the stopped node.
     pub full: Option<TimeSpan>,
+    /// `None` if no node has claimed an opinion.
     pub false_suspicions: Option<u64>,
 }
 
@@ -45,6 +48,7 @@ impl DetectionMeter {
                 self.on_opinion((node, of), opinion, event.at);
             }
             Fact::Claimed(Claim::Membership(Membership::WatchesAll)) => {
+                // The run has a failure detector, so report 0 mistakes instead of no figure.
                 self.result.false_suspicions.get_or_insert(0);
             }
             // A pause that is too short to be noticed is no failure.
@@ -58,6 +62,7 @@ impl DetectionMeter {
         self.opinions.get(pair).is_some_and(|held| held.opinion == opinion)
     }
 
+    /// Starts to time the detection of a node that has stopped or paused, if any node trusts it.
     fn on_stop(&mut self, node: NodeId, at: Instant) {
         // The node no longer trusts the others that have stopped.
         for stopped in self.undetected.keys().copied().collect::<Vec<_>>() {
@@ -72,6 +77,7 @@ impl DetectionMeter {
         }
     }
 
+    /// Counts a false suspicion, or advances the detection of `watched` if that node has stopped.
     fn on_opinion(&mut self, pair @ (watcher, watched): Pair, opinion: Opinion, at: Instant) {
         let is_new_suspicion = opinion == Opinion::Suspects && !self.holds(pair, opinion);
         let is_false = is_new_suspicion && !self.opinions.recovery.is_down(watched);

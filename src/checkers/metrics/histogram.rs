@@ -19,6 +19,7 @@ pub(super) struct Histogram {
 
 /// The bucket of a value, among buckets that grow with their values.
 pub(super) fn logarithmic_bucket(value: u64) -> u32 {
+    // As in a floating-point number, `shift` is the exponent and `value >> shift` the mantissa.
     let shift = value.max(1).ilog2().saturating_sub(PRECISION_BITS);
     (shift << PRECISION_BITS) + (value >> shift) as u32
 }

@@ -44,6 +44,7 @@ impl LeaderTerm {
         let cuts = health.cuts().map(|(period, _)| period);
         let obstacles = downtimes.chain(cuts).chain(self.stalls.iter().cloned());
 
+        // Split the term wherever an obstacle begins or ends. Within each piece nothing changes.
         let mut changes = vec![from, to];
         let edges = obstacles.flat_map(|period| [period.start, period.end]);
         changes.extend(edges.filter(|at| (from..to).contains(at)));
@@ -74,7 +75,8 @@ impl LeaderTerm {
     }
 }
 
-/// The terms that begin before `end`, without the first of each group; `None` without any.
+/// The number of terms that begin before `end`, not counting the first of each group; `None` if no
+/// term begins before `end`.
 pub(super) fn elections(terms: &[LeaderTerm], end: Instant) -> Option<u64> {
     let begun = terms.iter().filter(|term| term.span.from < end);
     let groups: SortedSet<GroupId> = begun.clone().map(|term| term.span.group).collect();
@@ -119,6 +121,7 @@ pub(super) fn measure(
         for period in periods {
             let gap = TimeSpan::between(latest.to, period.from);
             total_ns += gap.length_ns;
+            // A gap within one term is time without a leader, but no failover.
             if period.term != latest.term && gap.length_ns > 0 {
                 let is_unfinished = period.term.is_none();
                 TimeSpan { is_unfinished, ..gap }.record_if_longest(&mut failover);

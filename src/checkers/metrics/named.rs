@@ -285,13 +285,16 @@ impl MetricDistribution {
         self.add_totals(other.sum, other.lower_bounds, other.least_lower_bound);
     }
 
+    /// Adds the totals of some runs: the sum of their values, the number of values that are lower
+    /// bounds, and the `least` of these lower bounds.
     fn add_totals(&mut self, sum: u64, lower_bounds: u64, least: Option<u64>) {
         self.sum = self.sum.saturating_add(sum);
         self.lower_bounds = self.lower_bounds.saturating_add(lower_bounds);
         self.least_lower_bound = self.least_lower_bound.into_iter().chain(least).min();
     }
 
-    /// A value of this distribution. From the least lower bound on, the ranks are uncertain.
+    /// A value of this distribution, with its unit. The true value of a run with a lower bound may
+    /// rank higher, so every value from the least lower bound on is a lower bound too.
     fn measurement(&self, value: u64) -> Measurement {
         let is_reached = |least| self.unit.bucket(least) <= self.unit.bucket(value);
         Measurement {

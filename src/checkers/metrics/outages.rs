@@ -1,13 +1,13 @@
 //! Finds the longest outage in a stream of operations.
 //!
-//! An outage is the time between two successes. But a pause of the clients is none, and neither is
-//! a lock that somebody else holds. So a gap counts in full only if one *wait* fills at least half
-//! of it, and otherwise only its longest wait counts. A wait begins with an invocation, and lasts
-//! until any answer, also beyond refusals and timeouts.
+//! An outage is the time between two successes, called a *gap*. But idle clients are no outage, and
+//! neither is a lock that somebody else holds. So a gap counts in full only if one *wait* fills at
+//! least half of it, and otherwise only its longest wait counts. A wait begins with an invocation,
+//! and lasts until any answer, also beyond refusals and timeouts.
 //!
-//! The last gap is followed beyond the end of the load, to the first answer. There, clients are
-//! idle whenever the recovery phase has no work for them, so less of a gap is proven to be an
-//! outage.
+//! The *load* is the workload before the recovery phase. The last gap is followed beyond the end of
+//! the load, to the first answer. There, clients are idle whenever the recovery phase has no work
+//! for them, so less of a gap is proven to be an outage.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -87,7 +87,8 @@ impl LastGap {
         }
     }
 
-    /// The wait, in a run with this end.
+    /// The period in which clients waited for the next answer; `None` if none did. If an operation
+    /// is still pending, the period lasts until `end`, the end of the run.
     fn wait(&self, end: Instant) -> Option<Range<Instant>> {
         let start = self.waiting_since?;
         let is_waiting = self.pending > 0 && !self.is_answered;
@@ -104,7 +105,8 @@ impl OutageFinder {
     }
 
     /// Records the end of the load. If only one of the `clients` is waiting, it may have lost a
-    /// message while the others would be served. So it must wait for `lone_wait` to prove anything.
+    /// message while the others would be served. So its wait proves an outage only if it goes on
+    /// for more than `lone_wait`.
     pub fn end_load(&mut self, at: Instant, clients: u32, lone_wait: Duration) {
         let affects_several = self.unanswered >= clients.min(2) || self.pending >= clients;
         self.last_gap = Some(LastGap {
@@ -182,7 +184,7 @@ impl OutageFinder {
         TimeSpan { is_unfinished: wait.is_unfinished, ..outage }
     }
 
-    /// The longest that the outage at the end of the load can have been, if there was one.
+    /// An upper bound for the outage at the end of the load; `None` if there was no such outage.
     pub fn possible_open_outage(&self, end: Instant) -> Option<TimeSpan> {
         if self.unanswered == 0 {
             return None;
@@ -191,13 +193,15 @@ impl OutageFinder {
         Some(self.outage_of(TimeSpan::between(wait.start, wait.end), wait.end))
     }
 
-    /// The outage that has outlasted the load, as far as clients have seen it.
+    /// A lower bound for the outage at the end of the load: the part that clients have seen. `None`
+    /// if their wait proves no such outage. `end` is the end of the run.
     pub fn proven_open_outage(&self, end: Instant) -> Option<TimeSpan> {
         let gap = self.last_gap?;
         let Range { start: from, end: mut to } = gap.wait(end)?;
         let mut is_unfinished = !gap.is_answered;
 
-        // After a long pause and a quick answer, the service may have been back at any time.
+        // If clients paused for long and then got a quick answer, the service may have come back at
+        // any time in the pause. So the outage is proven only until the pause began.
         if gap.is_answered
             && let Some((paused, resumed)) = gap.pause
             && resumed.since(paused) > (to.since(from) / PAUSE_DIVISOR).max(to.since(resumed))
@@ -227,6 +231,7 @@ impl OutageFinder {
             open.record_if_longest(&mut self.longest);
         }
 
+        // Close the wait and the gap that were still open at the end of the load.
         let at = self.last_activity(self.last_gap.map_or(end, |gap| gap.load_end));
         self.end_wait(at, WaitEnd::EndOfMeasurement);
         self.end_gap(at);

@@ -3,7 +3,11 @@
 //! All figures have one *window*. The first election is no outage, so the window opens with the
 //! first answer or the first fault. But a node may answer reads before it has a leader. So if the
 //! first update has waited for half of the window so far, its answer opens the window anew. It
-//! closes with the load, when the recovery phase begins. Only an outage is followed beyond that.
+//! closes with the *load*, the workload before the recovery phase. Only an outage is followed
+//! beyond that.
+//!
+//! An operation is *due* at its intended start. If clients send at a fixed rate, a schedule sets
+//! that time, and a client that is still busy invokes the operation later, or never.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -176,8 +180,9 @@ impl ServiceMeter {
         self.last_fault_end = Some(health.fault_free_since(at).unwrap_or(Instant::MAX));
     }
 
-    /// Records an operation that a fixed rate made due, but whose client was busy until `now`,
-    /// when the workload has ended.
+    /// Records an operation that was never invoked. It was scheduled for `due`, but its client was
+    /// still busy when the schedule ended at `now`. It counts as unanswered, and its latency is the
+    /// time from `due` to `now`.
     pub fn on_missed(&mut self, client: ClientId, due: Instant, now: Instant) {
         if !self.is_measured(due) {
             return;
@@ -186,6 +191,7 @@ impl ServiceMeter {
         let group = self.clients[client.index()].group;
         let counts = &mut self.groups[group].counts;
         counts.operations += 1;
+        // At a fixed rate, each operation has the weight 1.
         counts.weight += 1;
         if self.recovery_phase.is_none_or(|recovery| due < recovery) {
             self.missed_before_recovery += 1;
@@ -208,12 +214,13 @@ impl ServiceMeter {
         }
     }
 
-    /// Records that the recovery phase has ended a fault before its time, which began at `from`.
+    /// Records that the recovery phase has ended a fault early. The fault began at `from`.
     pub fn on_shortened_fault(&mut self, from: Instant) {
         self.shortened_fault = self.shortened_fault.max(Some(from));
     }
 
-    /// Records that a client has given up in the recovery phase.
+    /// Records that a client has given up in the recovery phase. If all updates in that phase have
+    /// failed, the time since the last successful update counts as a write outage.
     pub(super) fn on_unserved(&mut self, at: Instant) {
         if self.has_updated_in_recovery == Some(false) {
             for group in &mut self.groups {
@@ -256,6 +263,8 @@ impl ServiceMeter {
         }
     }
 
+    /// Whether an operation that is due at this time is in the window. Until the window opens, all
+    /// operations are.
     fn is_measured(&self, due: Instant) -> bool {
         self.start.is_none_or(|start| start <= due)
     }
@@ -278,11 +287,11 @@ impl ServiceMeter {
 
     fn on_invocation(&mut self, event: &HistoryEvent) {
         let function = event.operation.function;
-        // A command works while it runs, so its duration is no wait.
+        // `run` executes a command. Its duration is work, not a wait for the service.
         if function == functions::RUN {
             return;
         }
-        // As in Maelstrom, a commit is a part of its poll.
+        // As in Maelstrom, a commit of offsets counts as a part of the poll before it.
         self.invocations += u64::from(function != functions::COMMIT_OFFSETS);
 
         let client = event.client.index();
@@ -296,6 +305,7 @@ impl ServiceMeter {
         self.update_outages(event, is_read, |finder| finder.on_invocation(event.at));
     }
 
+    /// Ends a client's pending operation, and adds it to the outages, counts and latencies.
     fn on_completion(&mut self, event: &HistoryEvent) {
         let client = event.client.index();
         let outcome = match event.phase {
@@ -384,6 +394,8 @@ impl ServiceMeter {
         }
         counts.successes += u64::from(outcome == CallOutcome::Success);
 
+        // At a fixed rate, the latency of an unanswered operation runs on until its client's next
+        // answer. Otherwise only successes have a latency.
         if has_rate {
             self.clients[client].unanswered.push(call);
             if outcome != CallOutcome::Unanswered {
@@ -410,6 +422,8 @@ impl ServiceMeter {
         self.add_latency(group, call.due, at);
     }
 
+    /// Records the latency from `due` to `now` in a group's histogram for the time before, during
+    /// or after the faults.
     fn add_latency(&mut self, group: usize, due: Instant, now: Instant) {
         let phase = match self.last_fault_end {
             None => FaultPhase::Before,
@@ -428,11 +442,13 @@ impl ServiceMeter {
         self.outages.all.longest(end)
     }
 
-    /// Why an outage at the end of the load may have exceeded `limit`, had the load gone on.
+    /// The reason why the outage at the end of the load might have exceeded `limit` in a longer
+    /// run; `None` if there is no such doubt.
     pub(crate) fn doubt_about_outage(&self, limit: Duration, end: Instant) -> Option<String> {
         let load_end = self.recovery_phase?;
 
-        // Only the end of the load may have left clients free to read.
+        // Updates stayed unavailable for too long. Reads may have succeeded meanwhile only because
+        // the load had ended, so that clients were no longer stuck in updates.
         if let Some(outage) = self.outages.writes.proven_open_outage(end)
             && outage.end().since(load_end) > limit
         {
@@ -444,6 +460,8 @@ impl ServiceMeter {
             return Some(format!("it may have lasted for {}", format_duration(outage.length())));
         }
 
+        // The outage lasted for more than half of a fault that was ended early. It might have gone
+        // on for as long as the fault.
         let has_filled_fault =
             load_end.since(outage.start()) > load_end.since(self.shortened_fault?) / 2;
         has_filled_fault.then(|| "the recovery phase ended its fault early".to_owned())
@@ -487,12 +505,14 @@ impl ServiceMeter {
         Metrics { service, groups, functions, ..Metrics::default() }
     }
 
+    /// The metrics of the clients with these counts and outages, in a run that ends at `end`.
     fn metrics(&self, counts: &Counts, outages: &Outages, end: Instant) -> ServiceMetrics {
         let longest_outage = outages.all.longest(end);
         let longest_write_outage = at_least(outages.writes.longest(end), longest_outage);
 
         let start = self.start.unwrap_or_default();
         let load_end = self.recovery_phase.unwrap_or(end);
+        // Throughput leaves out the idle time after the clients' last operation.
         let active_ns = nanos(self.outages.all.last_activity(load_end).since(start));
         let throughput = if counts.operations > 0 {
             Ratio::of(counts.successes * 1_000_000_000, active_ns)

@@ -92,6 +92,7 @@ impl SequentialSpecification for Bank {
             return self.effect(operation).map(|_| (state.clone(), state.clone()));
         }
 
+        // Before the first read the balances are unknown, and a transfer keeps their total.
         let Some(mut balances) = balances(state) else { return Some((state.clone(), Value::Nil)) };
         for (account, change) in changes(operation)? {
             let balance = balances.entry(account.clone()).or_default();
@@ -141,6 +142,7 @@ impl SequentialSpecification for Bank {
         };
         let Some(answer) = read.answer.and_then(balances) else { return false };
 
+        // An account's excess is its balance, plus the transfers, minus the answer of the read.
         let mut excesses: SortedMap<&Value, Excess> = SortedMap::new();
         for (account, balance) in &current {
             excesses.entry(account).or_default().add_certain(i128::from(*balance));

@@ -47,6 +47,7 @@ impl SequentialSpecification for Counter {
         answer: &Value,
     ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
+        // `add` returns nothing. `increment` returns the new sum, but a history may omit it.
         let ignores_answer = match &*operation.function {
             ADD => true,
             functions::INCREMENT => *answer == Value::Nil,

@@ -58,7 +58,7 @@ impl SequentialSpecification for FencedLock {
             (RELEASE, Value::Int(token), Value::Int(released)) if token == released => {
                 state(Value::Nil, highest)
             }
-            // The unknown token was at least the next one.
+            // A text is the unknown token, which was at least the next one.
             (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next_token?),
             (RELEASE, Value::Text(_), Value::Int(released)) if *released > highest => {
                 state(Value::Nil, *released)

@@ -117,6 +117,8 @@ impl SequentialSpecification for KeyValue {
                     Some(before) => RequiredState::Exactly(before.into()),
                 }
             }
+            // The state was the answer without its last element. If that leaves nothing, the state
+            // was nil or the empty list, so no single state is required.
             (APPEND, Some(Value::List(list))) => match &**list {
                 [before @ .., last] if !before.is_empty() && *last == operation.value => {
                     RequiredState::Exactly(Value::list(before.iter().cloned()))
@@ -127,7 +129,8 @@ impl SequentialSpecification for KeyValue {
         }
     }
 
-    /// Only `increment` and `append` depend on the state.
+    /// Whether increments or appends can turn `state` into `goal`. Only these two functions have a
+    /// result that depends on the state.
     fn may_reach(&self, state: &Value, goal: &Value) -> bool {
         match (state, goal) {
             (Value::Nil, _) | (Value::Int(_), Value::Int(_)) => true,

@@ -27,6 +27,7 @@ impl SequentialSpecification for Mutex {
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
+        // The operation's value names the owner. A `release` without one frees any owner's lock.
         let owner = Value::list([operation.value.clone()]);
         let next = match &*operation.function {
             ACQUIRE => (*state == Value::Nil).then_some(owner),

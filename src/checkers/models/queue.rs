@@ -94,12 +94,12 @@ fn is_blocked(
         return true;
     }
 
-    // Each dequeue of unknown outcome can remove one of the elements in front that no answer
-    // contains.
+    // All elements in front must leave first. Those that no earlier dequeue returns need one
+    // dequeue of unknown outcome each, so the answer is impossible if they outnumber these.
     let in_front = &queued[..position.unwrap_or(queued.len())];
     let stays = |element: &&Value| !earlier(DEQUEUE).any(|other| other.answer == Some(*element));
-    let unknown = earlier(DEQUEUE).filter(|other| other.answer.is_none()).count();
-    in_front.iter().filter(stays).nth(unknown).is_some()
+    let unknown_dequeues = earlier(DEQUEUE).filter(|other| other.answer.is_none()).count();
+    in_front.iter().filter(stays).nth(unknown_dequeues).is_some()
 }
 
 #[cfg(test)]

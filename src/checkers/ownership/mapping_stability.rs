@@ -83,6 +83,8 @@ impl MappingStability {
         Err(violation.because_both(Evidence::claimed(first.at, first.node, mapped), event))
     }
 
+    /// Records that `epoch` places `partition` on the node `on`. Fails if the epoch has placed it
+    /// on another node too. Ignores claims about older epochs.
     fn on_placed(
         &mut self,
         event: &Event,
@@ -94,6 +96,7 @@ impl MappingStability {
             return Ok(());
         }
 
+        // A new epoch begins, so the table of the previous one is complete.
         if self.epoch != Some(epoch) {
             self.check_moves()?;
             self.epoch = Some(epoch);

@@ -83,6 +83,7 @@ impl MutualExclusion {
             .because_both(last.evidence(resource), write.evidence(resource)))
     }
 
+    /// Fails if another node has held the lease on `resource` under the same token.
     fn on_lease_held(
         &mut self,
         resource: u64,

@@ -89,6 +89,8 @@ impl OwnershipCover {
         self.last_change = at;
     }
 
+    /// Records a node's claim of a range, which replaces its earlier claims of these keys. Fails if
+    /// another node owns one of the keys in the same epoch.
     fn on_owns(&mut self, new: OwnedRange) -> Result<(), Violation> {
         self.remove_range(new.node, new.range, new.at.at);
 
@@ -114,6 +116,8 @@ impl OwnershipCover {
         Ok(())
     }
 
+    /// Fails if `node` does not own `key` in `epoch`, or if another node accepted the previous
+    /// write to the key in the same or a later epoch.
     fn on_write_accepted(
         &mut self,
         event: &Event,
@@ -151,7 +155,8 @@ impl OwnershipCover {
         let health = run.recovery.health();
         let is_live = |owned: &&OwnedRange| health.live_since(owned.node).is_some();
 
-        // An owner that reaches only a part of the core may still have a majority.
+        // The core is the majority that the recovery phase has healed. An owner that reaches only a
+        // part of the core is not live, but may still have a majority. So its keys are no gap.
         let reaches_core = |node| {
             let is_connected =
                 |&peer: &NodeId| health.reaches(node, peer, end) && health.reaches(peer, node, end);
@@ -161,6 +166,7 @@ impl OwnershipCover {
         let mut ranges: Vec<&OwnedRange> = self.ranges.iter().filter(may_serve).collect();
         ranges.sort_by_key(|owned| (owned.range, owned.node));
 
+        // The ranges are sorted, so any overlap shows between two neighbours.
         let live: Vec<&OwnedRange> = ranges.iter().copied().filter(is_live).collect();
         for (lower, upper) in live.iter().zip(live.iter().skip(1)) {
             if lower.range.overlaps(upper.range) {

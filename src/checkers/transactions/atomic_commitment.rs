@@ -88,6 +88,7 @@ struct AtomicCommitment {
 }
 
 impl AtomicCommitment {
+    /// Records a vote on the transaction `id`. Fails on a no after a commit decision (AC3).
     fn on_vote(
         &mut self,
         id: u64,
@@ -111,6 +112,8 @@ impl AtomicCommitment {
         Err(transaction.add_votes(id, violation))
     }
 
+    /// Records the decision of the participant `decider` on the transaction `id`, and checks AC1 to
+    /// AC3.
     fn on_decision(
         &mut self,
         id: u64,

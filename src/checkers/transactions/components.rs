@@ -28,6 +28,7 @@ const UNVISITED: u32 = u32::MAX;
 /// The components of two or more nodes. Each is sorted, and they are sorted by their first nodes.
 pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
     let nodes = view.nodes();
+    // The number of nodes is above all preorder numbers, so it also serves as a marker.
     let finished = u32::try_from(nodes).expect("nodes are numbered in 32 bits");
     // The order in which nodes were first visited; `finished` once the component is known.
     let mut preorder = vec![UNVISITED; nodes];
@@ -88,7 +89,8 @@ pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
     found
 }
 
-/// Pops `root` and all nodes above it from the stack: they form one component.
+/// Pops `root` and all nodes above it from the stack: they form one component. Marks them as
+/// `finished` in `preorder`, and adds the component to `found` unless it is a single node.
 fn pop_component(
     root: u32,
     finished: u32,

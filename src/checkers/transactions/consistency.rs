@@ -157,6 +157,7 @@ impl Consistency {
     /// Whether the level forbids this anomaly.
     #[must_use]
     pub fn forbids(&self, anomaly: &str) -> bool {
+        // A cycle with a suffix is forbidden only if the level includes that order.
         let (kind, order) = if let Some(kind) = anomaly.strip_suffix("-realtime") {
             (kind, Order::RealTime)
         } else if let Some(kind) = anomaly.strip_suffix("-process") {

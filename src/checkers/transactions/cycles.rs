@@ -19,6 +19,9 @@
 //! Gotsman 2016, theorem 9). If there is a forbidden cycle, a breadth-first search from each
 //! transaction finds the shortest one. When the step budget is spent, the search ends as soon as it
 //! has found any cycle.
+//!
+//! A *gate* is a helper node that connects many transactions with few edges (see `graph.rs`). The
+//! edges out of a gate have the kind `Pass`, and do not count as dependencies.
 
 mod names;
 
@@ -196,6 +199,8 @@ impl<'g> CycleSearch<'g> {
                 break;
             }
 
+            // For each class, search only the nodes that lie on a cycle of the edges that it may
+            // use. Information flows along all edges but anti-dependencies.
             let is_flow = move |kind| kind != DependencyKind::ReadWrite && is_usable(kind, order);
             let is_write_write = move |kind| kind != DependencyKind::WriteRead && is_flow(kind);
             let members =
@@ -216,6 +221,8 @@ impl<'g> CycleSearch<'g> {
                 let usable = move |kind| is_usable(kind, order);
                 let members = components(&Subgraph { graph: self.component, usable }).concat();
                 self.search(CycleClass::Adjacent, &members, order);
+                // The search above may give up when the budget is spent. This one finds a cycle if
+                // there is any.
                 if self.found.is_empty() {
                     self.search(CycleClass::Any, &members, order);
                 }
@@ -227,6 +234,7 @@ impl<'g> CycleSearch<'g> {
     fn search_nonadjacent(&mut self, order: Order) {
         let usable = move |kind| is_usable(kind, order);
         for product in components(&ProductGraph { graph: self.component, usable }) {
+            // Map the two copies of each node back to the node.
             let mut members: Vec<u32> = product.iter().map(|node| node / 2).collect();
             members.dedup();
 
@@ -251,6 +259,7 @@ impl<'g> CycleSearch<'g> {
         }
     }
 
+    /// The shortest cycle of a class among `members`, or the best one found within the budget.
     fn shortest(&mut self, class: CycleClass, members: &[u32], order: Order) -> Option<Vec<Step>> {
         self.bfs.restrict(class, order, members);
         let mut best: Option<Vec<Step>> = None;
@@ -362,6 +371,7 @@ impl<'g> Bfs<'g> {
 
         let component = self.component;
         while let Some((position, distance)) = self.queue.pop_front() {
+            // Skip paths that are too long, and positions that a shorter path has reached since.
             if distance > length_max || self.visits[position.index()].distance < distance {
                 continue;
             }
@@ -435,7 +445,9 @@ fn simplify(mut steps: Vec<Step>, class: CycleClass) -> Vec<Step> {
         let mut outer = steps[..first].to_vec();
         outer.extend_from_slice(&steps[end..]);
 
-        // If a walk without adjacent anti-dependencies is cut, one of the parts has none either.
+        // The walk splits into two closed walks. If it has no adjacent anti-dependencies, one of
+        // them has none either, and `Nonadjacent` keeps that one. Other classes prefer a part that
+        // has adjacent ones.
         let keeps_outer = match class {
             CycleClass::Nonadjacent => has_adjacent(&inner),
             _ => !has_adjacent(&inner) && has_adjacent(&outer),

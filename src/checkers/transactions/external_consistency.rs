@@ -50,6 +50,8 @@ struct ExternalConsistency {
 }
 
 impl ExternalConsistency {
+    /// Checks a transaction that commits against the writer with the highest timestamp among those
+    /// that had ended when it began. The timestamp 0 means that the client got none.
     fn on_history(&mut self, history: &HistoryEvent) -> Result<(), Violation> {
         let earlier = if history.phase == Phase::Invoke {
             if let Some(latest) = &self.latest {
@@ -106,6 +108,7 @@ impl ExternalConsistency {
             }
         }
 
+        // Compare each transaction with the latest write that had been read when it began.
         let mut stamped = self.transactions.committed().filter(|later| later.timestamp > 0);
         stamped.find_map(|later| {
             let before = visible_writes.partition_point(|(ended, _)| *ended < later.invoked);
@@ -118,6 +121,7 @@ impl ExternalConsistency {
 /// Compares the timestamps of two transactions. The later one began after the earlier one had
 /// ended, or after a read had seen it.
 fn check_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<(), Violation> {
+    // A read-only transaction may have the same timestamp. A writer needs a higher one.
     let minimum = earlier.timestamp + u64::from(!later.is_read_only());
     if later.timestamp >= minimum {
         return Ok(());

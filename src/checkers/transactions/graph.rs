@@ -92,6 +92,7 @@ impl GraphBuilder {
     /// Each node in `before` precedes each other node in `after`. Both lists are sorted and have no
     /// duplicates.
     pub fn all_to_all(&mut self, before: &[u32], after: &[u32], kind: DependencyKind) {
+        // For short lists, direct edges are cheaper than gates.
         if before.len() * after.len() <= 2 * (before.len() + after.len()) {
             for &from in before {
                 for &to in after {

@@ -9,6 +9,9 @@
 //! All of Adya's dependencies follow from that. If every read returns a prefix, the graph is
 //! complete: any order of transactions that agrees with it is a serial execution. (Kingsbury and
 //! Alvaro 2020, section 4.)
+//!
+//! A *version* is one element of one key's list. `table.versions` gives it an id, and its `scope`
+//! there is the id of its key. An *access* is the operations of one transaction on one key.
 
 mod messages;
 
@@ -175,6 +178,7 @@ impl<'a> ListAppend<'a> {
     fn check_append_orders(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
         // The versions of a writer have consecutive ids, so one writer is tracked at a time.
         let mut current_writer = NONE;
+        // Each key of the current writer, with the last version that it has appended there so far.
         let mut latest_by_key: Vec<(u32, u32)> = Vec::new();
         for version in 0..table.writers.len() as u32 {
             let Some(writer) = table.unaborted_writer(version) else { continue };
@@ -193,6 +197,7 @@ impl<'a> ListAppend<'a> {
 
             let versions = &self.keys[key as usize];
             let position = self.positions[version as usize];
+            // `NONE` means unread. It is the greatest `u32`, so an unread `before` is out of order.
             let is_in_order = position == NONE || self.positions[before as usize] < position;
             if is_in_order || !versions.is_reliable {
                 continue;
@@ -247,6 +252,7 @@ impl<'a> ListAppend<'a> {
             .rfind(|&version| table.unaborted_writer(version).is_some())
     }
 
+    /// Adds a write-write dependency between the writers of consecutive elements of each list.
     fn add_write_dependencies(&self, table: &TransactionTable<'a>, graph: &mut GraphBuilder) {
         for versions in self.keys.iter().filter(|versions| versions.is_reliable) {
             let mut last = None;
@@ -312,6 +318,7 @@ impl<'a> ListAppend<'a> {
             }
         }
 
+        // These readers missed the appends that were never read, so they precede their writers.
         for (readers, versions) in newest_readers.iter().zip(&self.keys) {
             graph.all_to_all(readers, &versions.unread, DependencyKind::ReadWrite);
         }
@@ -323,6 +330,8 @@ impl<'a> ListAppend<'a> {
         table.for_each_access(Status::Committed, |access| {
             check_access(access, table, findings);
 
+            // Of the transactions that read the same list and then append to it, only one may
+            // commit.
             let Access { transaction, key, positions } = access;
             let is_append = |&position: &u32| {
                 table.operation(transaction, position).function == MicroFunction::Append

@@ -121,6 +121,7 @@ impl MultiversionHistory {
 
         let (invoked, operation) = self.pending.remove(&history.process)?;
         let is_committed = history.phase == Phase::Ok;
+        // The `version` of a commit is its timestamp, or 0 if the client got none.
         if history.phase == Phase::Info || (is_committed && history.version == 0) {
             self.add_unknown(writes(&operation));
         }
@@ -150,7 +151,8 @@ impl MultiversionHistory {
     fn add_unknown(&mut self, writes: Vec<KeyValuePair>) {
         self.unknown_writes.extend(writes);
         if self.unknown_writes.len() > CAPACITY {
-            // Too little is known to check anything.
+            // Too little is known to check anything. No timestamp is above this one, so all reads
+            // are skipped from now on.
             self.unknown_writes.clear();
             self.evicted_timestamp = u64::MAX;
         }

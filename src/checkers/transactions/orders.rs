@@ -3,7 +3,8 @@
 //!
 //! In real time, each transaction precedes all those that were invoked after its completion. Elle
 //! adds edges only to the nearest of them, but their number grows with the concurrency. A chain of
-//! gates needs three edges per transaction, however concurrent the history is.
+//! gates needs three edges per transaction, however concurrent the history is. A *gate* is a node
+//! that is no transaction: completions lead into it, and `Pass` edges lead out (see `graph.rs`).
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -40,7 +41,8 @@ pub(super) fn add_real_time_edges(table: &TransactionTable<'_>, graph: &mut Grap
         }
     }
 
-    // Consecutive completions share a gate, which the next invocation closes.
+    // Consecutive completions share a gate. The next invocation closes it: a later completion does
+    // not precede that invocation, so it needs a new gate.
     let mut gate = None;
     let mut is_closed = true;
     for (index, &id) in (0..).zip(&events).filter(|(_, id)| **id != NONE) {

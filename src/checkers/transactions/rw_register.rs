@@ -18,6 +18,10 @@
 //! If these rules contradict each other, the key is reported as `cyclic-versions`. Then the last
 //! rule is ignored for this key, or all rules if there is still a contradiction. The rules may
 //! leave the order of two blind writes open: `polygraph.rs` decides whether any order is possible.
+//!
+//! A *version* is one value of one key. `table.versions` gives it an id, and its `scope` there is
+//! the id of its key. A version is *final* unless its own transaction overwrote it. An *access* is
+//! the operations of one transaction on one key.
 
 pub(super) mod polygraph;
 mod version_order;
@@ -69,8 +73,10 @@ static NIL: Value = Value::Nil;
 
 impl RwRegister {
     /// Infers the order of versions. Finds the dependencies between transactions, and the anomalies
-    /// that are not cycles. `write_order` is the level's order, or a stronger one as a guess: then
-    /// the anomalies only refute the guess.
+    /// that are not cycles.
+    ///
+    /// The versions are assumed to follow `write_order`. That is the level's order, or a stronger
+    /// one as a guess. With a guess, an anomaly shows only that the guess is wrong.
     pub fn analyse(
         table: &mut TransactionTable<'_>,
         findings: &mut Findings,
@@ -114,6 +120,7 @@ impl RwRegister {
         self.reads.binary_search(&VersionRead { version, reader }).is_ok()
     }
 
+    /// Adds the dependencies that follow from the reads and from the known order of versions.
     fn add_dependencies(
         &self,
         table: &TransactionTable<'_>,
@@ -135,8 +142,8 @@ impl RwRegister {
             writers.dedup();
 
             if let Some(before) = table.unaborted_writer(version) {
-                // A writer that has read the version already depends on it, but read uncommitted
-                // ignores that dependency.
+                // A writer that has read the version already has a write-read dependency on
+                // `before`. Only read uncommitted ignores that one, and needs this edge too.
                 let is_needed = |writer: &&u32| {
                     isolation == Isolation::ReadUncommitted || !self.has_read(version, **writer)
                 };
@@ -209,6 +216,7 @@ fn intern_reads(table: &mut TransactionTable<'_>) {
     }
 }
 
+/// Reduces an access to the version that it read first and the version that it wrote last.
 fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
     let is_read = |position: u32| {
         table.operation(access.transaction, position).function == MicroFunction::Read

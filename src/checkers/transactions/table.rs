@@ -85,6 +85,7 @@ impl<'a> TransactionTable<'a> {
         table.pair_events(history)?;
 
         table.key_ids = vec![0; table.operation_count()];
+        // Keys share one scope of the interner, 0. The scope of a version is the id of its key.
         let operations = (0..table.transactions.len()).flat_map(|id| {
             let transaction = &table.transactions[id];
             (transaction.first_operation..).zip(transaction.operations)
@@ -218,6 +219,7 @@ impl<'a> TransactionTable<'a> {
 
             let key = self.key_ids[first + position];
             let version = self.versions.intern(key, &operation.value) as usize;
+            // Ids count up, so an id that has a writer already belongs to an earlier write.
             if version < self.writers.len() {
                 let other = &self.transactions[self.writers[version] as usize];
                 let other = other.index;
@@ -244,6 +246,7 @@ impl<'a> TransactionTable<'a> {
                 let is_write = |position: &&u32| {
                     self.operation(access.transaction, **position).function != MicroFunction::Read
                 };
+                // All writes to the key but the last one.
                 for &position in access.positions.iter().filter(is_write).rev().skip(1) {
                     is_final[self.version(access, position) as usize] = false;
                 }

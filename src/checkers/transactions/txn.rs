@@ -78,7 +78,7 @@ impl TransactionChecker {
     }
 
     /// The verdict, with the first anomaly. Those that need no cycle come first.
-    fn simplest(&self) -> Verdict<Anomaly> {
+    fn simplest_verdict(&self) -> Verdict<Anomaly> {
         match check(&self.history, self.workload(), self.consistency) {
             Ok(verdict) => verdict.map(|mut found| found.examples.swap_remove(0)),
             Err(malformed) => Verdict::Unknown(malformed.to_string()),
@@ -98,13 +98,16 @@ impl TransactionChecker {
 
         let mut last = anomaly.operations.iter().max().map_or(0, |&index| index as usize);
         if !proves(last) {
-            let longer: Vec<usize> = (last + 1..self.history.len() - 1).collect();
-            last += 1 + longer.partition_point(|&last| !proves(last));
+            // The whole history proves the anomaly, so its last line needs no test.
+            let later_ends: Vec<usize> = (last + 1..self.history.len() - 1).collect();
+            last += 1 + later_ends.partition_point(|&last| !proves(last));
         }
         let (at, _) = self.requests[last];
         at
     }
 
+    /// Records a line of the history if it belongs to a transaction. Anomalies will refer to the
+    /// line as `index`. Fails if its value is malformed.
     fn add(&mut self, event: &HistoryEvent, index: u64) -> Result<(), Violation> {
         if event.operation.function != TRANSACTION {
             return Ok(());
@@ -149,7 +152,7 @@ pub fn simplest_anomaly(
     }
 
     checker.replace_initial_zeros();
-    checker.simplest()
+    checker.simplest_verdict()
 }
 
 /// Whether the registers of a run with these operations begin with 0: some read returns it, and no
@@ -208,14 +211,16 @@ impl Checker for TransactionChecker {
 
     fn finish(&mut self, _: Instant) -> Verdict {
         let begin_with_zero = self.replace_initial_zeros();
-        let mut verdict = self.simplest();
+        let mut verdict = self.simplest_verdict();
 
+        // Data loss on a disk may excuse a later anomaly. So cut the history at the first loss that
+        // an anomaly precedes, and report that anomaly.
         let workload = self.workload();
         let is_violated = |part: &[TransactionEvent]| {
             check(part, workload, self.consistency).is_ok_and(|verdict| verdict.is_violation())
         };
         if verdict.is_violation() && self.losses.shorten(&mut self.history, is_violated) {
-            verdict = self.simplest();
+            verdict = self.simplest_verdict();
         }
 
         verdict.map(|anomaly| {

@@ -10,7 +10,7 @@ use elara_base::primitives::sorted::SortedSet;
 
 use crate::recent::Recent;
 
-/// A version of an object.
+/// A version of an object: the object's id, and the *dot*, which is the unique id of its write.
 pub(super) type Version = (u64, VersionId);
 
 /// Whether an older version is an ancestor of a newer one: whether the newer one's writer knew it.

@@ -58,6 +58,7 @@ fn exceeds_bound(reading: WallTime, at: Instant, bound: Duration) -> bool {
 
 impl BuiltInChecker for ClockBounds {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        // `stamp.wall` is the stamp's physical part, and `clock` is the node's own wall clock.
         let Some((node, &Claim::Stamped { stamp, clock, .. })) = event.claim() else {
             return Ok(());
         };

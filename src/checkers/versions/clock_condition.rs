@@ -63,6 +63,8 @@ struct ClockCondition {
 }
 
 impl ClockCondition {
+    /// Checks that `stamp` is above the node's previous stamp, and above `after`, the greatest
+    /// stamp that the node knew before.
     fn on_stamp(
         &mut self,
         event: &Event,

@@ -52,8 +52,8 @@ struct ReplicatedObject {
 }
 
 impl ReplicatedObject {
-    /// Only the state of a live node counts as a change: the others cannot learn that of a
-    /// partitioned one.
+    /// Records the state of a replica. A new state counts as a change of the object only if its
+    /// node is live, because the other nodes cannot learn the state of a partitioned one.
     fn set_state(&mut self, node: NodeId, digest: u64, at: Moment, recovery: &RecoveryPhase) {
         if !self.recent_states.contains(&digest) && recovery.live_since(node).is_some() {
             self.recent_states.push_back(digest);
@@ -121,6 +121,7 @@ impl BuiltInChecker for Convergence {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
+        // Different replicas are a violation only if the object has not changed for a while.
         let at_rest = self.diverged(run).find(|(_, object)| object.last_change < stale_before(end));
         if let Some((id, object)) = at_rest {
             let message = format!("the live replicas of object {id} never become equal");

@@ -10,6 +10,8 @@
 //! Input: `Wrote`, `Supersedes`, `Answered` and `Returned`, and the history, which says when a
 //! write was acknowledged and when a read was invoked. Not covered: the values of siblings after a
 //! client has merged them, and writes without an acknowledgement.
+//!
+//! A *dot* is the unique id of a version. *Siblings* are the versions that one read returns.
 
 use elara_base::claim::Claim;
 use elara_base::claim::versioning::{VersionId, Versioning};
@@ -79,6 +81,7 @@ struct NoLostUpdate {
 }
 
 impl NoLostUpdate {
+    /// Records when a request was invoked, and when a write was acknowledged.
     fn on_history(&mut self, now: Moment, history: &HistoryEvent) {
         let request = history.request;
         match history.phase {
@@ -111,6 +114,8 @@ impl NoLostUpdate {
         frontier.push(write);
     }
 
+    /// Tracks the versions and their ancestry, and collects answers. A node claims an answer in
+    /// parts: `Answered` with the number of siblings, and then one `Returned` for each sibling.
     fn on_claim(
         &mut self,
         event: &Event,
@@ -199,6 +204,7 @@ impl NoLostUpdate {
     ) -> Result<(), Violation> {
         let ReadAnswer { object, request, siblings, .. } = answer;
         let Some(&invoked) = self.invoked.get(request) else { return Ok(()) };
+        // An unknown ancestry counts as covered, so that eviction causes no false alarm.
         let covers = |dot: VersionId| {
             siblings.contains(&dot)
                 || siblings.iter().any(|sibling| {
@@ -218,6 +224,8 @@ impl NoLostUpdate {
             self.behind.remove(object);
         }
 
+        // A read `should_show` the earlier writes once the faults are over. It `must_show` a write
+        // only if the time limit of the recovery phase has passed between the two.
         let lost = missing.find(|write| run.recovery.must_show(write.at.at, invoked.at));
         let Some(AcknowledgedWrite { dot, request: writer, at, .. }) = lost else { return Ok(()) };
 

@@ -126,7 +126,8 @@ pub(super) fn internal(
 }
 
 impl ListAppend<'_> {
-    /// Explains why one transaction precedes another.
+    /// Explains why the transaction `from` precedes `to`. The graph stores only the `kind` of a
+    /// dependency, so this searches for the operation that caused it.
     pub fn explain(
         &self,
         table: &TransactionTable<'_>,
@@ -134,8 +135,9 @@ impl ListAppend<'_> {
         to: u32,
         kind: DependencyKind,
     ) -> Option<String> {
-        let witness = if kind == DependencyKind::ReadWrite { from } else { to };
-        let transaction = &table.transactions[witness as usize];
+        // That operation is a read of `from` for an anti-dependency, and otherwise one of `to`.
+        let searched = if kind == DependencyKind::ReadWrite { from } else { to };
+        let transaction = &table.transactions[searched as usize];
         let keys = &table.key_ids[transaction.first_operation..];
 
         transaction.operations.iter().zip(keys).find_map(|(operation, &key)| {
@@ -170,6 +172,7 @@ impl ListAppend<'_> {
 
         let version = table.versions.find(key, element)?;
         let position = self.positions[version as usize];
+        // An element that no read has returned comes after all those in the known order.
         let is_unread = position == NONE;
         let before = if is_unread { versions.order.len() } else { position as usize };
         let previous = self.previous_version(table, key, before)?;

@@ -16,7 +16,7 @@
 //! search with a budget tries both orders of each. Before all that, `serial` tries to execute the
 //! transactions one after the other, which is fast and usually succeeds. To keep the problem small,
 //! the history is divided into the strongly connected components of the graph with all dependencies
-//! that any order could add: no cycle leaves its component, so each is checked alone. Sources: Tan
+//! that any order could add: no cycle leaves such a *part*, so each is checked alone. Sources: Tan
 //! and others, *Cobra*, OSDI 2020; Huang and others, *`PolySI`*, VLDB 2023.
 
 mod backtracking;
@@ -98,6 +98,7 @@ pub(in crate::transactions) fn find_version_order(
     writes.retain(|write| part_of_write(write) != NONE);
     writes.sort_by_key(part_of_write);
 
+    // Solve each part, with its nodes numbered from 0. `Polygraph` explains the states.
     let state_count = if consistency.isolation == Isolation::Snapshot { 2 } else { 1 };
     let mut scratch = vec![0; graph.len()];
     for writes in writes.chunk_by(|one, next| part_of_write(one) == part_of_write(next)) {
@@ -187,6 +188,7 @@ impl<'g> PossibleEdges<'g> {
                 if one.completed > last.completed {
                     last = one;
                 }
+                // All earlier writes precede `next` in real time, so there is no order to choose.
                 if comes_first(last.writer, next.writer) {
                     continue;
                 }
@@ -199,6 +201,7 @@ impl<'g> PossibleEdges<'g> {
         extra.sort_unstable();
         extra.dedup();
 
+        // Count the edges of each node. The prefix sums of the counts are the start indices.
         let mut starts = vec![0; graph.len() + 1];
         for (from, _) in &extra {
             starts[*from as usize + 1] += 1;
@@ -220,6 +223,7 @@ impl View for PossibleEdges<'_> {
             return ViewEdge::To(target);
         }
 
+        // A node's extra edges are numbered after its edges in `graph`.
         let index = index - self.graph.degree(node);
         let extra = &self.extra[self.starts[node as usize] as usize..];
         match extra.get(index as usize) {
@@ -321,8 +325,8 @@ impl Polygraph<'_> {
         write_write.chain(read_write)
     }
 
-    /// The transitive closure of all known dependencies and the extra ones; `None` if they have a
-    /// cycle.
+    /// The transitive closure of the known dependencies and the `extra` edges; `None` if they have
+    /// a cycle. Sorts `extra`, and removes its duplicates.
     fn closure(&self, extra: &mut Vec<(u32, u32)>) -> Option<TransitiveClosure> {
         extra.sort_unstable();
         extra.dedup();
@@ -340,6 +344,7 @@ impl Polygraph<'_> {
     /// backtracking.
     fn solve(&self) -> Result<(), OrderError> {
         let pairs = self.constraint_count();
+        // No order is decided yet, so there are no extra edges.
         if pairs == 0 || self.is_serial(&[]) {
             return Ok(());
         }
@@ -355,7 +360,9 @@ impl Polygraph<'_> {
             Assignment { constraints: self.constraints(), ..Assignment::default() };
 
         if let Err(pair) = self.prune(&mut assignment) {
-            return Err(OrderError::Impossible(Proof::new(self, &assignment.decided, pair, 0)));
+            let failed_attempts = 0;
+            let proof = Proof::new(self, &assignment.decided, pair, failed_attempts);
+            return Err(OrderError::Impossible(proof));
         }
 
         let mut search = Backtracking {
@@ -414,6 +421,7 @@ impl Polygraph<'_> {
         loop {
             let mut new_decisions = Vec::new();
             let mut impossible = None;
+            // Keep the pairs that are still open. Those with one possible order become decisions.
             assignment.constraints.retain(|&(one, other)| {
                 let is_possible = |older, newer| self.is_possible(&closure, older, newer);
                 let (older, newer) = match (is_possible(one, other), is_possible(other, one)) {
@@ -454,7 +462,7 @@ impl Polygraph<'_> {
     }
 
     /// Returns the first new decision that contradicts those before it. Drops it and all later
-    /// ones.
+    /// ones. The new decisions begin at the index `first_new`, and `closure` includes none of them.
     fn find_conflict(
         &self,
         mut closure: TransitiveClosure,

@@ -31,7 +31,8 @@ impl InferredPair {
     }
 }
 
-/// The inferred pairs of an older and a newer version, sorted and without duplicates.
+/// The inferred pairs of an older and a newer version, sorted and without duplicates. `initial` has
+/// the nil version of each key. Versions are assumed to follow the `write_order` of transactions.
 pub(super) fn infer(
     mut accesses: Vec<KeyAccess>,
     initial: &[u32],
@@ -45,7 +46,8 @@ pub(super) fn infer(
         table.writer(version).is_some_and(is_committed) && table.is_final[version as usize]
     };
 
-    // A write is newer than nil, and than the version that its transaction read.
+    // A write is newer than nil, and than the version that its transaction read. Under read
+    // uncommitted, that version must be installed: the final write of a committed transaction.
     let mut pairs: Vec<InferredPair> = Vec::new();
     for access in &accesses {
         let Some(write) = access.write else { continue };
@@ -72,7 +74,8 @@ pub(super) fn infer(
         }
     }
 
-    // A guess about the order of writes says nothing about reads.
+    // An order other than the level's is only a guess about writes. Reads may still be stale, so
+    // drop the pairs that only a read shows.
     let is_guess = write_order != consistency.order;
     pairs.retain(|pair| pair.older != pair.newer && !(is_guess && pair.is_from_read));
     pairs.sort_unstable();
@@ -115,6 +118,7 @@ fn infer_in_order(
     let mut at_invocation: SortedMap<usize, Frontier> = SortedMap::new();
     for (event, index) in events {
         let access = &accesses[index];
+        // The first event of an access is its invocation, and the second is its completion.
         if let Some(before) = at_invocation.remove(&index) {
             frontier.complete(access, &before, isolation);
             continue;
@@ -144,6 +148,8 @@ impl Frontier {
             (None, _) => return,
         };
 
+        // The access replaces only the versions that were known at its invocation. Those that were
+        // added since then are concurrent with it, and stay.
         if access.write.is_some() {
             self.newest.retain(|version| !before.newest.contains(version));
         }

@@ -1,4 +1,5 @@
-//! Guesses the orders that pruning leaves open. That can take exponential time, so it has a budget.
+//! Guesses the order of the pairs of writes that pruning leaves open. (Pruning decides each pair
+//! for which one order would close a cycle.) This can take exponential time, so it has a budget.
 
 use super::closure::TransitiveClosure;
 use super::{Assignment, Decision, Polygraph};
@@ -13,9 +14,11 @@ pub(super) struct Backtracking<'p> {
 }
 
 impl Backtracking<'_> {
-    /// Whether there is an order; `None` if the budget is spent before that is known.
+    /// Whether the open pairs of `assignment` have an order without a forbidden cycle; `None` if
+    /// the budget is spent before that is known.
     pub(super) fn run(&mut self, assignment: &Assignment) -> Option<bool> {
         let Some(&(one, other)) = assignment.constraints.first() else { return Some(true) };
+        // A greedy serial execution often finds an order for all remaining pairs at once.
         if self.part.is_serial(&assignment.edges) {
             return Some(true);
         }

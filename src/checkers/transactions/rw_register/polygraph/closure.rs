@@ -24,7 +24,8 @@ impl TransitiveClosure {
         nodes * nodes.div_ceil(64)
     }
 
-    /// The closure of a graph; `None` if it has a cycle.
+    /// The closure of a graph; `None` if it has a cycle. `successors` calls its second argument
+    /// with each successor of a node.
     pub fn new(nodes: usize, successors: impl Fn(u32, &mut dyn FnMut(u32))) -> Option<Self> {
         let words = nodes.div_ceil(64);
         let mut closure = Self { nodes, words, rows: vec![0; Self::size(nodes)] };
@@ -48,6 +49,7 @@ impl TransitiveClosure {
                             return None;
                         }
                     }
+                    // All successors are done. The node reaches them, and all that they reach.
                     Visit::OnStack => {
                         stack.pop();
                         visits[node as usize] = Visit::Done;
@@ -56,6 +58,7 @@ impl TransitiveClosure {
                             closure.union_into(node, &row);
                         });
                     }
+                    // The node was pushed more than once.
                     Visit::Done => {
                         stack.pop();
                     }

@@ -1,6 +1,9 @@
 //! Explains why two versions have no possible order: each order closes a cycle. If a cycle relies
 //! on an earlier decision about two other versions, the cycle that the opposite decision closes is
 //! shown too.
+//!
+//! A *decision* fixes which of two writes is older. A *vertex* is a node of the dependency graph in
+//! one of `state_count` states. A *gate* is a node that is no transaction, and only connects some.
 
 use std::collections::VecDeque;
 
@@ -49,6 +52,7 @@ struct ImpossibleOrder {
 
 impl Proof {
     /// The proof that the writes `one` and `other` have no possible order after these decisions.
+    /// Both are indices in `part.writes`.
     pub(super) fn new(
         part: &Polygraph<'_>,
         decided: &[Decision],
@@ -233,8 +237,8 @@ impl Polygraph<'_> {
         (steps.collect(), shortest.decisions)
     }
 
-    /// The shortest path from one vertex to another one, by breadth-first search. `extra` must be
-    /// sorted.
+    /// The shortest path from one vertex to another one, by breadth-first search. It may use the
+    /// known dependencies and the `extra` edges, which must be sorted.
     fn path(&self, extra: &[DecisionEdge], from: u32, to: u32) -> Option<VertexPath> {
         // For each vertex that was reached: its predecessor, and the kind and decision of the edge.
         let mut before: Vec<Option<(u32, DependencyKind, Option<usize>)>> =

@@ -4,6 +4,9 @@
 //! first. If that leads to a dead end, it restarts with the one that was invoked first, and then
 //! with the middle of both times. So it may fail although an order exists. But if it finds an
 //! order, the history satisfies the level.
+//!
+//! The nodes are the transactions, followed by the *gates*: helper nodes that only connect them.
+//! `targets(pairs, node)` gives the second elements of the sorted pairs that begin with `node`.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -27,8 +30,8 @@ struct Execution<'p> {
 }
 
 impl Polygraph<'_> {
-    /// Whether the transactions can be executed in an order that also agrees with these
-    /// dependencies.
+    /// Whether the search finds a serial execution that agrees with the known dependencies and with
+    /// `edges`. These connect vertices: each node has `state_count` of them.
     pub(super) fn is_serial(&self, edges: &[(u32, u32)]) -> bool {
         let node = |vertex: u32| vertex / self.state_count;
         let mut extra: Vec<(u32, u32)> =
@@ -87,7 +90,8 @@ impl<'p> Execution<'p> {
         self.ready.push(Reverse((self.priorities[node as usize], node)));
     }
 
-    /// Executes the nodes by priority. Returns whether all could be executed.
+    /// Executes the nodes by priority. Returns whether all could be executed. `writes` and `reads`
+    /// are sorted pairs (transaction, index of a write), and `extra` has further edges.
     fn run(&mut self, writes: &[(u32, u32)], reads: &[(u32, u32)], extra: &[(u32, u32)]) -> bool {
         let part = self.part;
         for node in 0..part.graph.len() as u32 {
