@@ -1,4 +1,7 @@
 //! `elara ablate`: shows which violation each pattern prevents.
+//!
+//! A scenario's `ablations` lists its *paired runs*. Each names patterns to switch off, and is
+//! compared with the runs that have every pattern on.
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
@@ -113,6 +116,7 @@ fn run_jobs(
             .map_err(|error| Failure::cannot_run(&job.name, &error))?;
 
         if job.is_search {
+            // A pattern is needed if the search has found a violation without it.
             let is_needed = |row: &AblationRow| row.off_result.is_some();
             let unneeded: Vec<&str> =
                 job_rows.iter().filter(|row| !is_needed(row)).map(|row| &*row.pattern).collect();
@@ -128,6 +132,7 @@ fn run_jobs(
     }
     bar.borrow().clear();
 
+    // List the rows in the order of elara's patterns, and those of other patterns last.
     let position = |name: &str| PATTERNS.iter().position(|pattern| pattern.name == name);
     rows.sort_by_key(|row| position(&row.pattern).unwrap_or(PATTERNS.len()));
 
@@ -199,11 +204,13 @@ fn shipped_jobs<'a>(
             names.is_empty() || names.iter().any(matches)
         };
         scenario.ablations.retain(&mut is_wanted);
+        // Loading the scenario again with `--set` restores all its paired runs, so filter again.
         if !set.is_empty() && !scenario.ablations.is_empty() {
             (scenario, _) = program.load_scenario(&shipped, set)?;
             scenario.ablations.retain(is_wanted);
         }
 
+        // Look up the scenario's system. Shipped commands need no confirmation.
         let system = program.admit(&shipped, &scenario, CommandSource::Trusted)?;
         jobs.push(Job { name: shipped, system, scenario, is_search: false });
     }
@@ -214,6 +221,7 @@ fn shipped_jobs<'a>(
     }
 }
 
+/// The error for a name that selects no paired run: either it has none, or the name is unknown.
 fn unknown_name_message(name: &str, program: &Program<'_>) -> String {
     let entries = entries(program);
     let accepted_kinds = [EntryKind::Patterns, EntryKind::Systems, EntryKind::Scenarios];

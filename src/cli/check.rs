@@ -153,6 +153,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
             History::Recording(recording) => {
                 (check_within_budget(&recording, arguments)?, Some(recording))
             }
+            // Reading alone can give the verdict, for example if a response is malformed.
             History::Decided(report) => (*report, None),
         };
         report.wall_ns = nanos(start.elapsed());

@@ -172,6 +172,7 @@ impl RunPair {
         let runs = self.runs.each_ref().map(|run| &run.report);
         let scenes = [0, 1].map(|side| Scene {
             title: self.variants[side].label.clone(),
+            // Both scenes get the state views of both runs.
             views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
             ..scene_of(runs[side], Some(&self.explanations[side]))
         });
@@ -217,12 +218,14 @@ fn select_variants(
         one.label = format!("seed {one_seed}");
         other.label = format!("seed {other_seed}");
     } else if !without.is_empty() || !scenario.without.is_empty() {
+        // `one` runs with the patterns `off` switched on again, and `other` runs without them.
         let off = if without.is_empty() { &scenario.without } else { without };
         one.without.clear();
         let still_off: Vec<&String> =
             scenario.without.iter().filter(|name| !off.contains(name)).collect();
         if still_off.len() < scenario.without.len() {
-            // The recorded violation is not expected with the patterns on.
+            // The file itself switches some of them off, so override its `without`. Its recorded
+            // violation is not expected with the patterns on.
             let set_without = format!("without={}", serde_json::json!(still_off));
             one.set.extend([set_without, "expect=ok".to_owned()]);
         }

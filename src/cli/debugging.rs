@@ -24,8 +24,8 @@ pub fn symbolize_backtraces(report: &mut RunReport) {
     name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
 }
 
-/// Runs a scenario up to a time, and keeps the processes of a node stopped until the user has
-/// finished with them.
+/// Runs a scenario up to `time`, and keeps the processes of the node `name` stopped until the user
+/// has finished with them.
 pub fn stop_for_debugger(
     name: &str,
     time: Instant,
@@ -42,6 +42,7 @@ pub fn stop_for_debugger(
     }
     check_machine_name(name, scenario)?;
 
+    // Run until `time`, and detach from the node's processes so that a debugger can attach.
     let detached = detach_at(system, scenario, name, time)
         .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
     let Some(detached) = detached else {

@@ -93,6 +93,7 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
             section = title;
         }
 
+        // The column of chapter numbers. Only tables with subheadings have it.
         text += &match origin {
             Some(PatternOrigin::Chapter(chapter)) => format!("  {chapter:>2}"),
             _ if section.is_empty() => String::new(),

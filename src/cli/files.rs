@@ -81,6 +81,7 @@ pub fn cannot_write(path: &Path, error: &io::Error) -> Failure {
     Failure::Other(format!("cannot write {}: {error}", path.display()))
 }
 
+/// The error for an unknown scenario. It suggests `NAME.json`, or a similar shipped scenario.
 fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     let with_ending = format!("{name}.json");
     if Path::new(&with_ending).exists() {

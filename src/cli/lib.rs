@@ -192,6 +192,7 @@ fn print_help(mut command: clap::Command) -> Exit {
 }
 
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
+    // In somebody else's folder, `*` could expand to a file that is named like `--trust`.
     trust::reject_options_from_globs()?;
     match command {
         Command::Playground(arguments) => playground::playground(&arguments, program),

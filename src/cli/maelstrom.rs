@@ -147,6 +147,8 @@ impl Test {
         if let Some(share) = self.availability {
             scenario["availability"] = json!(share);
         }
+        // Only workloads of transactions have a data type. The first level becomes the workload's,
+        // and the others become further checks.
         if data_type(workload).is_some() && !self.consistency_models.is_empty() {
             let levels = self.levels()?;
             scenario["workload"]["consistency"] = json!(levels[0]);
@@ -204,6 +206,7 @@ impl Test {
         // Pauses are uniform, so the longest one is twice their mean.
         let longest_pause = Duration::try_from_secs_f64(2.0 * f64::from(clients) / self.rate);
         let longest_pause = longest_pause.map_err(|_| "the rate must be above 0")?;
+        // A key-value client waits ten times the latency, and at least a second.
         let timeout =
             if is_key_value { (10 * self.latency).max(Duration::from_secs(1)) } else { TIMEOUT };
 

@@ -29,6 +29,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
 
     let MergeArguments { output, metrics, .. } = arguments;
     let mut rows = sweep::open_outputs(output, metrics)?;
+    // Indexed by file, then by sweep. Each run of a sweep has one row.
     let shard_rows: Vec<Vec<Vec<Value>>> = files.iter_mut().map(ShardFile::take_rows).collect();
     let sweeps_by_file: Vec<Vec<ShardReport>> =
         files.into_iter().map(ShardFile::into_sweeps).collect::<Result<_, _>>()?;
@@ -82,9 +83,11 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     for settings in merged.chunk_by(|_, next| next.setting != merged[0].setting) {
         printed = printed.and(sweep::print_text(settings, output, metrics, program));
     }
+    // A merge has no traces, so its page shows no example runs.
     printed.and(sweep::finish(&merged, &[], rows.as_ref(), output, metrics))
 }
 
+/// Merges the shards of a crash test, and writes and prints the result as `crash-test` would.
 fn merge_crash_tests(
     files: Vec<ShardFile>,
     arguments: &MergeArguments,

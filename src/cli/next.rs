@@ -1,4 +1,6 @@
 //! Suggests the next command after a run's report, ready to be pasted into a shell.
+//!
+//! The last two arguments of `command_for` are the command's `--without` and `--set` options.
 
 use elara_base::command_line::quoted;
 use elara_explore::failure::file_name;

@@ -101,11 +101,13 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
         let parent = path.parent().expect("it is in the crate");
         files::create_folder(parent)?;
 
+        // Fill in the placeholders, and rename the template's crate in strings and in paths.
         let mut text = text
             .replace("{command}", command)
             .replace("{name}", name)
             .replace(&format!("\"{template_name}\""), &format!("\"{name}\""))
             .replace(&format!("{template_name}::"), &format!("{}::", name.replace('-', "_")));
+        // Replace each `version = "*"` by this release, or by the path of the vendored copy.
         for (package, folder) in DEPENDENCIES {
             let any_version = format!("{package} = {{ version = \"*\"");
             text = text
@@ -118,6 +120,7 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
     }
 
     let mut ci_note = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
+    // If this program was built from a clone of elara, the new crate gets a copy of that clone.
     if let Some(clone) = sources::clone_root() {
         sources::vendor(clone, folder)
             .map_err(|error| files::cannot_write(&folder.join(VENDOR), &error))?;

@@ -47,6 +47,7 @@ pub fn page(
         PatternOrigin::Chapter(chapter) => format!("**Source**: Joshi (2023), ch. {chapter}."),
         PatternOrigin::Publication(name) => format!("**Source**: {name}."),
     };
+    // Skip the header's first paragraph, which has the title. Its sources move to the end.
     let (mut paragraphs, mut sources): (Vec<&str>, Vec<&str>) =
         header.split("\n\n").skip(1).partition(|paragraph| !paragraph.starts_with("**Source**"));
     if sources.is_empty() {

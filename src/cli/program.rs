@@ -147,6 +147,7 @@ impl<'a> Program<'a> {
         let scenario = self.parse_quietly(name, text, set)?;
 
         for Warning { paths, message } in warnings(&scenario) {
+            // Attach the place in the file, or the `--set` option, that the warning is about.
             let warning = Scenario::locate(name, text, set, &paths, &message)?;
             if printed.insert(warning.to_string()) {
                 self.terminal.warn(&warning);

@@ -120,6 +120,7 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
     entries.extend(program.workloads().iter().map(|workload| workload_entry(workload, program)));
 
+    // The functions: those that clients of the key-value workload invoke, then each system's own.
     for function in KEY_VALUE.drawn_functions() {
         let entry = ListEntry::new(EntryKind::Functions, function.name, function.about);
         entries.push(entry.synonyms(function.synonyms));
@@ -161,6 +162,7 @@ fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
     entries
 }
 
+/// The entry of a system, with its options and the patterns that it can switch off.
 fn system_entry(system: &Description) -> ListEntry {
     let mut text = system.presentation.text.to_owned();
     if !system.options.is_empty() {
@@ -299,6 +301,7 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
 fn format_row(name: &str, about: &str, width: usize) -> String {
     const ABOUT_COLUMN: usize = 27;
     let mut about = wrapped(about, width - ABOUT_COLUMN);
+    // A long name gets a line of its own, and a name without a description still needs a line.
     if name.len() >= ABOUT_COLUMN || about.is_empty() {
         about.insert(0, String::new());
     }

@@ -102,7 +102,8 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     })
 }
 
-/// Runs jobs until an error or Ctrl-C, and prints the document about those that have ended.
+/// Runs jobs until an error or Ctrl-C. With `--format json` or `junit`, it then prints one document
+/// for all jobs that have ended.
 fn run_each(
     jobs: &[Job<'_>],
     output: &OutputArguments,
@@ -113,6 +114,7 @@ fn run_each(
     let mut exit = Exit::AsExpected;
 
     let result = jobs.iter().try_for_each(|job| {
+        // The first job always runs, so that there is a report. Skipped jobs make it unknown.
         if interrupt::is_interrupted() && !reports.is_empty() {
             exit = exit.more_severe(Exit::Unknown);
             return Ok(());
@@ -248,7 +250,8 @@ fn first_run(
     Ok(FirstRun { report, written: live.finish(&program.terminal) })
 }
 
-/// Explains a run, writes its files, and prints its report if the format is text.
+/// Explains a run, writes its files, and prints its report if the format is text. If the job checks
+/// determinism, it first repeats the run. `log` selects the events to print from a program's run.
 fn report_run(
     job: &Job<'_>,
     FirstRun { mut report, mut written }: FirstRun,
@@ -346,6 +349,7 @@ fn build_explanation(
         return None;
     }
 
+    // An explanation of the user's nodes also shows their states, so the run must have kept them.
     let lacks_state =
         !job.is_single_run() && job.options.states_from.is_none() && job.runs_user_code();
     if report.recording.trace.is_empty() || lacks_state {
@@ -384,6 +388,7 @@ fn build_explanation(
         _ => false,
     });
     let effort = if lists_losses { Effort::Whole } else { Effort::Brief };
+    // Rerun the failure in changed forms to find its cause, and add the results.
     let diagnosed = add_diagnosis(
         job.system,
         &job.scenario,

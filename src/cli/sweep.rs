@@ -126,8 +126,8 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     result.and(finish(&reports, &examples, rows.as_ref(), output, metrics))
 }
 
-/// The example of each cause of failures with its events, for the HTML report. It is the shrunk
-/// run, if there is one.
+/// One example run for each cause of failures, with its scene for the HTML report. The example is
+/// the shrunk run if there is one. Otherwise the failing run is repeated to record its events.
 fn trace_examples(
     job: &Job<'_>,
     report: &mut SweepReport,
@@ -158,7 +158,8 @@ fn trace_examples(
     traced
 }
 
-/// Repeats a failing run to record its events. If that fails, returns the original run.
+/// Repeats a failing run to record its events. If that fails, returns the original run. If the two
+/// runs differ, that is added to `report`.
 fn rerun_with_trace(
     job: &Job<'_>,
     mut run: RunReport,
@@ -191,7 +192,8 @@ fn new_job<'a>(
         .parse_scenario(name, text, &set, printed_warnings)
         .map_err(|failure| add_setting_to_error(failure, setting))?;
 
-    // With other options, other seeds may fail.
+    // The seed file holds the seeds that have failed before, and these run first. It applies only
+    // to the unchanged scenario: with other options, other seeds may fail.
     let is_unchanged = arguments.changes.without.is_empty() && set.is_empty();
     let seed_file =
         if is_unchanged && !arguments.no_remember { SeedFile::beside(name) } else { None };
@@ -286,6 +288,7 @@ fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
     let keeping = jobs.iter().filter(|job| job.keeps_all);
     let destinations = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
     let destinations: SortedSet<(&Path, String)> = destinations.collect();
+    // `--keep` applies to all jobs or to none, so fewer destinations than jobs means a duplicate.
     if !destinations.is_empty() && destinations.len() < jobs.len() {
         let message =
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
@@ -313,6 +316,7 @@ fn run_job(
     let mut write_errors = SortedSet::new();
     let mut usage = None;
     let mut on_run_ended = |ended: EndedRun<'_>| {
+        // Sum up the processor usage. Only runs of real programs have one.
         usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
         if let Some(rows) = &mut rows {
             rows.add_run(ended.run, &job.options);

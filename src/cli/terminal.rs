@@ -98,6 +98,7 @@ impl Terminal {
         );
     }
 
+    /// Prints a labelled message, and the `excerpt` of the scenario with a caret under the problem.
     fn print_problem(
         &self,
         color: TextColor,
@@ -159,6 +160,7 @@ pub fn printable(text: &str) -> String {
 fn starts_with_color(text: &str) -> bool {
     let Some(rest) = text.strip_prefix("\x1b[") else { return false };
     let end = rest.find(|c: char| !c.is_ascii_digit() && c != ';').unwrap_or(rest.len());
+    // Reset, bold, dim, red, green and yellow.
     let is_known = |code| matches!(code, "0" | "1" | "2" | "31" | "32" | "33");
     rest[end..].starts_with('m') && rest[..end].split(';').all(is_known)
 }

@@ -43,6 +43,8 @@ impl CommandSource<'_> {
     /// Whether the command comes from the user or from this program, and not from a file.
     fn is_trusted(self, command: &ShellCommand) -> bool {
         let Self::File { text, set } = self else { return true };
+        // A command is the user's own if its option was set by `--set`. Only the location matters,
+        // so the file name and the message for `locate` are empty.
         let path = format!("system.options.{}", command.option);
         let found = Scenario::locate("", text, set, &[path], "");
         found.is_ok_and(|found| matches!(found.location, ErrorLocation::Override(_)))
@@ -67,7 +69,8 @@ struct AllowedCommand {
 impl Trust {
     /// At first, only the current directory and `PATH` are allowed.
     pub fn new(has_trust_flag: bool) -> Self {
-        // With these inputs, a record runs the same programs as the user's shell would.
+        // A recorded failure names its working directory and `PATH`, and both need consent like
+        // commands. Those of this process are safe: they select the programs that the shell would.
         let inputs = ShellCommand::of_inputs(&own_inputs());
         let allowed = inputs.map(|command| AllowedCommand { command, is_saved: false });
         Self { has_trust_flag, allowed: Mutex::new(allowed.into()) }
@@ -132,6 +135,7 @@ impl Trust {
         let has_variable = env::var_os(TRUST_VARIABLE).is_some_and(|value| value == "1");
         let are_stored = || commands.iter().copied().all(store::contains);
         if self.has_trust_flag || has_variable || are_stored() {
+            // Show long commands only when `--trust` accepts them for the first time.
             if is_brief || (self.has_trust_flag && !are_stored()) {
                 terminal.notice(&format!("{name} runs {noun}:\n{preview}"));
             }

@@ -115,7 +115,8 @@ impl LogArguments {
 
         let texts = &run.recording.texts;
         for event in wanted {
-            // The content of a client's message is kept with its send.
+            // `texts` has the content of a client's message under the number of its `Sent` event,
+            // which is the cause of its `Delivered` event.
             let content = match event.fact {
                 Fact::Sent { kind: "request" | "reply", .. } => texts.get(&event.number),
                 Fact::Delivered { kind: "request" | "reply", .. } => texts.get(&event.cause),

@@ -32,12 +32,15 @@ const FURTHER_LESSONS: [&str; 9] = [
     "lsm-tree",
 ];
 
-/// `book.js` describes the fields.
+/// The contents of the playground, as `book.js` reads them.
 #[derive(Serialize)]
 pub struct Catalog {
     program: &'static str,
+    /// The lesson or scenario with which the page opens.
     first: String,
+    /// The text of that scenario, if it is a user's file.
     own: Option<String>,
+    /// The JSON of the first lesson's runs, if they were made in advance.
     prepared: Option<String>,
     lessons: Vec<LessonEntry>,
     scenarios: Vec<Value>,
@@ -66,6 +69,7 @@ impl Catalog {
     /// lesson or scenario `wanted`, or else with the first one.
     pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
         let mut scenarios = program.shipped.scenarios();
+        // The playground never starts real programs, so leave out the scenarios that do.
         scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
         let mut lessons = lessons(&scenarios);
 
@@ -128,6 +132,7 @@ fn select(
         return Ok((counterexample, None));
     }
 
+    // If nothing has this name, a similar lesson is a better hint than the usual error.
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
         let is_unknown = !is_user_file && !path.exists() && !path.with_extension("json").exists();
         match similar_lessons(name, lessons) {
@@ -138,6 +143,7 @@ fn select(
         }
     })?;
     let scenario = program.parse_and_warn(name, &text, &[])?;
+    // Reject a scenario that would start real programs.
     program.admit_simulated(name, &scenario)?;
 
     // The user's file must not take the name of a shipped lesson.

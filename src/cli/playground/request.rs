@@ -57,6 +57,7 @@ impl PageRequest {
         };
         let parse = |set| program.parse_quietly(name, text.as_bytes(), set);
         let scenario = parse(set)?;
+        // Find the scenario's system. This fails if the scenario would start real programs.
         let system = program.admit_simulated(name, &scenario)?;
 
         let scene_of = if *outline { Scene::outline } else { Scene::of };

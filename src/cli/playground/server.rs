@@ -72,6 +72,7 @@ fn accept(listener: &TcpListener, server: &Arc<Server>) {
 }
 
 impl Server {
+    /// Answers the one request of a connection: with the page, the result of a run, or an error.
     fn handle(&self, stream: &TcpStream) -> io::Result<()> {
         stream.set_read_timeout(Some(IDLE_MAX))?;
         stream.set_write_timeout(Some(IDLE_MAX))?;
@@ -114,6 +115,7 @@ impl Server {
         let mut output = worker.stdout.take().expect("it is piped").take(OUTPUT_BYTES_MAX);
         self.workers().push(worker.id());
 
+        // Another thread talks to the worker, so that this one can watch for a reason to kill it.
         let exchange = thread::Builder::new().spawn(move || {
             input.write_all(line.as_bytes())?;
             let mut bytes = Vec::new();

@@ -1,4 +1,6 @@
 //! `elara replay`: repeats a failure, and after a change of the code tells whether it is fixed.
+//!
+//! A *record* is a scenario file with the key `failure`, as `shrink` and `sweep --keep` write it.
 
 use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
@@ -35,7 +37,8 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         names.extend(paths.iter().map(|path| path.display().to_string()));
     }
 
-    check_writable(names.len() as u64, output, None)?;
+    let drawn_file = None;
+    check_writable(names.len() as u64, output, drawn_file)?;
     let jobs = names.iter().map(|name| replay_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
 
@@ -59,6 +62,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
 
         let mut first = first_run(job, output, program)?;
         let minimum_exit = compare_with_record(job, &mut first.report, program)?;
+        // If the recorded failure no longer happens, variations must show that it is fixed.
         let mut reported = match vanished_failure(&job.scenario, &first.report) {
             Some(failure) => report_variations(job, failure, first, output, program)?,
             None => report_run(job, first, output, LogArguments::default(), program)?,
@@ -81,6 +85,7 @@ fn compare_with_record(
         return Ok(Exit::Unknown);
     }
 
+    // A plain seed has no record to compare with, so only warn that its run may have changed.
     let Some(recorded) = &job.scenario.failure else {
         if let Some(notice) =
             SeedFile::beside(name).and_then(|file| file.mismatch(&fingerprint(run)))
@@ -105,6 +110,7 @@ fn compare_with_record(
     } else if let Some(changes) = changed_inputs(run) {
         terminal.notice(&format!("this is the recorded run, although {changes}"));
     }
+    // Tell the user if the run fails, but with another failure than the recorded one.
     if run.fails() && Recurrence::in_run(run, &recorded.id) == Some(Recurrence::Other) {
         terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
     }
@@ -137,6 +143,7 @@ fn report_variations(
     let Variations { report, failing } =
         found.map_err(|error| Failure::cannot_run(&job.name, &error))?;
 
+    // No variation fails. The verdict is then that of the search: ok, or unknown with a reason.
     let Some((variation, failing)) = failing else {
         run.verdict = report.verdict();
         run.as_expected = run.verdict == RunVerdict::Ok;
@@ -159,6 +166,7 @@ fn report_variations(
         Err(failure) => format!("the failing variation was not recorded: {failure}"),
     });
 
+    // Run the failing variation again, with the outputs that the user has asked for.
     let job = Job {
         name: name.clone(),
         scenario,
@@ -186,6 +194,8 @@ fn replay_job<'a>(
     let (mut scenario, system) = program.load_scenario(name, set)?;
     let seed = arguments.seed.unwrap_or(scenario.seed);
     let off = scenario.patterns_off_with(without);
+    // With another seed or other patterns this is another run. The recorded failure and the
+    // captions of a lesson do not apply to it.
     if seed != scenario.seed || off != scenario.without {
         scenario = Scenario { seed, without: off, failure: None, ..scenario };
         if let Some(lesson) = &mut scenario.lesson {
