@@ -43,7 +43,8 @@ fn same_event_in<'a>(event: &Event, other: &'a RunReport) -> Option<&'a Event> {
     })
 }
 
-/// The events that have been picked for the steps of an explanation.
+/// The events that the steps of an explanation are about. Steps that are flagged as wrong do not
+/// count, and neither do the events that a step only mentions.
 fn shown_events<'a>(run: &'a RunReport, explanation: &Explanation) -> Vec<&'a Event> {
     let mut shown = Vec::new();
     for step in explanation.steps.iter().filter(|step| !step.is_wrong()) {
@@ -85,8 +86,9 @@ fn with_shared_events(
     explanation
 }
 
-/// Explains a run without a violation. If the other run has `failed`, the explanation stops when
-/// the operations of that failure have ended here. Otherwise it covers the whole run.
+/// Explains a run without a violation. `failed` is the other run and its explanation, if that run
+/// has a violation. This explanation then stops when the operations of that violation have ended
+/// here. Otherwise it covers the whole run.
 fn without_violation(
     scenario: &Scenario,
     run: &RunReport,
@@ -96,7 +98,8 @@ fn without_violation(
     let failure_events =
         failed.map(|(other, explanation)| shown_events(other, explanation)).unwrap_or_default();
 
-    // After the runs have diverged, the same request may be another operation.
+    // Find the same operations in this run. After the runs have diverged, an equal request id may
+    // stand for another operation, so compare the client and the operation too.
     let mut operations = Vec::new();
     for event in &failure_events {
         if let Fact::History(line) = &event.fact
@@ -113,10 +116,12 @@ fn without_violation(
         let end_times =
             operations.iter().map(|operation| operation.ended().unwrap_or(operation.invoked).at);
         let last = end_times.max();
-        // A deadline is missed long after the answer that this run has given.
-        let is_late = other.violations.iter().all(|found| found.severity() == Severity::NoAnswer);
+        // If the other run has only missed a deadline, its violation comes long after the answer
+        // in this run. So stop at that answer.
+        let only_missed_deadline =
+            other.violations.iter().all(|found| found.severity() == Severity::NoAnswer);
         end = end.min(match last {
-            Some(last) if is_late => last,
+            Some(last) if only_missed_deadline => last,
             Some(last) => last.max(explanation.at),
             None => explanation.at,
         });
@@ -125,6 +130,7 @@ fn without_violation(
     let mut selection = Selection::until(run, words, end);
     selection.pick_for_passed_run(&operations);
 
+    // If the failure shows an announcement, show the nodes that learn it in this run, once each.
     let mut informed = SortedSet::new();
     let learners = words.index().notes().iter().copied().filter(|event| {
         matches!(&event.fact, Fact::Note(note) if matches!(note.kind, NoteKind::Knows(_)))
@@ -133,7 +139,8 @@ fn without_violation(
     });
     selection.pick(learners.take(LEARNERS_MAX), Relevance::Context);
 
-    // The failure decides which of the common events are worth a step.
+    // Drop the events that happen in both runs. `with_shared_events` adds back those that the
+    // failure's explanation shows.
     if let Some((other, _)) = failed {
         selection.events.retain(|_, (event, _)| same_event_in(event, other).is_none());
     }

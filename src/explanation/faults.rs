@@ -1,4 +1,7 @@
 //! Faults as sentences.
+//!
+//! A `FaultSpan` is one injected fault, with its nodes and its period. To `describe_fault`, a
+//! duration of zero means that the sentence has no duration.
 
 mod words;
 

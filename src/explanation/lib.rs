@@ -13,6 +13,9 @@
 //! but not false. For a stepped run and for a user's own nodes, `listing` shows the messages and
 //! the timers, each with the fields that it has changed.
 //!
+//! A *stepped run* follows a list of `steps`, such as the delivery of one message, instead of
+//! virtual delays. A *proof* is the client operations that show a violation.
+//!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod comparison;
@@ -107,6 +110,7 @@ impl Explanation {
             levels: scenario.levels(),
             staleness: run.overview.staleness,
         };
+        // Find the operations that show the violation, and all invariants that the run has broken.
         let proof = prove(&history, violation.property, found);
         let rules = broken_rules(scenario, run);
         selection.pick_for_violation(violation, &proof, &rules, is_reduced);
@@ -115,7 +119,8 @@ impl Explanation {
         }
 
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
-        // Without a level, this checker compares versions, and answers may look right.
+        // Without a headline from the proof, this checker has compared versions. The answers may
+        // look right, so their sentences must show the versions.
         let is_by_versions = violation.checker == "session-guarantees" && proof.headline.is_none();
         let renderer = Renderer {
             transactions,
@@ -221,7 +226,8 @@ impl Explanation {
         lines
     }
 
-    /// Each step with its number, from 1. A fold has the number of the first step in it.
+    /// Each step with its number, from 1. A *fold* stands for several routine steps: it has the
+    /// number of the first, and uses up the numbers of the others.
     pub fn numbered_steps(&self) -> impl Iterator<Item = (usize, &ExplanationStep)> {
         self.steps.iter().scan(1, |next, step| {
             let number = *next;
@@ -265,9 +271,11 @@ impl Explanation {
     }
 }
 
-/// The violation that harms clients most, or else `found`.
+/// The violation to explain: the worst one that clients have seen in their answers, or else
+/// `found`.
 fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationReport {
-    // A program that ends loses its memory, so wrong answers after that say little.
+    // Keep the exit of a program, or its own report of a bug. A program that ends loses its memory,
+    // so wrong answers after that say little.
     if let [Evidence { observation: Observation::Fact(fact), .. }] = &found.found.evidence[..]
         && matches!(fact, Fact::Stopped(Stop::Exit(_)) | Fact::Incident(_))
     {

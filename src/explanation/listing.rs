@@ -5,8 +5,10 @@
 //!      => role: Candidate -> Leader; votes: [n1] -> [n1, n3]; n1 becomes leader of term 2.
 //! ```
 //!
-//! The numbers are those of the scenario's `steps`. In a long list, `folding` joins the routine
-//! ones. The messages and timers that have come at their own times are in `timed`.
+//! A *stepped run* follows the scenario's `steps` until its recovery phase, and the numbers are
+//! theirs. In a long list, `folding` joins the routine steps. *Timed inputs* are the messages and
+//! timers that come at their own times, outside of any step; `timed` lists them. A *finding* is a
+//! violation that a checker reports, and its *decisive event* is the one that the checker blames.
 
 mod folding;
 mod timed;
@@ -46,6 +48,7 @@ pub(crate) fn list_inputs(
     renderer: &Renderer<'_>,
 ) -> ListedSteps {
     let mut steps = Vec::new();
+    // The number of the event at which the steps end and the timed inputs begin.
     let mut end = 0;
     let mut has_timed_part = true;
 
@@ -97,6 +100,7 @@ pub(crate) fn list_inputs(
 /// Adds the panic of a handler, or of deferred work, to the effects of the step in which it
 /// happens.
 fn add_panic(step: &mut ExplanationStep, violation: &ViolationReport, renderer: &Renderer<'_>) {
+    // The dump of a panic has the number of the event that the node was handling.
     let input = violation.found.dump.as_ref().and_then(|dump| dump.input);
     let input = input.filter(|input| *input <= step.last_event);
     let Some(input) = input.and_then(|input| renderer.words.index().event(input)) else { return };
@@ -134,6 +138,7 @@ impl<'a> Listing<'a> {
         let end = self.first_event(position + 1);
         let period = self.steps[position].first_event..end;
         let changes = step.node().and_then(|node| self.renderer.state_changes(node, period));
+        // The action of a step that loses a group of messages covers all its events already.
         let is_effect =
             |event: &&Event| Some(*event) != main && !matches!(step, Step::Lose(Some(_)));
         let mut effects = describe_effects(changes, events.iter().filter(is_effect), self.renderer);
@@ -153,7 +158,8 @@ impl<'a> Listing<'a> {
         listed
     }
 
-    /// A remark on the timers that have fired in a step before its last one; empty if none has.
+    /// A timer step may fire several timers, and its action names only the last. This is a remark
+    /// on the earlier firings; empty if there are none.
     fn earlier_firings(&self, position: usize) -> String {
         let mut names = Vec::new();
         for event in self.direct_events(position) {
@@ -163,6 +169,7 @@ impl<'a> Listing<'a> {
         }
         let Some(last) = names.last().cloned() else { return String::new() };
 
+        // Count the firings of the last timer, and keep each other timer's name once.
         let count = names.iter().filter(|name| **name == last).count();
         let mut named = SortedSet::new();
         names.retain(|name| *name != last && named.insert(name.clone()));
@@ -249,6 +256,8 @@ impl<'a> Listing<'a> {
         let Fact::Delivered { from, number, .. } = arrival.fact else { return None };
 
         let earlier = words.index().before(arrival.number);
+        // The sequence number of a delivery on the same link. An equal number is the same message,
+        // and a greater one was sent later.
         let number_on_link = |event: &Event| match event.fact {
             Fact::Delivered { from: sender, number, .. }
                 if sender == from && event.node == arrival.node =>
@@ -267,7 +276,8 @@ impl<'a> Listing<'a> {
         let is_delayed = sent_in + 1 < arrives_in;
         let origin = format!("sent {}", step_phrase(sent_in));
 
-        // Nodes of different kinds may count different things as their generations.
+        // A delayed message is stale if its receiver is in a newer generation (term) than its
+        // sender was. Nodes of different kinds may count different things, so skip those.
         let cluster = &self.renderer.run.overview.cluster;
         if cluster.kind_of(sent.node?) == cluster.kind_of(arrival.node?)
             && let Some(old) = self.generation_after(sent.node?, sent_in)
@@ -302,6 +312,7 @@ impl<'a> Listing<'a> {
         let of_node = self.events_of(previous).iter().filter(|event| event.node == Some(node));
         let done = of_node.filter(|event| matches!(event.fact, Fact::Disk { .. }));
         let done: Vec<String> = done.map(|event| self.renderer.sentence(event).clause).collect();
+        // `position` counts from 0, so it is also the number of the previous step.
         Some(match &done[done.len().saturating_sub(EFFECTS_MAX)..] {
             [] => format!(" inside step {position}, before any disk operation completes,"),
             last => format!(" inside step {position}, right after it {},", last.join(" and ")),

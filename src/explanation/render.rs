@@ -3,6 +3,9 @@
 //! It begins with the sentence from [`Words`], and adds the events that an id ties to this one: the
 //! end of an operation, the results of a fault, the votes for a leader, the input of a handler. The
 //! renderer knows neither the violation nor the other steps, so it cannot give a reason or a blame.
+//!
+//! An event's `cause` is the number of the event that led to it: that of a delivery or a loss is
+//! the sending. Endpoints are numbered with the nodes first, and then the clients.
 
 use std::ops::Range;
 
@@ -140,8 +143,8 @@ impl<'a> Renderer<'a> {
             {
                 detail.clear();
                 match last {
-                    // An acceptor claims only the values that it knows as chosen, but may have
-                    // more.
+                    // In Paxos, an acceptor claims only the values that it knows as chosen. It may
+                    // have more, so do not state the length of its log.
                     _ if words.index().has_promises() => "is back".into(),
                     LogIndex(0) => format!("{clause} with an empty log"),
                     _ => clause,
@@ -204,6 +207,7 @@ impl<'a> Renderer<'a> {
         let before = snapshot_before(events.start)?;
         let after = snapshot_before(events.end)?;
 
+        // If snapshots were skipped in this period, the two states may be outdated.
         let end = recording.events_before(events.end).last()?.at;
         if recording.snapshot_gaps.iter().any(|gap| gap.start <= end && before.at < gap.end) {
             return None;
@@ -218,6 +222,7 @@ impl<'a> Renderer<'a> {
         else {
             return false;
         };
+        // `HELLO` only opens a connection, so it is no part of the protocol.
         let is_node = (peer.0 as usize) < self.run.overview.cluster.size();
         is_node && kind != HELLO && event.node.is_some_and(|node| node.0 != peer.0)
     }
@@ -266,7 +271,8 @@ impl<'a> Renderer<'a> {
         let arrival = self.words.index().event(claim.cause)?;
         let Fact::Delivered { from, kind, .. } = arrival.fact else { return None };
 
-        // A server may be doing anything while a packet arrives.
+        // Do not name the input of a real server, which may be doing anything while a packet
+        // arrives.
         let overview = &self.run.overview;
         let is_from_node = (from.0 as usize) < overview.cluster.size();
         if overview.host().is_black_box() || !is_from_node {
@@ -310,7 +316,8 @@ impl<'a> Renderer<'a> {
             });
         }
 
-        // The description of a fault of the recovery phase says why it happens.
+        // Name the trigger, unless it is the start of a phase: the description of a fault of the
+        // recovery phase already says why it happens.
         if let Some(trigger) = index.event(began.cause)
             && !matches!(trigger.fact, Fact::PhaseBegan(_))
         {
@@ -385,7 +392,8 @@ impl<'a> Renderer<'a> {
         self.run.overview.host().has_client_programs && line.operation.function == functions::RUN
     }
 
-    /// The end of an operation. The failure of a command is a step of its own, after the faults.
+    /// The end of an operation, if the sentence of its invocation includes that end. It does not
+    /// for a failed command, whose failure gets a step of its own, after the faults.
     fn shown_end<'t>(
         &self,
         operation: &TracedOperation<'t>,
@@ -437,7 +445,8 @@ impl<'a> Renderer<'a> {
             return format!("; after {after} {outcome}{reason}");
         }
 
-        // A transaction that finds nothing is answered with its own text.
+        // A read always shows its result, even if `answer` finds nothing new in the reply. For
+        // example, a transaction that finds nothing is answered with its own text.
         let request = &invoked.operation;
         let reads = request.is_read()
             || (request.function == functions::TRANSACTION
@@ -448,7 +457,8 @@ impl<'a> Renderer<'a> {
             answer => answer,
         };
 
-        // The client of a server is a program, and may return what no server has sent.
+        // Name the node whose reply has ended the operation. Not so if the client is a program,
+        // which may return a result that no server has sent.
         let node = match self.words.index().event(end.cause).map(|arrival| &arrival.fact) {
             Some(Fact::Delivered { from, .. }) if !self.run.overview.host().has_client_programs => {
                 Some(self.words.endpoint(*from))

@@ -10,6 +10,10 @@
 //!                       -> notes and log lines                   (notes)
 //!                       -> faults, and what they have hit        (faults)
 //! ```
+//!
+//! The *proof* is the client operations that show the violation. A *finding* is a broken rule that
+//! a checker reports. A *note* is a remark that a node writes into the trace. To *follow* an event
+//! is to pick the events that explain it.
 
 mod faults;
 mod notes;
@@ -112,6 +116,7 @@ impl<'a> Selection<'a> {
         }
         self.pick_leader();
 
+        // Complaints are the log lines with signs of trouble.
         let mut complaints = self.complaints();
         self.pick_log_lines(violation, proof, &mut complaints);
         self.pick_faults(is_reduced, &complaints);
@@ -128,6 +133,7 @@ impl<'a> Selection<'a> {
 
         let index = self.index;
         self.pick(index.event(input), Essential);
+        // If the input has delivered a client's request, the next event names that request.
         if let Some(&Fact::Requested(request)) = index.event(input + 1).map(|next| &next.fact) {
             self.pick(index.operation(request).map(|operation| operation.begin), Essential);
         }
@@ -149,6 +155,7 @@ impl<'a> Selection<'a> {
     pub fn pick(&mut self, events: impl IntoIterator<Item = &'a Event>, relevance: Relevance) {
         for event in events {
             let (_, stored) = self.events.entry(event.number).or_insert((event, relevance));
+            // The most relevant variant is the least one.
             *stored = relevance.min(*stored);
             self.touched.insert(event.number);
             self.nodes.extend(event.node);
@@ -188,13 +195,15 @@ impl<'a> Selection<'a> {
             let claim = fact.event.and_then(|number| index.event(number)?.claim());
             matches!(claim, Some((_, Claim::Apply { .. } | Claim::Versioning(_))))
         };
+        // Leave out evidence about clients, claims that only repeat a wrong answer, and gauges that
+        // are within their caps.
         let is_informative = |fact: &&Evidence| match (&fact.observation, fact.actor) {
             (Observation::Fact(Fact::Incident(_)), _) => true,
             (_, Some(Actor::Client(_))) => false,
             (_, None) => fact.at.is_some() && fact.request.is_some() && fact.event.is_none(),
             _ if violation.severity() <= Severity::WrongAnswer && repeats_answer(fact) => false,
             (Observation::Fact(Fact::Claimed(Claim::Gauge { value, cap, .. })), _) => value > cap,
-            // After a late answer, the nodes are only idle in the end.
+            // If the answer has come, although late, the final waits only show idle nodes.
             (Observation::Waits(_), _) => wrong.is_none_or(|late| late.succeeded().is_none()),
             _ => true,
         };
@@ -228,9 +237,10 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks which of the invariants that broke before the violation are shown: the first that
-    /// broke at an event on which the violation depends. Unless that one blames a node's decision,
-    /// also picks the first of the whole run.
+    /// Picks up to two of the `rules` that broke before the violation. One is the first rule that
+    /// broke at an event on which the violation depends. The other is the first rule of the whole
+    /// run; it is left out if the former already blames a node's decision. The violation itself is
+    /// picked too, if it blames a decision.
     fn pick_findings(
         &mut self,
         violation: &'a ViolationReport,
@@ -263,7 +273,8 @@ impl<'a> Selection<'a> {
     /// Picks the events that a reader needs to understand a broken invariant: the earlier event
     /// that is contradicted, the node's note about its decision, and the client's operation.
     fn follow_finding(&mut self, found: &Violation) {
-        // The message stands for the last event. The reader also needs the one it contradicts.
+        // The finding's message describes its last event. The reader also needs the earlier event
+        // that this one contradicts.
         let contradicted = match found.contradiction {
             Some((one, other)) => {
                 found.evidence.iter().find(|fact| fact.event == Some(one.min(other)))

@@ -129,7 +129,8 @@ impl ExplanationStep {
         Self { node, events: evidence.event.into_iter().collect(), ..step }
     }
 
-    /// The step of a violation that this checker has found.
+    /// The step of a violation that this checker has found. It is tied to the event that the
+    /// checker blames only if that event has the time of the violation.
     #[must_use]
     pub fn of_finding(words: &Words<'_>, checker: &'static str, found: &Violation) -> Self {
         let sentence = Sentence { clause: words.resolve(&found.message), ..Sentence::default() };
@@ -255,7 +256,8 @@ pub(crate) fn of_selection(
     steps
 }
 
-/// Puts steps into the order of the trace. A state follows the events of its time.
+/// Puts steps into the order of the trace. A step without events describes a state, and comes after
+/// the events of its time.
 pub(crate) fn sort(steps: &mut [ExplanationStep]) {
     steps.sort_by_key(|step| (step.at, step.events.first().copied().unwrap_or(u64::MAX)));
 }

@@ -33,6 +33,7 @@ pub(super) fn describe_fault(
     match fault {
         Fault::Partition(partition) => {
             let text = format!("{}{lasts}", partition_effect(partition, &names, cluster));
+            // A flapping partition ends in a comma, which must go if no duration follows.
             text.trim_end_matches(',').to_owned()
         }
         Fault::Link(LinkFault { from, to, both_ways, change }) => {
@@ -104,7 +105,8 @@ fn duration_phrase(fault: &Fault, nodes: &[NodeId], duration: Duration) -> Strin
         _ => None,
     };
 
-    // If the time is random, it differs from node to node.
+    // With a random restart delay or a delayed power failure, the downtime differs from node to
+    // node, so `duration` is only its maximum.
     let is_random = restart.is_some_and(|delay| !matches!(delay, Distribution::Constant(_)));
     let is_delayed = matches!(fault, Fault::PowerFailure(failure) if !failure.within.is_zero());
     let up_to = if (is_random && nodes.len() > 1) || is_delayed { "up to " } else { "" };

@@ -34,7 +34,8 @@ const SUMMARIZED_MAX: usize = 25;
 /// The number of changed fields that a fold shows of each node.
 const FIELDS_MAX: usize = 3;
 
-/// The steps of a list until the violation. Those with events of the `selected` steps stay.
+/// The steps of a stepped run until the violation, with the routine ones folded. A step is not
+/// folded away if it has an essential event of the heuristically `selected` steps.
 pub(super) fn fold_routine_steps(
     listing: &Listing<'_>,
     selected: &[ExplanationStep],
@@ -53,7 +54,8 @@ pub(super) fn fold_routine_steps(
         }
     }
 
-    // Each attempt folds more than the one before it.
+    // Show the first step of each kind, and fold the rest. The second attempt folds more: it
+    // ignores differences in the effects, and elections.
     let mut folds = Vec::new();
     for compares_effects in [true, false] {
         let mut seen = SortedSet::new();
@@ -119,7 +121,8 @@ fn repetitions(steps: &[ExplanationStep]) -> Vec<Range<usize>> {
     adjacent_ranges(runs.map(<[_]>::len)).filter(|range| range.len() > FOLD_MIN).collect()
 }
 
-/// Adds the longest ranges without a step that must be shown to `folds`, until the list is short.
+/// Adds further ranges to `folds`, the longest first, until the list is short enough. `is_taken`
+/// marks the steps that must be shown, which no new range may contain.
 fn add_longest_folds(mut folds: Vec<Range<usize>>, mut is_taken: Vec<bool>) -> Vec<Range<usize>> {
     for range in &folds {
         is_taken[range.clone()].fill(true);

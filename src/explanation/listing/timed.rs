@@ -46,8 +46,8 @@ struct InputGroup<'a> {
     until: Instant,
 }
 
-/// The steps of the inputs after the event `start` and until a violation, except those that are
-/// `selected` already.
+/// Describes the inputs after the event numbered `start` and until a violation. It leaves out those
+/// that the `selected` steps show already.
 pub(super) fn inputs(
     start: u64,
     violation: &ViolationReport,
@@ -85,7 +85,8 @@ pub(super) fn inputs(
         !kind.is_lost && states.is_some_and(|[before, after]| before != after)
     };
 
-    // Each attempt folds more than the one before it.
+    // Each attempt groups more inputs than the one before it. It has the events at which all groups
+    // start anew, and a test for the inputs that must not join an earlier one.
     let attempts: [(&[u64], NeedsOwnStep<'_>); 4] = [
         (&[], &|_| true),
         (&turning_points, &|position| is_among_last(position) || changes_state(position)),
@@ -100,6 +101,7 @@ pub(super) fn inputs(
         }
     }
 
+    // If there are still too many groups, drop the earliest ones, and only count their inputs.
     let left_out = groups.drain(..groups.len().saturating_sub(INPUTS_MAX));
     let other_inputs = left_out.map(|group| 1 + group.repetitions as usize).sum();
 
@@ -126,6 +128,7 @@ fn kind_of<'a>(
             Some(InputKind { peer: Some(to.0), name: kind, is_lost: true, node })
         }
         Fact::TimerFired { .. } if sending_inputs.contains(&event.number) => {
+            // A timer's name is the first word of its `Debug` text.
             let text = renderer.run.recording.texts.get(&event.number)?;
             Some(InputKind { name: text.split(['(', ' ']).next()?, ..plain })
         }
@@ -144,7 +147,8 @@ fn is_turning_point(event: &Event) -> bool {
         || matches!(event.fact, Fact::FaultBegan { .. } | Fact::FaultEnded { .. })
 }
 
-/// Groups the inputs of each kind, within the periods that begin at the events `starts`.
+/// Groups the inputs of each kind. `starts` has the numbers of the events that divide the run into
+/// periods, and no group spans two periods.
 fn group_inputs<'a>(
     inputs: &[(&'a Event, InputKind<'_>)],
     starts: &[u64],

@@ -1,7 +1,8 @@
 //! Picks faults, and what each has hit: operations in flight, disks, and the first error after it.
 //!
-//! Only experiments can tell which faults matter. So a reduced run shows all, as does one that has
-//! few. Any other shows those nearest to the proof, and counts the rest.
+//! Only reruns can tell which faults matter. A *reduced* run has had its needless faults removed by
+//! reruns, so it shows all faults, as does a run that has few. Any other run shows those nearest to
+//! the *proof*, the operations that show the violation, and counts the rest.
 
 use std::time::Duration;
 
@@ -66,6 +67,7 @@ impl<'a> Selection<'a> {
             event.fact.class() == Interest::FAULTS || is_loss(event) || is_disk_error(event)
         });
 
+        // Pair each `FaultBegan` with its span. Repairs, such as a restart, are kept apart.
         let began =
             events.iter().copied().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
         let (repairs, mut faults): (Vec<_>, Vec<_>) = began
@@ -85,7 +87,8 @@ impl<'a> Selection<'a> {
             self.other_faults = faults.split_off(NEAREST_FAULTS).len();
         }
 
-        // A disk may also be full without any fault.
+        // Pick the first disk error and the first exit of the involved nodes. These need no fault:
+        // a disk may also fill up by itself.
         let is_unexplained = !self.has_mistake();
         if self.other_faults == 0 || is_unexplained {
             let mut of_nodes = events.iter().copied().filter(|event| self.is_at_picked_node(event));
@@ -146,6 +149,7 @@ impl<'a> Selection<'a> {
     /// Picks the data that a fault has lost, the first disk operation that has failed during it,
     /// and the update of a disk that it has cut short.
     fn pick_disk_effects(&mut self, began: &Event, span: &FaultSpan, later: &[&'a Event]) {
+        // The fault may cause a stop, which in turn causes a loss. So look two causes back.
         let is_caused_by_fault =
             |event: &&Event| self.causes(event).take(2).any(|cause| cause.number == began.number);
         let effects: Vec<&Event> = later.iter().copied().filter(is_caused_by_fault).collect();
@@ -217,9 +221,10 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the operations in flight when a fault began, and the first that began during the fault
-    /// and did not succeed before its end. One is enough, unless the fault `is_prominent` and
-    /// several update a key of the proof.
+    /// Picks operations that a fault has hit. The candidates are those in flight when it began, and
+    /// the first related one that it has held up. *Related* operations update a key of the proof.
+    ///
+    /// Only the best candidate is picked. If the fault `is_prominent`, several related ones are.
     fn pick_interrupted(&mut self, began: &Event, span: &FaultSpan, is_prominent: bool) {
         let clients = self.run.overview.clients.len();
         let all = self

@@ -1,4 +1,8 @@
 //! Picks the output of nodes: the notes of Rust nodes, and the log lines of programs.
+//!
+//! `self.period` is the range of events that the violation's proof spans. `self.nodes` and
+//! `self.keys` are those involved in the events picked so far. A *black box* is a real server,
+//! which elara knows only by its packets, its files and its log.
 
 use std::cmp::Reverse;
 
@@ -54,6 +58,7 @@ impl<'a> Selection<'a> {
         let mut notes = self.index.handler_of(event);
 
         // A node may decide about several peers at once, and claim its opinions in later handlers.
+        // So for an opinion, take the node's last decision that mentions this peer.
         if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
             let mut earlier =
                 self.notes().filter(|(other, _)| other.node == event.node && other.at <= event.at);
@@ -64,6 +69,7 @@ impl<'a> Selection<'a> {
 
         let faults = &self.run.overview.faults;
         let is_decision = |note: &Note| match note.kind {
+            // A list of the voters matters only if the members can change.
             NoteKind::Members => {
                 faults.iter().any(|span| span.fault.traits().role == FaultRole::MembershipChange)
             }
@@ -84,9 +90,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks a node's note and its background: the earlier note that created or removed the files
-    /// that it names, and the latest claim to own its data partition, if another node has made
-    /// that.
+    /// Picks a node's note and its background. If the note names files, the background is the note
+    /// that created or removed them. If it names a data partition, the background is the latest
+    /// claim to own that partition, provided that another node has made it.
     pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
         let Some(note) = note_of(event) else { return };
         self.pick([event], if is_flagged(event) { Essential } else { relevance });
@@ -134,7 +140,8 @@ impl<'a> Selection<'a> {
         });
         let Some((closest, note)) = closest else { return };
 
-        // A node that is stuck repeats its note, and a replica repeats that of its leader.
+        // A node that is stuck repeats its note, and a replica repeats that of its leader. In both
+        // cases, pick the first of the equal notes.
         let is_liveness =
             violation.property.is_liveness() || violation.found.kind == ViolationKind::Liveness;
         let is_stuck = is_liveness && !self.touched.contains(&closest.number);
@@ -187,7 +194,8 @@ impl<'a> Selection<'a> {
     pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
         let overview = &self.run.overview;
 
-        // Without a readiness check, the set-up is over before the servers have started.
+        // The start is healthy until the first operation succeeds, or an earlier fault begins. The
+        // end of the set-up is only a fallback: it may come before the servers have started.
         let success = self.index.operations().first().and_then(TracedOperation::succeeded);
         let started = success.map(|answer| answer.at).or(overview.setup_end).unwrap_or_default();
         let healthy_until =
@@ -229,6 +237,7 @@ impl<'a> Selection<'a> {
         let failed_node = violation.found.failed_node();
         complaints.retain(|line| failed_node.is_none() || line.event.node == failed_node);
         self.remember_lost_files(complaints);
+        // Do not repeat a line that the violation's message quotes.
         complaints.retain(|line| !violation.message.contains(&excerpt(&message(line.text))));
 
         let is_unanswered = violation.severity() == Severity::NoAnswer;
@@ -239,6 +248,7 @@ impl<'a> Selection<'a> {
             in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.severity)));
         self.pick(most_severe.map(|line| line.event), Linked);
 
+        // A wrong answer that is no safety violation lacks the result of some work, such as a job.
         let is_work_undone = violation.severity() == Severity::WrongAnswer
             && violation.found.kind != ViolationKind::Safety;
         // A failed test does not say whether it has waited for something.
@@ -258,6 +268,7 @@ impl<'a> Selection<'a> {
         } else {
             self.workers()
         };
+        // Servers on half-open connections are the likeliest to be stuck, so they come first.
         if is_work_undone {
             let half_open: Vec<NodeId> = self.half_open_servers().collect();
             stalled.retain(|server| !half_open.contains(server));
@@ -298,6 +309,7 @@ impl<'a> Selection<'a> {
     /// The servers of the kinds that no client talks to, such as the workers of a queue.
     fn workers(&self) -> Vec<NodeId> {
         let cluster = &self.run.overview.cluster;
+        // Endpoints are numbered with the nodes first, so a greater number is a client.
         let served = self.index.events().iter().filter_map(|event| match event.fact {
             Fact::Delivered { from, .. } if from.0 as usize >= cluster.size() => event.node,
             _ => None,

@@ -1,4 +1,8 @@
 //! Picks the operations of a proof, and what happened while nodes handled them.
+//!
+//! A *proof* is the client operations that show a violation. Its `missed` operation is the
+//! acknowledged update that the wrong answer lacks. A *note* is a remark of a node in the trace.
+//! `self.touched` has the events that the proof depends on, even if they get no step.
 
 use std::time::Duration;
 
@@ -51,7 +55,8 @@ impl<'a> Selection<'a> {
         let Some(&wrong) = proof.operations.first() else { return };
 
         let from = proof.operations.iter().map(|operation| operation.begin.number).min();
-        // A checker of whole histories reports long after the last answer that it needs.
+        // A checker of whole histories reports long after the last answer that it needs. So for a
+        // wrong answer, the period ends with the operations.
         let ends = proof.operations.iter().map(|operation| end_of(operation).min(self.last));
         let to = if violation.severity() == Severity::WrongAnswer { ends.max() } else { None };
         self.period = from.unwrap_or(0)..=to.unwrap_or(self.last);
@@ -78,6 +83,7 @@ impl<'a> Selection<'a> {
             self.follow_packets(update);
         }
 
+        // If the nodes make no claims, only their messages can show what they did.
         if !self.run.overview.host().has_client_programs
             && self.index.select(Interest::CLAIMS, self.last).is_empty()
         {
@@ -98,6 +104,8 @@ impl<'a> Selection<'a> {
         self.touched.insert(end_of(operation));
         self.keys.extend(keys(&operation.invoked.operation));
 
+        // With real client programs, no chain of causes links a request to its handling. Only the
+        // contacted servers are known, and whether a test command has failed.
         if self.run.overview.host().has_client_programs {
             self.nodes
                 .extend(contacted(self.words, operation).iter().map(|server| NodeId(server.0)));
@@ -151,7 +159,8 @@ impl<'a> Selection<'a> {
                 self.index.arrivals(request).pop().filter(|retry| retry.number > reply.number);
             self.pick([reply].into_iter().chain(retry), Linked);
         } else if operation.succeeded().is_some() && self.index.applications(request).is_empty() {
-            // Once it is applied, the claims about it say more than any single message.
+            // Only for an update that no node claims to have applied. Otherwise those claims say
+            // more than any single message.
             let nearest = losses.min_by_key(|(_, to)| !self.nodes.contains(&NodeId(to.0)));
             self.pick(nearest.map(|(loss, _)| loss), Linked);
         }
@@ -176,7 +185,9 @@ impl<'a> Selection<'a> {
 
     /// The events of the handlers that a request has led to, or that have led to its answer.
     fn effects(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
-        // The events whose effects count, each with the hops that it has used up.
+        // The events whose effects count, each with the hops that it has used up. So the handlers
+        // on the path to the answer are not followed further, those that apply the request are
+        // followed for one message, and those that receive it for `HOPS_MAX` hops.
         let mut hops: SortedMap<u64, usize> =
             self.causal_path(operation).iter().map(|input| (input.number, HOPS_MAX)).collect();
         let request = operation.invoked.request;
@@ -219,8 +230,8 @@ impl<'a> Selection<'a> {
         self.pick(between_nodes.take(2), Nearby);
     }
 
-    /// Notes the files that were written during an update, and picks the first packet of a server
-    /// that was lost around that time.
+    /// Remembers the files that were written during an update, and picks the first packet of a
+    /// server that was lost around that time.
     fn follow_packets(&mut self, update: &TracedOperation<'_>) {
         let meanwhile = during(self.words, update);
         self.files.extend(meanwhile.iter().filter_map(|event| match &event.fact {
@@ -247,8 +258,9 @@ impl<'a> Selection<'a> {
         self.pick(of_node.find(|event| note_of(event).is_some()), Context);
     }
 
-    /// If a read misses an element of a list, other reads at the same node tell a lag from a loss.
-    /// Picks the last read that has the element, the next one, and the first that has it again.
+    /// The read `wrong` lacks the element that `update` has added to a list. Other reads at the
+    /// same node show whether that is a lag or a loss. Picks the last earlier read that has the
+    /// element, the read after that one, and the first later read that has it again.
     fn pick_other_reads(&mut self, update: &TracedOperation<'_>, wrong: &TracedOperation<'_>) {
         let Operation { key, value, .. } = &update.invoked.operation;
         let has_element = |read: &TracedOperation<'_>| match &read.succeeded()?.operation.value {

@@ -1,4 +1,7 @@
 //! Picks claims of replicas: the history of a log entry, the leaders, and missed announcements.
+//!
+//! A *generation* is a term in Raft. `self.touched` has the events that the violation depends on,
+//! even if they get no step. `self.last` is the number of the last event until the violation.
 
 use std::time::Duration;
 
@@ -90,6 +93,7 @@ impl<'a> Selection<'a> {
                 });
                 self.pick(first, Linked);
             }
+            // Follow the entry that this node has last claimed at the index.
             Claim::Commit { index } | Claim::Truncate { from: index } => {
                 let claims = self.claims(Interest::ENTRIES, event).into_iter();
                 let mut earlier =
@@ -117,7 +121,7 @@ impl<'a> Selection<'a> {
         let (index, digest) = entry(claim)?;
         let removes_entry = |event: &Event| match event.fact {
             Fact::Claimed(Claim::Truncate { from }) => from <= index,
-            // An acceptor does not claim all that it recovers.
+            // A Paxos acceptor does not claim all that it recovers, so its short log is no loss.
             Fact::Claimed(Claim::Recovered { last, .. }) => {
                 last < index && !self.index.has_promises()
             }
@@ -152,7 +156,8 @@ impl<'a> Selection<'a> {
         let all = mentions.iter().chain(&conflicts).chain(&removals).chain(&commit);
         self.touched.extend(all.map(|event| event.number));
 
-        // An older entry that was simply overwritten is no conflict.
+        // An older entry that was simply overwritten is no conflict. Take the last real conflict,
+        // and then the first claim about that conflicting entry.
         let created = *mentions.first()?;
         let conflict = conflicts.iter().rfind(|conflict| {
             conflict.number > created.number || conflict.fact.class() == Interest::APPLIED
@@ -194,8 +199,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the last change of leader, unless an election is picked, and an older leader that has
-    /// not stepped down. If nodes are stuck, also their last votes.
+    /// Picks the last election, and an older leader that has not stepped down, unless an election
+    /// is picked already. If nodes are stuck, also picks their last votes.
     pub(super) fn pick_leader(&mut self) {
         let Some(now) = self.index.event(*self.period.end()) else { return };
         let claims = self.index.select(Interest::ELECTIONS, now.number);
@@ -205,6 +210,7 @@ impl<'a> Selection<'a> {
 
         // A real server's leader shows only in its log, so even its first election is worth a step.
         let overview = &self.run.overview;
+        // Evidence without a time describes the final state of a node, as when it is stuck.
         let is_stuck = self.evidence.iter().any(|(fact, _)| fact.at.is_none());
         let has_changed = earlier.clone().next().is_some();
         let leader_matters = overview.host().is_black_box() || is_stuck || has_changed;
@@ -231,6 +237,7 @@ impl<'a> Selection<'a> {
     pub(super) fn pick_changes_of_role(&mut self) {
         let mut leaders = SortedSet::new();
         let mut claims = self.index.select(Interest::ELECTIONS, self.last);
+        // Keep a claim only if it adds a node to the current leaders, or removes one.
         claims.retain(|claim| match claim.fact {
             _ if is_election(claim) => leaders.insert((claim.node, claim.group)),
             Fact::Claimed(Claim::Role { .. }) => leaders.remove(&(claim.node, claim.group)),
@@ -260,7 +267,8 @@ impl<'a> Selection<'a> {
     fn pick_missed_announcement(&mut self, node: NodeId) -> Option<()> {
         let notes = self.index.notes().iter().copied().filter(|event| event.number <= self.last);
 
-        // Only the latest announcement of each source counts.
+        // An announcement is a note in which a node `Knows` something about itself. Only the latest
+        // one of each source counts. `node` has missed it unless it has written the same note.
         let mut sources = SortedSet::new();
         let missed = notes.clone().rfind(|event| {
             note_of(event).is_some_and(|note| Some(note.kind) == event.node.map(NoteKind::Knows))
