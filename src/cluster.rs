@@ -157,6 +157,7 @@ impl<N: Node> Cluster<N> {
         default_scenario(self, &self.definition.changes)
     }
 
+    /// Whether `expect_ok` must skip this cluster. That happens only with async services.
     #[expect(clippy::unused_self, reason = "`cluster_methods!` asks each builder")]
     const fn is_bypassed(&self) -> bool {
         false
@@ -165,6 +166,7 @@ impl<N: Node> Cluster<N> {
 
 impl<N: Node> System for Cluster<N> {
     fn description(&self) -> &'static Description {
+        // An empty name in the base description stands for the cluster's own name.
         self.definition.description(|| Description::new(""))
     }
 
@@ -173,6 +175,8 @@ impl<N: Node> System for Cluster<N> {
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
+        // The index of each machine's kind. Twins come last: they are extra nodes that share the
+        // identity, and so the kind, of an original node.
         let mut kind_of = Vec::new();
         for (kind, &size) in config.kind_sizes().iter().enumerate() {
             kind_of.extend(std::iter::repeat_n(kind, size));

@@ -111,7 +111,8 @@ pub struct Definition {
     pub changes: Vec<String>,
     /// The safeguards that these changes turn off.
     without: Vec<String>,
-    /// Whether further changes would be ignored, and why.
+    /// If set, the definition is *sealed*: further changes would be ignored, so `edit` panics with
+    /// this message.
     pub sealed_because: Option<&'static str>,
     description: OnceLock<&'static Description>,
 }
@@ -176,6 +177,8 @@ impl Definition {
         self.edit().safeguards.push((name, without_it));
     }
 
+    /// Turns a safeguard off in the default scenario. The new change lists all safeguards that are
+    /// off, because it replaces any earlier value of `without`.
     #[track_caller]
     pub fn turn_off(&mut self, name: &str) {
         let names = || self.statements.safeguards.iter().map(|(name, _)| *name);
@@ -197,6 +200,7 @@ impl Definition {
     }
 
     pub fn add_invariant(&mut self, invariant: Invariant) {
+        // The description names the invariants, so it must be derived again.
         self.edit();
         self.invariants.push(invariant);
     }
@@ -210,6 +214,7 @@ impl Definition {
         &mut self,
         build: impl Fn() -> C + Send + Sync + 'static,
     ) {
+        // The description names the checkers, so it must be derived again.
         self.edit();
         self.checkers.push(Box::new(move || Box::new(build())));
     }
@@ -254,6 +259,8 @@ impl Definition {
 }
 
 impl Statements {
+    /// Fills in the host's `base` description with these statements. `checkers` names those that
+    /// may notice a missing safeguard. A description lives for ever, so its parts are leaked.
     fn describe(&self, base: &Description, checkers: &'static [&'static str]) -> Description {
         let survives = self.survives.iter().flat_map(|fault| fault.swarm_kinds(base.host));
         let survives: Vec<&str> = survives.copied().collect();
@@ -287,6 +294,7 @@ impl Statements {
         if !survives(Fault::Reconfigure) {
             assumptions.push(Assumption::FixedMembers);
         }
+        // A cluster that survives rollbacks assumes nothing about its disks.
         if survives(Fault::DiskRollback) {
             return assumptions;
         }
@@ -338,6 +346,7 @@ fn check_kind(kind: &NodeKind, earlier: &[NodeKind]) -> Result<(), String> {
     }
     (count_min..=count_max).try_for_each(|count| kind.check_count(count))?;
 
+    // Random faults leave a spared kind alone. A twin is a second node with the same identity.
     if kind.is_spared && (kind.tolerates_losses() || kind.twins > 0) {
         return Err(format!("`{name}` is spared, so it can neither lose nodes nor have twins"));
     }
