@@ -216,6 +216,7 @@ fn run_without_patterns(
     pair: &PairedRun,
     options: &AblateOptions<'_>,
 ) -> Result<AblationRow, RunError> {
+    // `Break` ends the search: with the failing run, with `None` if stopped, or with an error.
     let work = |index| {
         if (options.stop)() {
             return Break(Ok(None));
@@ -243,6 +244,7 @@ fn run_without_patterns(
         Continue(())
     });
 
+    // The run that has ended the search was not passed to the closure above, so count it here.
     let run = end.break_value().transpose()?.flatten();
     if let Some(run) = &run {
         count_run(run);
@@ -272,6 +274,7 @@ fn expected_violation<'a>(run: &'a RunReport, pair: &PairedRun) -> Option<&'a Vi
 }
 
 /// Describes a run that has the expected violation, if possible in the words of its explanation.
+/// That takes a second run with a trace; if this differs from the first, `run` records it.
 fn describe(
     system: &dyn System,
     scenario: &Scenario,

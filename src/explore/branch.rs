@@ -9,7 +9,8 @@
 //! ```
 //!
 //! The branch drops all later faults, because they were chosen for the original run. The action's
-//! fault lasts until another action undoes it, or until the horizon ends.
+//! fault lasts until another action undoes it, or until the *horizon* ends: the few seconds for
+//! which the branch goes on. The final recovery phase then heals all faults.
 
 use std::mem::take;
 use std::time::Duration;
@@ -107,7 +108,9 @@ pub fn branch(
         return Err("the steps of this run decide all that happens; choose another seed".into());
     }
 
+    // List the run's random faults and settings explicitly, so that they can be edited.
     let scenario = elara_run::expand(scenario, run);
+    // The first moment after the recovery phase has healed the faults.
     let healed = scenario.fault_window().to + Duration::from_nanos(1);
     if let Action::Drop { from, to, number } = action
         && healed < at
@@ -122,7 +125,8 @@ pub fn branch(
     let mut branch = Branch { scenario, run, at: at.min(healed) };
     // The spans of the run refer to faults by index, so an action ends them before any is removed.
     let faults = match action {
-        // The node has stopped in the recovery phase, whose beginning has started it.
+        // The node went down during the recovery phase. The action moves to the start of that
+        // phase, where the node runs anyway, so it needs no fault.
         Action::Restart(name) if healed < at && branch.absence(branch.node(name)?).is_none() => {
             Vec::new()
         }
@@ -265,7 +269,8 @@ impl<'a> Branch<'a> {
         faults
     }
 
-    /// Ends each fault that severs one of these links, and cuts its other links again.
+    /// Ends each fault that severs a link between the two sides, and returns new faults that keep
+    /// its other links cut. Fails if no link between the sides is cut.
     fn heal(&mut self, [one, other]: &[Vec<NodeId>; 2]) -> Result<Vec<ScheduledFault>, String> {
         let crosses = |from, to| one.contains(&from) && other.contains(&to);
         let mut faults: Option<Vec<_>> = None;
@@ -278,6 +283,7 @@ impl<'a> Branch<'a> {
                 continue;
             }
 
+            // Links are directed. One that is cut in both directions becomes a single pair.
             let (mut both_ways, one_way): (Vec<_>, Vec<_>) = still_cut
                 .into_iter()
                 .partition(|&(from, to)| links.contains(to.into(), from.into()));
@@ -315,6 +321,7 @@ impl<'a> Branch<'a> {
             _ => None,
         });
 
+        // The delivery or the loss of a message is an event whose cause is its send.
         let is_in_flight = |sent: &Event| self.past().iter().all(|end| end.cause != sent.number);
         let Some((sent, ends)) = sent.filter(|(sent, _)| is_in_flight(sent)) else {
             return Err("this message is not in flight".into());
@@ -477,7 +484,8 @@ impl Branch<'_> {
         self.scenario.workload.groups().count() as u32
     }
 
-    /// The operations of the run, the nearest to the action first.
+    /// The operations of the run and of its script, sorted by their distance in time from the
+    /// action.
     fn nearest_operations(&self) -> Vec<Operation> {
         let trace = &self.run.recording.trace;
         let mut script = script_from_trace(trace, self.client_count(), self.run.final_reads_from());
@@ -565,7 +573,8 @@ impl Branch<'_> {
         let invoked = invoked.iter().filter(|entry| entry.client == client).count();
         let script = self.scenario.workload.script.get_or_insert_default();
 
-        // The operation must not queue behind those with which its client has fallen behind.
+        // The client may be behind its script. Drop its overdue entries that it has not invoked
+        // yet, or the new operation would queue behind them.
         let mut due = 0;
         script.retain(|entry| {
             if entry.client != client || entry.at >= at {

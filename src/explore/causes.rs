@@ -91,9 +91,9 @@ impl CauseReport {
         }
     }
 
-    /// Whether this group of failures makes `other` redundant. It does if both have the same cause,
-    /// or if `other` is only known as a wrong answer, and its checker objects to this example too.
-    /// But a failure that needs another kind of fault may be another bug, unless both only delay.
+    /// Whether this group of failures makes `other` redundant. Both must need the same classes of
+    /// faults, apart from those that only delay: other faults may mean another bug. Both must also
+    /// have the same cause, unless `other` is only a wrong answer whose checker fails here too.
     #[must_use]
     #[doc(hidden)]
     pub fn covers(&self, other: &Self) -> bool {
@@ -157,14 +157,16 @@ impl CauseReport {
     }
 }
 
-/// The order of the failures of a cause: first those that clients notice, then by seed.
+/// The sort key of the failures of a cause: first those that clients notice, then by seed.
+/// Severities sort worst first, so `max` makes a lost write and a wrong answer rank the same.
 fn rank(failure: &Failure) -> (Severity, u64) {
     (failure.severity.max(Severity::WrongAnswer), failure.seed)
 }
 
-/// The seeds of the failures of one cause that are in its sample, the few that are shrunk. Runs
-/// with other classes of faults are likelier to have another bug, so the sets of classes take
-/// turns. The sample of a whole sweep is among the samples of its shards.
+/// Chooses the sample among the failures of one cause, and returns its seeds. Runs with different
+/// classes of faults are likelier to have different bugs. So it takes the best-ranked failure of
+/// each set of classes, then the second of each set, and so on. The sample of a whole sweep is thus
+/// among the samples of its shards.
 fn sample_of<'a>(failures: impl Iterator<Item = &'a Failure>) -> Vec<u64> {
     let mut ranked: Vec<&Failure> = failures.collect();
     ranked.sort_by_key(|failure| rank(failure));
@@ -209,8 +211,9 @@ impl<T> Samples<T> {
     }
 }
 
-/// Whether a failure that needs these faults may be the bug of one that needs only `fewer`. A bug
-/// that needs no fault at all must not hide one that needs a crash.
+/// Whether a failure that `needs` these classes of faults may have the same bug as a failure that
+/// needs only `fewer`. If `fewer` is empty, only delays may be added: a bug that needs no fault at
+/// all must not hide one that needs a crash.
 fn may_be_same_bug(needs: &BTreeSet<FaultClass>, fewer: &BTreeSet<FaultClass>) -> bool {
     if fewer.is_empty() {
         return needs.iter().all(|class| class.only_delays());
@@ -264,7 +267,8 @@ pub(super) fn group(
 
     let mut examples: Vec<Failure> = Vec::new();
     for of_cause in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
-        // More failures may have been shrunk, but which ones depends on the order of the runs.
+        // Forget the needs of failures outside the final sample. Whether they were shrunk depends
+        // on the order of the runs, and the groups must not.
         let sample = sample_of(of_cause.iter().map(|failure| &**failure));
         for failure in of_cause.iter_mut().filter(|failure| !sample.contains(&failure.seed)) {
             failure.needs = None;

@@ -6,6 +6,10 @@
 //!               --> elara_crash_test::diagnosis
 //! ```
 //!
+//! A *loss* is a piece of unsynced data that a power failure destroys. An *outage* is one power
+//! failure at one node. A host with a *slow start* is a real server, each of whose runs takes
+//! seconds.
+//!
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync
 //! of any one of them is missing. The explanation is about the one that has answered a client.
 
@@ -89,8 +93,9 @@ pub fn add_diagnosis(
         return Ok(None);
     };
 
-    // A lost write may put a protocol into a state from which it should recover. Only a node that
-    // has stopped itself shows that it could not read its disk.
+    // A user's nodes that are only stuck get no diagnosis: a lost write may put a protocol into a
+    // state from which it should recover. Only a node that has stopped itself shows that it could
+    // not read its disk.
     let has_exited = |node| {
         let absence = run.overview.health.absence(node, violation.found.at);
         absence.is_some_and(|absence| absence.exit_reason().is_some())
@@ -141,6 +146,7 @@ fn add_experiments(
     let mut lost = losses::of_run(&scenario, run);
     lost.retain(|loss| outage_of(run, loss).is_some_and(|outage| outage.at <= explanation.at));
 
+    // A real server may have acknowledged an update that it had not even written yet.
     if run.overview.host().is_black_box() {
         let sentence = unwritten::next_durable_file(trials, &scenario, run, explanation);
         explanation.experiments.extend(sentence);
@@ -168,7 +174,8 @@ fn add_experiments(
         _ => None,
     };
 
-    // The runs of servers may suffice only for the losses.
+    // If the budget has run out, report nothing. Real servers are the exception: their few runs may
+    // suffice to reduce the losses, though not to find the mistake.
     if trials.has_ended() && !(has_slow_start && is_cause_known) {
         return None;
     }
@@ -200,8 +207,9 @@ fn outage_of<'a>(run: &'a RunReport, loss: &ListedLoss) -> Option<&'a NodePowerL
 }
 
 /// Whether any of these losses of unsynced data can have caused the violation. If the explanation
-/// has a wrong step, the loss must come by `until`. It must also hit the node of that step, or
-/// follow the first claim shown (such as a vote), because only the past can be forgotten.
+/// marks a step as the first mistake, the loss must come by `until`. The loss must also hit that
+/// step's node, or follow the first claim (such as a vote) that the explanation shows: a node can
+/// forget only what it has already claimed.
 fn may_explain(
     explanation: &Explanation,
     run: &RunReport,
@@ -310,7 +318,8 @@ impl<'a> LossCause<'a> {
         let trace = &self.run.recording.trace;
         let outages = trace.iter().filter(|event| matches!(event.fact, Fact::DiskLost { .. }));
 
-        // The events between the node's previous outage and this one.
+        // The numbers of the events between the node's previous outage and this one. Each turn of
+        // the loop starts the range where the last one ended.
         let mut events = 0..0;
         for outage in outages.take(position + 1).filter(|event| event.node == Some(node)) {
             events = events.end..outage.number;
@@ -334,8 +343,8 @@ impl<'a> LossCause<'a> {
         Some(ScenarioSubject { trials: self.trials, scenario, fault, mode, moments, steps })
     }
 
-    /// The mistake of the subject's node, and the scenario that shows it; `None` if the runs prove
-    /// no mistake.
+    /// Runs the crash test of one node. Returns the node's mistake, and the scenario that shows it;
+    /// `None` if the runs prove no mistake.
     fn diagnose_node(
         &self,
         mut subject: ScenarioSubject<'_>,

@@ -118,6 +118,7 @@ pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
 /// the others in the order of time.
 fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
     let mut violations: Vec<_> = run.conclusive_violations().collect();
+    // Severities sort worst first, so `min` makes the two mildest equal. The sort is stable.
     violations.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
     violations
 }
@@ -127,7 +128,8 @@ pub(super) fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).first().copied()
 }
 
-/// The faults that have taken effect by the worst violation of a run, without actions.
+/// The faults that have taken effect by the worst violation of a run. Repairs, such as a restart,
+/// and actions do not count as faults here.
 fn effective_faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
     let end = worst_violation(run).map_or(0, |worst| worst.at_ns);
     run.overview.faults.iter().filter(move |span| {

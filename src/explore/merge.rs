@@ -75,6 +75,7 @@ pub fn fingerprint_notice(reports: &[ShardReport]) -> Option<String> {
     })
 }
 
+/// Checks that two reports have the same version of elara, scenario, ablations and range of seeds.
 fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String> {
     let a = &one.report;
     let b = &other.report;
@@ -158,6 +159,7 @@ fn propagate_shard_failure(merged: &mut SweepReport, part: &ShardReport) {
     }
 }
 
+/// Adds the counts and lists of one shard. The caller groups the failures by cause afterwards.
 fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     merged.stopped = merged.stopped.max(part.stopped);
     merged.runs += part.runs;

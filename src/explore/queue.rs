@@ -52,6 +52,7 @@ impl SeedQueue {
         }
 
         let index = position - self.remembered.len() as u64;
+        // Shard `k` of `n`, counted from 1, takes every `n`-th seed, starting with the `k`-th.
         let seed = self.seeds.from + index * self.shard.of + self.shard.index - 1;
         let is_remembered = self.remembered.binary_search(&seed).is_ok();
         (!is_remembered).then_some(QueuedRun { seed, in_range: true })

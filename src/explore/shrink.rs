@@ -150,6 +150,7 @@ impl Size {
     fn of(scenario: &Scenario, run: &RunReport) -> Self {
         // A client may retry an operation many times, but the script has it once.
         let script = scenario.workload.script.as_ref();
+        // Faults that steps or a test script cause are not in the scenario's list.
         let unlisted = run.overview.faults.iter().filter(|span| {
             matches!(span.origin, FaultOrigin::Step | FaultOrigin::Script)
                 && !span.fault.is_repair()
@@ -282,8 +283,8 @@ pub(crate) struct SmallestFailure {
 }
 
 impl SmallestFailure {
-    /// Searches within the limits of `options`. With a brief effort, the search also ends after a
-    /// fixed amount of work.
+    /// Shrinks the failure of a scenario within the limits of `options`. With a brief effort, the
+    /// search also ends after a fixed amount of work.
     pub fn find(
         system: &dyn System,
         scenario: &Scenario,
@@ -318,6 +319,7 @@ impl SmallestFailure {
                 let Shrinker { runner, best, .. } = shrinker;
                 runner.check_errors().map(|()| (best, runner.runs(), !runner.must_stop()))
             };
+            // The outer error is one of the real machine, and the inner one is that of the search.
             let (best, runs, complete) = Trials::scope(system, Some(&failure), budget, search)??;
 
             return Ok(Self {
@@ -358,7 +360,8 @@ impl SmallestFailure {
     ) -> Result<Shrunk, ShrinkError> {
         let checker = self.failure.checker.clone();
         let mut variations = None;
-        // A sweep of real programs has no time for their variations.
+        // Measure how often slightly changed scenarios fail too, so that a replay can later judge a
+        // fix. A sweep of real programs has no time for that.
         if self.complete
             && (self.effort == Effort::Whole || !self.original.host().has_slow_events())
         {
@@ -390,6 +393,7 @@ impl SmallestFailure {
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
         let finding =
             add_diagnosis(system, &scenario, &report, &mut explanation, self.effort, options.stop)?;
+        // Shrinking has tried tokio's own order of tasks, and did not keep it.
         if self.complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
             explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
         }
@@ -415,7 +419,8 @@ impl SmallestFailure {
     }
 }
 
-/// Runs a scenario with all its checkers. Returns it with all that its seed has drawn, and the run.
+/// Runs a scenario with all its checkers. Returns the scenario with its random faults and settings
+/// listed explicitly, and the run.
 fn original_run(
     system: &dyn System,
     scenario: &Scenario,
@@ -423,6 +428,7 @@ fn original_run(
 ) -> Result<(Scenario, RunReport), ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
 
+    // Keep these two settings, so that the seed gives the same run as before.
     let Scenario { calm, skips_impossible_steps, .. } = *scenario;
     let single_run = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
     let with_history = RunOptions { keep_history: true, ..RunOptions::default() };
@@ -432,7 +438,8 @@ fn original_run(
     }
 
     let mut explicit = for_single_run(&expand(&single_run, &run));
-    // A new failure must not shrink to a known one. But a known one alone can be shrunk too.
+    // The scenario's `known` list stays, so that a new failure cannot shrink to a known one. But if
+    // the run has only known failures, clear the list, so that they can be shrunk too.
     if !std::mem::take(&mut run.known).is_empty() {
         explicit.known.clear();
         for violation in run.violations.iter_mut().filter(|found| !found.is_excused()) {
@@ -442,7 +449,7 @@ fn original_run(
     Ok((explicit, run))
 }
 
-/// The work for the candidates of a failing run. That run itself counts as the first.
+/// The limits on runs and events for shrinking a failing `run`, which counts as the first run.
 fn budget<'a>(
     system: &dyn System,
     run: &RunReport,
@@ -584,6 +591,7 @@ impl<'a> Shrinker<'a> {
     /// whether it kept any.
     #[expect(clippy::needless_pass_by_value, reason = "each caller makes its list for this call")]
     fn apply_all(&mut self, edits: Vec<ScenarioEdit>) -> bool {
+        // The index of the first edit that is not tried yet. It moves only when an edit is kept.
         let mut next = 0;
         while let Some(offset) =
             self.first_failing(edits.len() - next, &|scenario, index| edits[next + index](scenario))
@@ -628,6 +636,7 @@ impl<'a> Shrinker<'a> {
         items: &[T],
         store: impl Fn(&mut Scenario, Vec<T>) + Sync,
     ) -> bool {
+        // The callback gets `count` candidates. `list(index)` has the positions that one keeps.
         let kept = minimize::minimize(items.len(), &mut |count, list| {
             self.first_failing(count, &|scenario, index| {
                 let kept = list(index).into_iter().map(|position| items[position].clone());
@@ -652,6 +661,8 @@ impl<'a> Shrinker<'a> {
         let seed_count = self.seeds.min(self.seeds_max) as usize;
         let seeds: Vec<u64> = [best.seed].into_iter().chain(others).take(seed_count).collect();
 
+        // `index` goes through all seeds of the first candidate, then those of the second, and so
+        // on.
         let with_seed = |index: usize| {
             let candidate = make(best, index / seeds.len())?;
             // Edits ignore named roles, and may break them. Roles remain only if the failure needs

@@ -301,6 +301,7 @@ impl SweepReport {
         count_each(&mut self.faults, run.faults.keys());
         count_each(&mut self.held_back, run.held_back.keys());
         count_each(&mut self.coverage, run.coverage.keys());
+        // Count each kind of notice once per run.
         for reasons in run.notices.chunk_by(|one, next| one.kind == next.kind) {
             *self.notices.entry(reasons[0].kind.to_owned()).or_default() += 1;
         }
@@ -323,7 +324,8 @@ impl SweepReport {
         }
     }
 
-    /// Notes why a run is unknown or not deterministic, if it is.
+    /// Notes why a run is unknown or not deterministic, if it is. Reasons that differ only in
+    /// numbers and names count once per run.
     pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let mut templates = SortedSet::new();

@@ -167,6 +167,7 @@ pub fn sweep_with_observer(
     let mut samples = Samples::new();
     // If the machine fails in a rerun, the failure is still reported, but the sweep ends.
     let mut rerun_error = None;
+    // Handles one run, in the order of the queue, and decides whether the sweep ends.
     let mut consume = |finished: FinishedRun| {
         if has_failed_setup(&finished.run) {
             failed_setups += 1;
@@ -185,6 +186,7 @@ pub fn sweep_with_observer(
             if !options.remembered.contains(&finished.queued.seed) {
                 new_failures += 1;
             }
+            // Keep the run if it is among the first few of its cause. Only those are shrunk.
             samples.offer(failure, |failure| {
                 let mut sample = Sample { run: finished.run.clone(), smallest: None };
                 if options.shrinks && can_be_shrunk(&sample.run) {
@@ -215,6 +217,7 @@ pub fn sweep_with_observer(
         lock().remove(&position);
         finished.map_or(ControlFlow::Continue(()), &mut consume)
     });
+    // Failures beyond an early end still count, unless the sweep has found enough of them.
     if !matches!(end, ControlFlow::Break(Ok(Stopped::MaxFailures))) {
         for (_, failing) in std::mem::take(&mut *lock()) {
             // The sweep has its reason to stop already.
@@ -266,6 +269,7 @@ fn find_needed_faults(
     let until_fault_free = ShrinkOptions {
         pool: options.pool,
         stop: &|| is_fault_free.load(Ordering::Relaxed) || (options.stop)(),
+        // Sets the flag once the best run has no fault. It is never cleared.
         watch: &|progress| _ = is_fault_free.fetch_or(!has_faults(progress.run), Ordering::Relaxed),
         ..ShrinkOptions::default()
     };
@@ -279,7 +283,8 @@ fn find_needed_faults(
     Ok(())
 }
 
-/// Explains the example of a cause. Returns its shrunk run too, unless that is impossible.
+/// Explains the failure that stands for its group in the report. With `shrinking`, also returns its
+/// shrunk run, unless that is impossible.
 fn explain_example(
     system: &dyn System,
     scenario: &Scenario,

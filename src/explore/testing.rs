@@ -113,6 +113,7 @@ pub fn expect_ok_for(system: &dyn System, scenario: &Scenario, time: Duration) {
     expect_ok_until(system, scenario, 1..=SEEDS_MAX, &stop);
 }
 
+/// Sweeps the seeds until `stop` returns a reason, and panics as `expect_ok_on` describes.
 #[track_caller]
 fn expect_ok_until(
     system: &dyn System,
@@ -215,7 +216,8 @@ pub fn check_case(
     }
 }
 
-/// Prints the searches that the scenario rules out, once in each process.
+/// Prints a notice for each kind of search that the scenario's settings rule out, such as stepped
+/// runs. Each notice is printed once per process.
 fn print_searches_off(scenario: &Scenario) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 

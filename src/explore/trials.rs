@@ -227,6 +227,8 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             return None;
         }
 
+        // Breaks with an accepted candidate. Otherwise it continues with the digest and the cost of
+        // a rejected one, or with `None` for one that was not run.
         let work = |index: usize, cancel: StopRequest<'_>| {
             let Some(mut candidate) = make(index) else { return Ok(Continue(None)) };
             let digest = digest_of(&mut candidate);
@@ -284,6 +286,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         mut consume: impl FnMut(V) -> ControlFlow<()>,
     ) -> Option<B> {
         let last_needed = AtomicUsize::new(usize::MAX);
+        // Cancels all items after `index`, and passes `value` through.
         let end_at = |index: u64, value| {
             last_needed.fetch_min(index as usize, Ordering::Relaxed);
             value

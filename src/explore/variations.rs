@@ -171,6 +171,7 @@ fn run_variations(
             report.unknown += 1;
         }
 
+        // `Moved` is the recorded failure at another position in the same source file.
         let is_found = report.recurrence >= Some(Recurrence::Moved)
             && report.runs >= sample_size(trials.system);
         if is_found || (events >= EVENTS_MAX && report.runs.is_multiple_of(VARIATIONS)) {

@@ -1,5 +1,6 @@
 //! The crash test of a scenario: its power failure is moved to every step of every node that it may
-//! hit.
+//! hit. A *step* is a disk operation of a node, or a message that it sends. A *state* is one
+//! possible content of the disks after the power failure.
 //!
 //! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows
 //! with the square of the number of steps. That is why a test covers only the beginning of a long
@@ -97,6 +98,7 @@ pub fn crash_test_scenario(
         ));
     }
 
+    // The power failure becomes fault 0, and loses nothing. The search sets its time and losses.
     base.faults.insert(0, ScheduledFault::new(Instant::ZERO, Fault::PowerFailure(failure)));
     let base = losses::with_only(&base, &[]);
     let has_steps = !steps.is_empty();
@@ -151,8 +153,8 @@ fn with_explicit_faults(
     Ok(explicit)
 }
 
-/// The scenario without its power failures, and the first of them in the form in which it can
-/// follow any step.
+/// Returns the scenario without its power failures, and the earliest of them as a template that the
+/// test can place after any step.
 fn without_power_failures(
     scenario: &Scenario,
     file_system: FileSystem,
@@ -166,6 +168,7 @@ fn without_power_failures(
     base.service_level = None;
     base.availability = None;
 
+    // With real servers, the recovery phase heals all nodes. Other systems get the default.
     base.heal_scope = base.system.deployment.as_ref().map(|_| HealScope::All);
 
     let failures = base.faults.iter().filter_map(|scheduled| match &scheduled.fault {
@@ -173,6 +176,8 @@ fn without_power_failures(
         _ => None,
     });
     let first = failures.min_by_key(|(at, _)| *at).map(|(_, failure)| {
+        // Random majorities become all nodes. Any other target that depends on the run, such as the
+        // leader, becomes the node that has taken the step.
         let target = match &failure.target {
             Target::Majority | Target::Most => Target::All,
             target if target.nodes(&base.cluster).is_some() => target.clone(),
@@ -215,6 +220,7 @@ fn record_steps(
     let mut steps = steps::of_run(&run);
     steps.retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
 
+    // Without `until`, the list ends at the default number of crash points.
     let time = |at| run.overview.scenario_time(at);
     let end = match steps.get((POINTS_DEFAULT / event_cost(system)) as usize) {
         Some((first_left_out, _)) if until.is_none() => first_left_out.armed_at,
@@ -278,6 +284,8 @@ fn explain(
             (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
         }))
     };
+    // Diagnose in separate trials that look for this failure only. If the real machine fails in
+    // them, the whole search ends.
     let stop = || subject.trials.has_ended();
     let (mut diagnosis, mut scenario) =
         StateTrials::scope(system, Some(&failure), TrialBudget::until(&stop), diagnose)
@@ -303,7 +311,8 @@ fn explain(
     Some((explained, (name, failure_scenario(&scenario, &run)?)))
 }
 
-/// The finding if no single node has made a mistake that can be named.
+/// The finding for a failure in which no single node has made a mistake that can be named. It says
+/// after which step power failed, which losses the violation needs, and on which file systems.
 fn unexplained(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,

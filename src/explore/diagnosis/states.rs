@@ -1,4 +1,5 @@
-//! Judges the run of a scenario as one state of a crash test.
+//! Judges the run of a scenario as one *state* of a crash test: one point at which power fails,
+//! with one choice of the unsynced data that is lost. A *trial* is such a run.
 
 use std::sync::Arc;
 
@@ -61,6 +62,7 @@ impl StateTrials<'_> {
         self.run(scenario, &options).ok().map(|trial| trial.run)
     }
 
+    /// The options for a run that stops as soon as the checker of the sought failure objects.
     fn up_to_failure(&self) -> RunOptions {
         let stop_at = self.failure.map(|failure| failure.checker.clone());
         RunOptions { stop_at, ..RunOptions::default() }

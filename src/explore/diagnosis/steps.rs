@@ -35,7 +35,8 @@ pub(crate) struct StepMoment {
     pub caller: Option<&'static Location<'static>>,
 }
 
-/// The steps of a node so far.
+/// The state of one node while its trace is read. An *action* is an event that a fault's trigger
+/// can count; not every action becomes a step.
 #[derive(Default)]
 struct NodeCounts<'a> {
     armed_at: Instant,
@@ -75,6 +76,7 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
 
         let is_reply = match event.fact {
             Fact::Sent { .. } if has_client_programs => answers.contains_key(&event.number),
+            // Endpoints are numbered with the nodes first, and then the clients.
             Fact::Sent { to, .. } => to.0 as usize >= run.overview.cluster.size(),
             _ => false,
         };
@@ -119,6 +121,7 @@ fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, Strin
             }
             sent_answer(words, operation)?.number
         } else {
+            // Follow the causes back: from the completion to the reply's arrival, and to its send.
             let arrival = index.event(end.cause)?;
             let Fact::Delivered { .. } = arrival.fact else { return None };
             arrival.cause

@@ -1,4 +1,7 @@
 //! A scenario as the subject of a crash test: one of its power failures is moved from step to step.
+//!
+//! A *step* is a disk operation of a node, or a message that it sends. A *loss* is a piece of
+//! unsynced data that the power failure destroys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +65,7 @@ impl ScenarioSubject<'_> {
         scenario.disk.file_system = point.file_system;
 
         let failure = power_failure(&mut scenario, self.fault).expect("it is a power failure");
+        // The node of the last step is known by now, so name it, and give it a list of losses.
         if failure.target == Target::TriggerNode {
             failure.target = Target::Node(moment.node);
             failure.loses = vec![(moment.node, Vec::new())];
@@ -107,6 +111,7 @@ impl ScenarioSubject<'_> {
         (scenario, rerun)
     }
 
+    /// Runs `scenario`. If the point adds a sync, the node of its last step makes that sync.
     fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<TestedState> {
         let node = self.moment(point).expect("the point follows a step").node;
         self.trials.test(scenario, point.added_sync.clone().map(|sync| (node, sync)))
@@ -145,7 +150,9 @@ impl Subject for ScenarioSubject<'_> {
         let Some(moment) = self.moment(point) else { return unknown(0, "no step has happened") };
         let (_, rerun) = self.run_with_losses(point, losses);
 
-        // An added sync shortens later ones, and the two file systems sync different things.
+        // In a search, power must fail at exactly the recorded time of the step. A diagnosis cannot
+        // require that: an added sync shortens later ones, and the two file systems sync different
+        // things.
         let must_keep_time = self.mode == SubjectMode::Search;
         let outage = rerun.outage(self.fault, moment.node);
         if outage.is_some_and(|outage| outage.at == moment.at || !must_keep_time)

@@ -23,8 +23,9 @@ use crate::shrink::explicit::fix_stream_ids;
 /// second.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 
-/// The sentence about the next file that the server makes durable. `None` unless a single
-/// server has acknowledged the missed update, and has lost power before it wrote anything.
+/// Reruns the scenario without the power failure, and returns a sentence that names the next file
+/// which the server writes and syncs. `None` unless a single server has acknowledged the update
+/// that the explanation finds missing, and has lost power before it wrote anything.
 pub(super) fn next_durable_file(
     trials: &StateTrials<'_>,
     scenario: &Scenario,

@@ -50,6 +50,7 @@ pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit
                 effective.contains(&(index - 1))
             });
         }),
+        // Random faults may be held back to keep the system's assumptions. Make them unconditional.
         edit(|scenario| {
             scenario.faults.iter_mut().for_each(|fault| fault.can_be_held_back = false);
         }),
@@ -164,6 +165,7 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
         return false;
     }
 
+    // `reduce` proposes shorter lists of losses, and asks for the first one that still fails.
     let lost = losses::of_run(&before, shrinker.report());
     reduce(lost, before.host().has_slow_start(), &mut |lists| {
         let all: Vec<Scenario> =
@@ -185,6 +187,7 @@ pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
         let index = span.index as usize;
         let from = overview.scenario_time(span.from);
 
+        // Two edits per fault: the first pins its nodes and its time, the second only its nodes.
         let fault = span.fault.clone();
         edits.push(edit(move |scenario| {
             let scheduled = &mut scenario.faults[index];
@@ -214,7 +217,8 @@ pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
 }
 
 /// The best scenario with a fixed time for each fault that has waited: for an event, for unsynced
-/// data, or for the set-up of servers. That time is `margin` after the fault actually began.
+/// data (its `aim`), or for the set-up of servers. That time is `margin` after the fault actually
+/// began.
 pub(super) fn with_fault_times(shrinker: &Shrinker<'_>, margin: Duration) -> Scenario {
     let mut scenario = shrinker.best().clone();
     let overview = &shrinker.report().overview;

@@ -1,4 +1,5 @@
-//! Chooses the form of a counterexample: a list of steps, or faults at times.
+//! Chooses the form of a counterexample. A *stepped* one lists the order of its deliveries, timers,
+//! requests and restarts. A *timed* one has faults and operations at given times.
 //!
 //! The cause of a bug in a protocol is usually in a message, and only steps show each one. So a
 //! timed failure is tried as steps too, in the order of its trace. It stays timed if it needs its
@@ -44,14 +45,16 @@ pub(super) fn try_times(shrinker: &mut Shrinker<'_>, original_run: &RunReport) -
     true
 }
 
-/// Whether the best run is unsafe after a power failure has lost data.
+/// Whether a missing fsync may be the cause: the best run violates a safety property, and a power
+/// failure in it has lost data.
 pub(super) fn may_lack_fsync(shrinker: &Shrinker<'_>) -> bool {
     shrinker.report().exposure.lossy_power_failures > 0
         && !shrinker.violation().property.is_liveness()
 }
 
-/// Turns the best run into a list of steps, and returns whether that fails too. A run that is such
-/// a list already is rewritten only if it is unsafe after its last step.
+/// Turns the best run into a list of steps, and returns whether that fails too. A run that is
+/// stepped already is rewritten only if it violates a safety property after its last step, in the
+/// recovery phase. The new list then includes the steps of that phase.
 pub(super) fn try_steps(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
     let found = shrinker.violation();
@@ -80,6 +83,8 @@ pub(super) fn try_steps(shrinker: &mut Shrinker<'_>) -> bool {
         if steps.len() > STEPS_MAX || !has_messages {
             break;
         }
+        // Lose all messages that are still in flight, so that the recovery phase cannot deliver
+        // them.
         if is_liveness && !scenario.network.ordered {
             steps.push(Step::Lose(None));
         }

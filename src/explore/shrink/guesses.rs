@@ -54,7 +54,8 @@ struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// The operations of a history, in the order of their invocations.
+    /// The operations of a history, in the order of their invocations. Each is matched with its
+    /// completion, and with its entry in the script.
     fn all(history: &'a [HistoryEvent], script: &'a [ScriptedOperation]) -> Vec<Self> {
         // The entries that each client has yet to invoke, the next one last.
         let mut scripts: SortedMap<u32, Vec<&ScriptedOperation>> = SortedMap::new();
@@ -133,6 +134,7 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Ve
         |request: &RequestId| calls.iter().position(|call| call.invocation.request == *request);
     let in_evidence = violation.evidence.iter().filter_map(|evidence| evidence.request.as_ref());
     let mut named = violation.requests.iter().chain(in_evidence).filter_map(position).peekable();
+    // The first operation that the violation names is taken to be the one with the wrong result.
     let Some(&wrong) = named.peek() else { return Vec::new() };
 
     let mut suspects: CallIndexes = violation.requests.iter().filter_map(position).collect();
@@ -142,6 +144,7 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Ve
     let keys: SortedSet<Operation> = named.iter().flat_map(|&index| calls[index].keys()).collect();
     let first = suspects.first().map_or(Instant::ZERO, |&index| calls[index].invocation.at);
     let is_recent = |call: &Call<'_>| call.invocation.at + LOOKBACK >= first;
+    // Adds to `kept` all calls for which `is_kept` holds.
     let with = |kept: &CallIndexes, is_kept: &dyn Fn(&Call<'_>) -> bool| -> CallIndexes {
         (0..calls.len()).filter(|index| kept.contains(index) || is_kept(&calls[*index])).collect()
     };

@@ -87,6 +87,7 @@ fn without_client(scenario: &Scenario, removed: u32) -> Option<Scenario> {
         entry.client -= 1;
     }
 
+    // Clients are numbered through all groups. Find the group that has this one.
     let mut end = 0;
     let groups = &mut smaller.workload.clients;
     let group = groups.iter_mut().find(|group| {

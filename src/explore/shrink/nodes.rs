@@ -40,6 +40,7 @@ impl Renaming {
     fn random(size: usize, remaining: usize, draw: u64) -> Self {
         let mut random = Stream::new(0, Purpose::Variation, draw, 0);
 
+        // Each new id is used at least once. Each further node shares one of them, or is removed.
         let mut ids: Vec<_> = (0..remaining as u32).map(|id| Some(NodeId(id))).collect();
         while ids.len() < size {
             let id = random.below(remaining as u64 + 1);
@@ -74,7 +75,7 @@ pub(super) fn remove(shrinker: &mut Shrinker<'_>) -> bool {
     let members: Vec<NodeId> = (0..size as u32).rev().map(NodeId).collect();
     let pairs = (0..size).flat_map(|one| (one + 1..size).map(move |other| vec![one, other]));
     let mut removals: Vec<Vec<usize>> = pairs.chain((0..size).map(|one| vec![one])).collect();
-    // Two nodes that elect a leader would both have to be up.
+    // Do not leave exactly two nodes if the system elects leaders: both would have to be up.
     let elects_leaders = !shrinker.report().overview.leaders.is_empty();
     removals.retain(|set| size > set.len() && !(elects_leaders && size - set.len() == 2));
 
@@ -95,6 +96,7 @@ pub(super) fn remove(shrinker: &mut Shrinker<'_>) -> bool {
             };
         };
 
+        // Each of the first `DRAWS` merges keeps all timers. Each of the others drops one.
         let remaining = (size - 2).max(MAJORITY_NODES_MIN);
         let renaming = Renaming::random(cluster.size(), remaining, draw as u64);
         if draw < DRAWS {
@@ -105,8 +107,8 @@ pub(super) fn remove(shrinker: &mut Shrinker<'_>) -> bool {
     found.is_some()
 }
 
-/// The scenario without one of the timers among its steps. In a smaller cluster, a node's turn to
-/// lead comes after fewer timeouts.
+/// The scenario without one of the timers among its steps; `choice` selects it, modulo their
+/// number. In a smaller cluster, a node's turn to lead comes after fewer timeouts.
 fn without_a_timer(scenario: &Scenario, choice: usize) -> Option<Scenario> {
     let all = scenario.steps.as_ref()?;
     let is_timer = |position: &usize| matches!(all[*position], Step::Timer { .. });
@@ -160,10 +162,12 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
     let system = scenario.system.description;
     let members: Vec<NodeId> = cluster.members().collect();
     let is_removed = |node: &NodeId| ids.of(*node).is_none();
+    // Named roles cannot be renamed, and a node that has a twin must stay.
     if !cluster.roles.is_empty() || cluster.twinned.iter().any(is_removed) {
         return None;
     }
 
+    // The new number of nodes of each kind.
     let sizes: Vec<usize> = match &cluster.kinds[..] {
         [] | [_] => vec![ids.of_all(&members).len()],
         kinds => kinds.iter().map(|kind| ids.of_all(&kind.nodes).len()).collect(),
@@ -192,6 +196,7 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
         let names: Vec<String> = kept.map(|node| cluster.name(*node).to_owned()).collect();
         smaller.names.splice(..members.len(), names);
 
+        // Random faults leave spared nodes alone, so at least one other node must remain.
         smaller.spared = ids.of_all(&cluster.spared);
         if smaller.members().all(|node| smaller.spared.contains(&node)) {
             return None;

@@ -18,9 +18,12 @@ const SEEDS_FOR_LISTS: u64 = 16;
 /// The number of seeds for any candidate if the nodes are real programs.
 const SEEDS_OF_PROGRAMS: u64 = 2;
 
-/// Runs all passes, on the [form](forms) that explains the failure best.
+/// Runs all passes, on the [form](forms) that explains the failure best: an explicit order of
+/// steps, or faults at given times. Each `try_` call of `forms` switches to that form if it still
+/// fails.
 pub(super) fn run_all(shrinker: &mut Shrinker<'_>, original_run: &RunReport) {
     let has_own_nodes = shrinker.best().has_own_nodes();
+    // A stepped run of a user's nodes is shrunk as steps. A built-in system tries times first.
     if shrinker.best().steps.is_some()
         && (has_own_nodes || !forms::try_times(shrinker, original_run))
     {

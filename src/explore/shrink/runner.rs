@@ -71,6 +71,7 @@ impl FailingRun {
         stop: StopRequest<'_>,
     ) -> Result<Option<Self>, ShrinkError> {
         let options = up_to_violation(checker);
+        // The fallback: the same run with all checkers, cut at the violation.
         let mut with_all = None;
         if violation_by(whole, checker).is_some() {
             let Some(report) = repeat(Repeater { system, scenario, stop }, whole, &options)? else {
@@ -79,8 +80,8 @@ impl FailingRun {
             with_all = Some(Self { scenario: scenario.clone(), report });
         }
 
-        // Whether data counts as lost depends on all that clients do in the recovery phase, also
-        // for the other checkers.
+        // Try this checker alone. A data loss keeps all checkers: whether data counts as lost
+        // depends on all that clients do in the recovery phase, also for the other checkers.
         let mut only = scenario.clone();
         if violation_by(whole, checker).is_none_or(|found| found.severity() != Severity::DataLoss) {
             only.checks = Checks::Only(vec![checker.to_owned()]);
@@ -156,6 +157,7 @@ impl FailingRun {
             return Visibility::StillRead;
         }
 
+        // Find the keys whose lost write no later write or delete has replaced.
         let lost: SortedSet<_> = loss.found.requests.iter().collect();
         let mut harmed_keys = SortedSet::new();
         for event in history.iter().filter(|event| event.phase == Phase::Ok) {
@@ -287,7 +289,8 @@ impl<'a> CandidateRunner<'a> {
             })?;
 
         if self.fails_among_steps {
-            // A candidate that passes would spend most of its time in the recovery phase.
+            // Give later candidates only a few more events than this one. A candidate that passes
+            // would otherwise spend most of its time in the recovery phase.
             self.run_options.events_max = Some(failing.report.events * 5 / 4 + SPARE_EVENTS);
         }
         Some((index, failing))
@@ -318,14 +321,16 @@ impl<'a> CandidateRunner<'a> {
         result.map_err(|error| self.error.get_or_init(|| error)).ok()
     }
 
-    /// Whether a candidate that has the failure shows the same bug as the `best` run.
+    /// Whether a candidate that has the failure shows the same bug as the `best` run. It must fail
+    /// in the same phase, and must not be longer, have a new fault, or have impossible settings.
     fn is_fair(
         &self,
         failing: &FailingRun,
         best: &FailingRun,
         cancel: StopRequest<'_>,
     ) -> Result<bool, Ended> {
-        // A node that a removed fault had kept down may be switched off instead: a new fault.
+        // The recovery phase may switch off a node that a removed fault had kept down. That would
+        // be a new fault.
         let has_new_fault = switched_off(&failing.report) > switched_off(&best.report);
 
         // A new failure must not shrink to a known one.
@@ -376,7 +381,8 @@ impl<'a> CandidateRunner<'a> {
         Ok(self.is_original_stuck.get() == Some(&false))
     }
 
-    /// The scenario with only its settings, and with the checkers of the original one.
+    /// The scenario of the control run: the settings of `scenario` without its faults and
+    /// operations, and with the checkers of the original scenario.
     fn control(&self, scenario: &Scenario) -> Scenario {
         let mut control = Scenario {
             seed: self.original.seed,

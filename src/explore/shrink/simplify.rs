@@ -35,7 +35,8 @@ pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
         edit(remove_loss),
         edit(constant_network_delay),
     ]);
-    // Correct nodes may make no progress on such a network either.
+    // A liveness failure keeps its loss rate: on a lossier network, even correct nodes may be
+    // stuck.
     let may_raise = !shrinker.violation().property.is_liveness();
     (may_raise && raise_loss(shrinker)) || changed
 }
@@ -190,7 +191,8 @@ fn reset_unused_settings(workload: &mut WorkloadOptions) {
     }
     let defaults = workload.kind.map(WorkloadOptions::of_kind).unwrap_or_default();
 
-    // The file must not name functions that the system does not have.
+    // Reset the mix of operations only if all of them are about keys. Otherwise the default mix
+    // could name functions that the system does not have.
     let is_about_a_key = |(function, _): &(String, u32)| functions::is_about_a_key(function);
     if workload.kind.is_none() && workload.operations.iter().all(is_about_a_key) {
         workload.operations = defaults.operations;
@@ -390,6 +392,7 @@ pub(super) fn constant(distribution: Distribution) -> Distribution {
     }
 
     let middle = distribution.typical();
+    // The largest power of ten that is at most `middle`. Round to a multiple of it.
     let digit = 10_u64.pow(nanos(middle).max(1).ilog10());
     Distribution::Constant(Duration::from_nanos((nanos(middle) + digit / 2) / digit * digit))
 }

@@ -37,6 +37,7 @@ const MARGIN_MIN: Duration = Duration::from_micros(1);
 /// The first shrinking passes for real programs, whose runs are slow. In few runs, they remove the
 /// time after the violation, most faults and operations, and long idle gaps.
 pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
+    // The set-up of the servers is over when the first client operation begins.
     let history = &shrinker.report().recording.history;
     let setup_end = history.first().map_or(Instant::ZERO, |first| first.at);
     let setup_end = shrinker.report().overview.scenario_time(setup_end);
@@ -92,6 +93,7 @@ fn detach_faults(shrinker: &mut Shrinker<'_>) {
         scenario
     };
 
+    // The candidates that depend least on the operations come first.
     let later = explicit::with_fault_times(shrinker, MARGIN);
     let at_once = explicit::with_fault_times(shrinker, MARGIN_MIN);
     let unchanged = shrinker.best().clone();

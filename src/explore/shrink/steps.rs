@@ -8,7 +8,7 @@
 //!
 //! A delivery whose message is no longer sent takes an earlier one of its kind, so whole terms can
 //! go from the middle of a run. A step that can no longer happen goes too: the next list is always
-//! the one that was *played*.
+//! the one that was *played*: the steps that actually happened in the best run.
 //!
 //! Source: Scott et al. 2016, *Minimizing Faulty Executions of Distributed Systems*.
 
@@ -95,8 +95,9 @@ fn keep_played_steps(shrinker: &mut Shrinker<'_>) {
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
 }
 
-/// Tries a change at every `stride`-th position, from the end, and keeps each one that still
-/// fails. Returns whether the list has become shorter.
+/// Tries a change at every `stride`-th position, from the end, and keeps each one that still fails.
+/// `change` gets the list and a position, and returns the new list, or `None` to skip that
+/// position. Returns whether the list has become shorter.
 fn try_at_each_position(
     shrinker: &mut Shrinker<'_>,
     stride: usize,
@@ -106,13 +107,15 @@ fn try_at_each_position(
     let mut steps = played(shrinker);
     let length = steps.len();
 
+    // The number of positions that are left. Candidate 0 is the last of them.
     let mut count = length.div_ceil(stride);
     let mut best = shrinker.best.clone();
     while let Some(index) = shrinker.first_failing(count, &|_, index| {
         let changed = change(&steps, (count - 1 - index) * stride)?;
         Some(Scenario { steps: Some(changed), ..base.clone() })
     }) {
-        // A repeated timer that now sends messages is played as several steps.
+        // Keep the change only if the played list has not grown. It can grow, because a repeated
+        // timer that now sends messages is played as several steps.
         if played(shrinker).len() <= steps.len() {
             best = shrinker.best.clone();
             steps = played(shrinker);
@@ -189,6 +192,7 @@ fn name_lost_messages(shrinker: &mut Shrinker<'_>) {
     }
     let Some(traced) = shrinker.runner.run_with_trace(&shrinker.best) else { return };
 
+    // The last step's events are the losses. Group them by sender, receiver and kind of message.
     let loss = traced.overview.played.steps.iter().flatten().last().expect("it has that step");
     let events = traced.recording.events_from(loss.first_event).iter();
     let groups = events.map_while(|event| match (&event.fact, event.node) {
@@ -245,6 +249,7 @@ fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
         Some(replacing(steps, [first, position], Step::Request { client, to, operation }))
     });
 
+    // The candidates for that other message: each sender and kind among the first deliveries.
     let mut sources = SortedSet::new();
     for step in played(shrinker).iter().take(SHORT_LIST_MAX) {
         if let Step::Deliver(message) = step {
@@ -308,6 +313,7 @@ fn simplify_restarts(shrinker: &mut Shrinker<'_>) {
 /// stands out.
 fn deliver_promptly(shrinker: &mut Shrinker<'_>) {
     for late in 0..played(shrinker).len().min(SHORT_LIST_MAX) {
+        // Each turn tries only the step at `late`, so that earlier deliveries move first.
         try_at_each_position(shrinker, 1, |steps, position| {
             let next = sender_of(&steps[position])? + 1;
             if position != late || next == late {

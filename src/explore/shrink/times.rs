@@ -1,4 +1,7 @@
 //! Shortens a run: ends it after the violation, removes idle time, and rounds times.
+//!
+//! A *slow run* is one of real programs, which may take seconds. A scenario's `watch` is the time
+//! window of the checkers `quiet-minority` and `stability`.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -102,7 +105,7 @@ fn ending_at(scenario: &Scenario, duration: Duration) -> Option<Scenario> {
     Some(shorter)
 }
 
-/// The scenario with an earlier end, before which the clients go on for a moment without faults.
+/// The scenario whose faults end by the time `healing`, and whose clients then go on for a moment.
 /// Some harm shows only then. `None` unless that cuts a fault short.
 fn healed_at(scenario: &Scenario, healing: Duration) -> Option<Scenario> {
     let mut shorter = ending_at(scenario, healing + LOAD_AFTER_HEALING)?;

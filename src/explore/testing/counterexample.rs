@@ -134,7 +134,7 @@ pub(super) fn explain_run(
 
 /// The state of a program that is broken, and the end of its standard error.
 fn broken_node_lines(run: &RunReport) -> Vec<String> {
-    // The nodes run the same code, so one is enough. One that has ended has the most to show.
+    // The nodes run the same code, so one is enough: the first with the longest standard error.
     let broken = run.symptoms.iter().rev().max_by_key(|node| node.symptoms.standard_error.len());
     let Some(NodeSymptoms { node, symptoms }) = broken else { return Vec::new() };
 

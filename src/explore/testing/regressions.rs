@@ -90,9 +90,11 @@ fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunErro
         return Ok(lines);
     }
 
+    // The recorded run no longer shows the bug, so try slightly changed copies of it.
     let found = search(system, scenario, failure, &run, &|| false, &mut |_| {})?;
     let mut lines = found.report.lines();
     match (found.report.verdict(), found.failing) {
+        // The bug is fixed: print the lines, and return none.
         (RunVerdict::Ok, _) => println!("{file}: {}", take(&mut lines).join(" ")),
         (_, None) => {}
         (_, Some((variation, mut run))) => {

@@ -4,7 +4,9 @@
 //! run is then the same up to that fault, so they find even a window between two disk operations.
 //! The others combine random edits, which undo what the shrinker has pinned: the seed, constant
 //! delays, tight gaps between operations, and lists of lost data and lost messages. Some
-//! are new seeds of the scenario that has found the failure.
+//! are new seeds of the *origin*: the unshrunk scenario that has found the failure.
+//!
+//! A scenario with a `watch` checks a fixed minority of nodes during a fixed time window.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -90,7 +92,7 @@ impl<'a> Neighbourhood<'a> {
             return Scenario { seed: random.below(SEED_LIMIT), ..origin.clone() };
         }
 
-        // A scan must leave out no event, so the origin's seeds do not take its turns.
+        // A scan must leave out no event, so count only the variations that do not run the origin.
         let turn = if self.origin.is_some() { number - number / SEARCH_EVERY } else { number };
         let scanned =
             if turn.is_multiple_of(SCAN_EVERY) { self.scan(turn / SCAN_EVERY) } else { None };
@@ -98,6 +100,7 @@ impl<'a> Neighbourhood<'a> {
         let mut all = scanned.into_iter().chain(drawn);
         let found = all.find(|scenario| *scenario != self.recorded && scenario.validate().is_ok());
 
+        // If no edit is valid and new, change only the seed. A `watch` needs the recorded seed.
         let seed = if self.recorded.watch.is_some() { self.recorded.seed } else { number };
         found.unwrap_or_else(|| Scenario { seed, ..self.recorded.clone() })
     }
@@ -215,6 +218,7 @@ fn random_distance(random: &mut Stream) -> isize {
 /// The time that `from` reaches by moving across `distance` of the sorted `trace_times`, backwards
 /// if that is negative. It lies just after an event. `None` beyond the first or last one.
 fn time_after_crossing(trace_times: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
+    // The number of events that come before the new time.
     let passed =
         trace_times.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
     let last = *trace_times.get(passed.checked_sub(1)?)?;
@@ -280,7 +284,9 @@ fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
 fn widen_gaps(scenario: &mut Scenario, random: &mut Stream) {
     let times = Vec::from_iter(event_times(scenario));
     let more = Duration::from_micros(500) * (1 << random.below(10));
+    // Cap the amount, so that the scenario at most doubles its length.
     let more = random.duration(more / 2, more).min(scenario.duration / times.len() as u32);
+    // Each time moves by that amount once for every gap before it.
     map_times(scenario, |at| at + more * times.partition_point(|earlier| *earlier < at) as u32);
 }
 

@@ -73,7 +73,8 @@ impl TraceReader<'_> {
 
         let action = action.map(|(node, action)| Step::Action { node, action });
         if let Some(step) = action.or_else(|| self.step_of(node, event)) {
-            // A crash can interrupt only the step before it. Its node has done nothing in between.
+            // A crash can interrupt only the step before it, so it sorts right after its node's
+            // latest step. The node has done nothing in between.
             let key = match (&step, latest_key) {
                 (Step::Restart { .. }, Some((after, _))) => (after, event.number),
                 _ => (event.number, event.number),
@@ -87,6 +88,7 @@ impl TraceReader<'_> {
         if let Some(origin) = self.origins.get(&event.cause).copied().or(latest_key) {
             self.origins.insert(event.number, origin);
         }
+        // Count how often the step has waited for its disk: each time, virtual time has passed.
         if matches!(event.fact, Fact::Disk { .. })
             && let Some(latest) = self.latest.get_mut(&node)
         {
@@ -108,7 +110,8 @@ impl TraceReader<'_> {
     /// The step that an event of this node begins, if it begins one.
     fn step_of(&mut self, node: NodeId, event: &Event) -> Option<Step> {
         match event.fact {
-            // A hello that is not the first message on its link reopens the connection.
+            // A hello opens a connection. If it is not the first message on its link, it reopens
+            // it. Only the hello of the node with the lower id counts.
             Fact::Sent { to, kind: HELLO, number: 1.., .. } if node.0 < to.0 => {
                 Some(Step::Reconnect([node, NodeId(to.0)]))
             }
@@ -119,6 +122,7 @@ impl TraceReader<'_> {
                 }
                 self.delivery(self.index.event(event.cause)?)
             }
+            // A message from a client. The event after its delivery names the request.
             Fact::Delivered { from, .. } => {
                 let Fact::Requested(id) = self.index.event(event.number + 1)?.fact else {
                     return None;
@@ -137,7 +141,8 @@ impl TraceReader<'_> {
                 None
             }
             Fact::Stopped(ref stop) => {
-                // A timed run that needs lost data stays timed.
+                // The power failures of a timed run become crashes, which lose no data. So a
+                // failure that needs lost data will not reproduce as steps, and stays timed.
                 let is_stepped = self.run.overview.played.steps.is_some();
                 let loses_power = is_stepped && *stop == Stop::PowerFailure;
                 let after_disk_waits = match self.latest.get(&node) {
@@ -220,6 +225,8 @@ impl TraceReader<'_> {
             if let Step::Deliver(message) = &mut step {
                 let origin =
                     self.index.event(event).and_then(|arrival| self.origins.get(&arrival.cause));
+                // The sending step's number from 1, or 0 if there is none. It cannot follow the
+                // delivery.
                 let number = keys.partition_point(|key| Some(key) <= origin);
                 message.sent_in = Some(number.min(steps.len()) as u32);
             }
