@@ -34,6 +34,7 @@ pub(super) fn unchecked_properties(
     initial: Option<&Value>,
 ) -> Vec<String> {
     let completions = history.iter().filter(|event| event.phase == Phase::Ok);
+    // The transfers that succeeded before the first read, when no balances were known yet.
     let early_transfers = completions.take_while(|event| is_transfer(event)).count() as u64;
     let has_initial_balances = matches!(initial, Some(Value::List(_)));
 

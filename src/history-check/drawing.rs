@@ -88,6 +88,8 @@ impl Recording {
             // An operation with an unknown outcome may take effect at any later time.
             operation.to = (phase != Phase::Info).then_some(position);
 
+            // A transaction's result repeats its operations, so it replaces the label. Any other
+            // result is appended, unless the label already ends with it.
             if phase == Phase::Ok
                 && let Some(result) = result
             {

@@ -1,4 +1,5 @@
-//! The reads of a recorded history that must show all updates, at a level that is only eventual.
+//! Chooses the *final reads* of a recorded history: those that must show all updates, at a
+//! consistency level that is only eventual.
 
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::sorted::SortedSet;
@@ -54,6 +55,7 @@ pub(crate) fn late_updates(history: &[HistoryEvent], visibility: &VisibilityDead
         visibility.should_show(acknowledged_at, read, history[Origin::invocation(read)].at)
     };
 
+    // A final read is one that must show even an update from time 0.
     let final_reads = reads.into_iter().filter(|read| should_show(Instant::ZERO, read));
     let Some(last_read) = final_reads.max_by_key(|read| read.request) else {
         return updates.len() as u64;

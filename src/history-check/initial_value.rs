@@ -39,6 +39,7 @@ impl Recording {
         Ok(Cow::Owned(history))
     }
 
+    /// Like `initial_as_nil`, for the reads within transactions. Fails if one writes that value.
     pub(super) fn transactions_with_initial_as_nil<'a>(
         &self,
         data_type: DataType,
@@ -90,6 +91,7 @@ impl Recording {
                     let value = &event.operation.value;
                     match specification.effect(&event.operation) {
                         Some(Effect::ReadOnly) => Some(value.clone()),
+                        // A successful CAS has seen its expected value.
                         _ if event.operation.function == functions::CAS => first_element(value),
                         _ => None,
                     }

@@ -5,6 +5,9 @@
 //!         entries              events for the model      verdict      plain data
 //! ```
 //!
+//! A *model* is the workload that the history is of, such as a register or a bank. A *level* is one
+//! of its consistency levels. *Remarks* are the entries in which a run of elara names both.
+//!
 //! Reading is separate from checking, so a check that runs out of budget can be repeated without
 //! reading the file again.
 //!
@@ -221,6 +224,7 @@ impl Recording {
         let assumed = Assumed { initial, ..*assumed };
 
         let mut report = self.check_once(level, &assumed, steps)?;
+        // Only another tool's history may need other options: a run states its own.
         if report.verdict == RunVerdict::Violation && !self.remarks.is_from_a_run {
             report.anomalies[0].evidence.extend(self.hints(level, &assumed, steps));
         }
@@ -276,6 +280,7 @@ impl Recording {
         hints
     }
 
+    /// Checks the history under exactly these assumptions, without the hints that `check` adds.
     fn check_once(
         &self,
         level: &Level,
@@ -346,6 +351,7 @@ impl Recording {
         )
     }
 
+    /// Turns an error about an entry's index into one about its line in the file.
     fn malformed_error(&self, error: &Malformed) -> RecordedError {
         let position = self.origins.partition_point(|origin| origin.index < error.index);
         let line = self.origins.get(position).map_or(WHOLE_FILE, |origin| origin.line);

@@ -144,6 +144,7 @@ pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<
                 if !offsets.is_empty() {
                     completed[invoked].operation.value = logs::offset_list(offsets.iter());
                 }
+                // Move the consumer's offset in each log past the last event that it got.
                 for (key, events) in logs::by_log(&event.operation) {
                     for (offset, _) in logs::events(events) {
                         let next = offsets.entry(key.clone()).or_insert(offset);

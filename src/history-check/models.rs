@@ -15,6 +15,7 @@ use crate::transactions;
 /// # Errors
 /// There is no such model; the message suggests one.
 pub fn model_named(name: &str, known: &[Workload]) -> Result<Workload, String> {
+    // A workload without consistency levels cannot check anything, so it is not a model.
     let models = || known.iter().filter(|workload| workload.default_level().is_some());
     models().find(|model| model.name == name).copied().ok_or_else(|| {
         format!("there is no model `{name}`; {}", name_hint(name, models().map(|model| model.name)))
@@ -61,7 +62,8 @@ pub(crate) fn guess(entries: &[HistoryEntry], known: &[Workload]) -> Result<Work
         fitting.retain(is_exercised);
     }
 
-    // Registers agree on the functions that they share, and the smallest comes first.
+    // If only registers fit, take the first, which is the smallest: they agree on the functions
+    // that they share. Transactions are told apart by whether they write or append.
     if fitting.iter().all(has_registers) {
         fitting.truncate(1);
     } else if functions == [functions::TRANSACTION] {

@@ -49,6 +49,9 @@ impl<'a> Operations<'a> {
         }
     }
 
+    /// Appends an invocation or a completion to the history. Both get the position of the
+    /// invocation as the sequence number of their request. Only a successful completion has its own
+    /// value.
     pub fn add(&mut self, entry: &HistoryEntry) -> Result<(), String> {
         let (position, operation) = if entry.phase == Phase::Invoke {
             let (operation, prefilled) = self.parse_invocation(entry)?;
@@ -87,7 +90,8 @@ impl<'a> Operations<'a> {
     }
 
     /// Returns the operation, and its result or nil: some tools write a read's result into its
-    /// invocation afterwards.
+    /// invocation afterwards. With `Objects::Guess`, the first invocation also decides whether
+    /// values are pairs of a key and a value.
     fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
         let function = FunctionName::from(self.find_function(entry)?);
         if self.is_kafka() {
@@ -107,6 +111,7 @@ impl<'a> Operations<'a> {
 
         let (key, value) = self.split_key(entry)?;
         let is_result = false;
+        // `import` converts a value from the forms that other tools record.
         let value = import(&value, is_result);
         if shape.fits(&value) {
             return Ok((Operation { function, key, value }, Value::Nil));
@@ -127,6 +132,8 @@ impl<'a> Operations<'a> {
         Ok((operation, value))
     }
 
+    /// Returns the `invoked` operation with its result. The result must have the same key, and must
+    /// equal `prefilled` unless that is nil.
     fn parse_completion(
         &self,
         invoked: Operation,
@@ -210,6 +217,7 @@ impl<'a> Operations<'a> {
         }
     }
 
+    /// The message for a value that lacks the expected `shape`. `verb` is "invoked" or "answered".
     fn shape_error(&self, entry: &HistoryEntry, verb: &str, shape: ValueShape) -> String {
         let HistoryEntry { function, value, .. } = entry;
         let expected = match self.model.function(function) {

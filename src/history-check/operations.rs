@@ -25,6 +25,8 @@ type Verdicts = Vec<(&'static str, HistoryVerdict)>;
 const KEY_STEPS_MIN: u64 = 1 << 12;
 
 impl Recording {
+    /// Checks the history at a consistency level, with at most `steps` search steps. Adds the
+    /// anomalies, the reasons for an unknown verdict and the unchecked parts to `report`.
     pub(super) fn check_operations(
         &self,
         report: &mut CheckReport,
@@ -82,7 +84,8 @@ impl Recording {
             return Err(self.error_at(WHOLE_FILE, format!("a {model} cannot start with {initial}")));
         }
 
-        // A level that only counts would mix up the objects.
+        // Some levels only count events, and would mix up the objects of a model whose first level
+        // searches each object alone. Those levels accept only one key.
         let needs_single_object =
             matches!(level.method, Method::Observer(_)) && (self.model.levels)()[0].is_search();
         for (event, origin) in history.iter().zip(&self.origins) {
@@ -164,6 +167,7 @@ impl Recording {
             verdicts = self.vacuous_if_untested(verdicts, &history, initial, is_checked);
         }
 
+        // At these levels, each key can be checked alone, so the report can count the failing keys.
         let holds_by_key = match level.method {
             Method::Linearizable | Method::Bounded | Method::Session(_) => true,
             // The poll of a consumer belongs to no single key.
@@ -266,6 +270,7 @@ impl Recording {
             }
         }
 
+        // `last` ends the shortest prefix of the history that has the violation.
         if let Some(last) = found.prefix {
             let Origin { index, line, .. } = self.origins[last];
             let prefix = format!(

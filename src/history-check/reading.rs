@@ -1,4 +1,7 @@
 //! Reads a history, and finds its model.
+//!
+//! The *model* is the workload that the history is of. A run of elara declares it in *remarks*:
+//! entries of the process `elara`.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -107,6 +110,8 @@ pub fn read(
         }
     }
 
+    // Parse the remarks again, because some follow the operations. The declared level and initial
+    // value hold only for the declared model.
     let mut remarks = parse_remarks(reader.remarks())?;
     if !is_declared_model {
         remarks.level = None;

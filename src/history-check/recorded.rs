@@ -207,6 +207,8 @@ impl<R: Read> HistoryReader<R> {
         RecordedError { file: self.file.clone(), line, message: message.into() }
     }
 
+    /// The next entry of a client; `None` at the end. Collects the remarks on the way, and counts
+    /// the other entries whose process is not a number.
     fn next_entry(&mut self) -> Result<Option<HistoryEntry>, LineError> {
         if self.syntax.is_none() {
             self.syntax = Some(detect_syntax(self.bytes.head()?, &self.file));

@@ -56,12 +56,14 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
         remark(CONSISTENCY, level_name(&level).as_str().into(), 0),
     ];
 
+    // Some runs assume that accounts or registers begin with 0. The check must assume that too.
     let values = run.recording.history.iter().map(|event| &event.operation.value);
     let operations: Vec<_> = values.filter_map(txn::parse_operations).flatten().collect();
     if level.property.name == ZERO_TOTAL || txn::registers_begin_with_zero(operations.iter()) {
         remarks.push(remark(INITIAL, 0.into(), 0));
     }
 
+    // A level that is only eventual needs to know when the faults have ended.
     let is_eventual = (model.levels)().iter().any(|level| level.property.when == When::Eventually);
     if is_eventual && let Some(since) = recovery_since(run) {
         let waited = run.overview.limit_passed.map(|limit| nanos(limit.since(since)) as i64);
@@ -81,7 +83,8 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
             || run.overview.undecided.contains(&checker)
     };
 
-    // Try the key-value workloads last: if a system also has transactions, those matter more.
+    // Try the key-value workloads last: if a system also has transactions, those matter more. The
+    // rotation moves the first standard workload, `key-value`, to the end.
     let mut workloads = STANDARD.to_vec();
     workloads.rotate_left(1);
     workloads.push(&REGISTER);
@@ -152,6 +155,7 @@ impl Remarks {
         Ok(parsed)
     }
 
+    /// Applies one remark. That of the consistency level must follow that of the model.
     fn add(
         &mut self,
         Remark { subject, value, time, .. }: &Remark,

@@ -22,6 +22,8 @@ pub(super) fn function_of(entry: &HistoryEntry) -> &str {
     }
 }
 
+/// Converts an entry to the invocation or the completion of a transaction. Fails if a commit
+/// differs from its invocation in more than the results of its reads.
 pub(super) fn parse_event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
     let HistoryEntry { index, process, phase, ref value, .. } = *entry;
     let function = function_of(entry);
@@ -82,6 +84,8 @@ pub(super) fn guess_data_type<'a>(values: impl Iterator<Item = &'a Value>) -> Da
     if has_writes { DataType::RwRegister } else { DataType::ListAppend }
 }
 
+/// Checks transactions at an isolation level. Adds the anomalies to `report`, or the reason why the
+/// verdict is unknown.
 pub(super) fn check_history(
     report: &mut CheckReport,
     data_type: DataType,

@@ -34,6 +34,8 @@ enum Form {
 }
 
 impl EdnParser {
+    /// Reads the next entry, which is a map; `None` at the end of the file. Skips the tags between
+    /// entries, and the brackets around all of them.
     pub fn next(&mut self, bytes: &mut Bytes<impl Read>) -> Result<Option<Fields>, LineError> {
         loop {
             let byte = skip_whitespace(bytes)?;
@@ -109,7 +111,7 @@ const fn is_symbol_byte(byte: u8) -> bool {
         && !matches!(byte, b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}')
 }
 
-/// Reads the next value or closing bracket.
+/// Reads the next value or closing bracket. `depth` is its level of nesting, which is limited.
 fn read_form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
     if depth > DEPTH_MAX {
         return Err(

@@ -42,7 +42,8 @@ const FINAL: usize = 6;
 const SEEK_TO_BEGINNING: usize = 7;
 
 impl Fields {
-    /// Reads the entry that begins here.
+    /// Reads the entry that begins here. `read` parses its syntax, and inserts its keys. An error
+    /// on a later line also names the line on which the entry begins.
     pub fn read<R: Read>(
         bytes: &mut Bytes<R>,
         read: impl FnOnce(&mut Bytes<R>, &mut Self) -> Result<(), LineError>,

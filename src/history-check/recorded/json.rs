@@ -32,6 +32,8 @@ pub(super) enum JsonParser {
 }
 
 impl JsonParser {
+    /// Reads the next entry, which is an object; `None` at the end of the file. Skips the brackets
+    /// and commas of an array around the entries.
     pub fn next(&mut self, bytes: &mut Bytes<impl Read>) -> Result<Option<Fields>, LineError> {
         if matches!(self, Self::Start) {
             *self = Self::Lines;
@@ -137,6 +139,7 @@ impl<R: Read> Read for EntryInput<'_, R> {
 }
 
 impl<R> EntryInput<'_, R> {
+    /// Turns an error of `serde_json` into a message with its position in the file, and a fix.
     fn error(&self, error: &serde_json::Error) -> LineError {
         let &Self { line, column, .. } = self;
         let problem = message_without_position(error);
@@ -196,6 +199,7 @@ fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineErr
             pairs.collect::<Result<_, _>>().map(sorted_list)
         }
         b'"' => parse_string(text, line),
+        // The first byte tells `null`, `true` and `false` from a number.
         b'n' => Ok(Value::Nil),
         b't' | b'f' => Ok(Value::from(text)),
         _ => Ok(number_value(text)),

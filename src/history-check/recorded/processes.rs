@@ -98,6 +98,7 @@ impl Processes {
         Ok(())
     }
 
+    /// Records a pending operation. Fails if the process has another one that may be in flight.
     fn on_invoke(&mut self, process: u64, invoked: LastEvent, line: u64) -> Result<(), LineError> {
         let message = match self.last.insert(process, invoked) {
             None => return Ok(()),
