@@ -62,6 +62,7 @@ impl Journal {
             return Err(DiskError::Lost);
         }
 
+        // Copy the intact records, without a torn tail, and replace the old file atomically.
         let temporary = &format!("{name}.new");
         let file = disk.open(temporary, OpenMode::Any)?;
         disk.set_len(file, 0)?;
@@ -83,6 +84,8 @@ impl Journal {
     #[track_caller]
     pub fn append(&mut self, disk: &mut Disk<'_>, payload: &[u8]) -> Result<(), DiskError> {
         let index = self.tail.index.next();
+        // `lag` is the number of unsynced records before this one. Recovery uses it to tell a lost
+        // durable record from an unfinished append. A journal needs no kind and no generation.
         let lag = u8::try_from(self.tail.index.0 - self.synced.0).unwrap_or(LAG_UNKNOWN);
         let record = RecordView { kind: 0, lag, generation: Generation(0), index, payload };
 
@@ -97,7 +100,8 @@ impl Journal {
     /// Disk errors, as in [`append`](Self::append).
     #[track_caller]
     pub fn sync(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        // If a background sync fails, it drops the dirty pages, and this one would succeed.
+        // First wait for the background syncs, to get their errors. A failed one drops the dirty
+        // pages, so the sync below would succeed without them.
         for pending in &self.syncing {
             disk.finish_sync(pending.ticket)?;
         }

@@ -114,6 +114,8 @@ impl fmt::Debug for ReplicatedMap {
     }
 }
 
+/// Writes a command as `function(key,value) id=A.B.SEQUENCE`, with the key and the value in JSON. A
+/// nil value is left out.
 fn encode(id: RequestId, operation: &Operation) -> std::io::Result<Vec<u8>> {
     let mut command = Vec::new();
     write!(command, "{}(", operation.function)?;
@@ -128,6 +130,7 @@ fn encode(id: RequestId, operation: &Operation) -> std::io::Result<Vec<u8>> {
     Ok(command)
 }
 
+/// The inverse of `encode`; `None` if the bytes have another form.
 fn decode(command: &[u8]) -> Option<(RequestId, Operation)> {
     let (call, id) = str::from_utf8(command).ok()?.rsplit_once(") id=")?;
     let (function, arguments) = call.split_once('(')?;
