@@ -29,7 +29,7 @@ impl Buffers {
         Self::Program(memory, vec![(at, length.min(TRANSFER_MAX))])
     }
 
-    /// The buffers of an array of `iovec`.
+    /// The buffers of an array of `iovec`. Their total length is cut to `TRANSFER_MAX`.
     pub fn vectored(memory: Memory, array: Pointer, count: usize) -> Result<Self> {
         ensure(count <= libc::UIO_MAXIOV as usize, EINVAL)?;
         let array = memory.structure(array, IOVEC_SIZE * count)?;

@@ -4,6 +4,9 @@
 //! start and with the same arguments, when one of its queues was woken, its deadline has passed, or
 //! a signal has arrived; and sometimes for no reason. So it always checks its condition first, then
 //! its deadline, and then blocks. What it must remember is in [`Progress`].
+//!
+//! Each such run of the handler is an *attempt*. A *step* is one turn of the node in the
+//! simulation, in which its threads run. Virtual time passes between steps.
 
 use std::any::Any;
 use std::os::fd::BorrowedFd;
@@ -123,6 +126,8 @@ impl Call<'_> {
             return if on_signal == OnSignal::Restart { ERESTARTSYS } else { EINTR };
         }
 
+        // Note each queue's count of wake-ups: the wait is over when one of them changes. A
+        // deadline on the wall clock also wakes when that clock is set.
         let with_wake_ups = |queue: &WaitQueue| (queue.clone(), queue.wake_ups());
         let clock_steps =
             self.progress.follows_wall_clock.then(|| with_wake_ups(&self.kernel.clock.steps));
@@ -140,8 +145,9 @@ impl Call<'_> {
         Err(self.end_step())
     }
 
-    /// Whether waiting for the next step helps. If a call has waited before, and no other one has
-    /// used the disk in this step, the next attempt would be the same as this one.
+    /// Whether waiting for the next step can help this call. It cannot if the call has blocked
+    /// before and no other call has used the disk in this step: the next attempt would be the same
+    /// as this one.
     pub const fn may_end_step(&self) -> bool {
         !self.progress.has_blocked || self.began_with_pending_disk_io
     }
@@ -202,7 +208,9 @@ impl Call<'_> {
         self.kernel.random_bytes(count)
     }
 
-    /// The open file description of a descriptor. `EBADF` if there is none.
+    /// The open file description of a descriptor. `EBADF` if there is none. The call keeps the
+    /// first one that it looks up, so later attempts find it even if the descriptor has been
+    /// closed.
     pub fn description(&mut self, fd: Fd) -> Result<Rc<Description>> {
         match &self.progress.description {
             Some((held, description)) if *held == fd => Ok(Rc::clone(description)),

@@ -2,7 +2,8 @@
 //!
 //! A program takes no time to compute. But each read of a clock and each system call takes a
 //! little, or a program that waits for a deadline in a loop would never end. So these clocks run
-//! ahead of the node's during a step, and the step ends when they are too far ahead.
+//! ahead of the node's during a *step*, one turn of the node in the simulation. The step ends when
+//! they are too far ahead.
 //!
 //! The clocks differ a little between the nodes, like real ones. Some languages derive their first
 //! random number from a clock, and nodes with the same random numbers may never elect a leader.
@@ -58,11 +59,13 @@ pub(crate) struct Clock {
     wall_offset: i64,
     /// The wall clock at time 0 with its error, in nanoseconds since 1970.
     epoch: i64,
-    /// It is woken at each step of the wall clock.
+    /// It is woken at each jump of the wall clock.
     pub steps: WaitQueue,
 }
 
 impl Clock {
+    /// The clocks of a program that starts now. `date` is the wall clock at time 0, counted from
+    /// 1970; `None` for the default.
     pub fn new(machine: &Machine<'_>, date: Option<Duration>, random: &mut Stream) -> Self {
         let uptime_offset = random.duration(UPTIME_MIN, UPTIME_MAX);
         let error = random.duration(Duration::ZERO, ERROR_MAX);

@@ -199,6 +199,7 @@ impl Epoll {
         if wanted.events & EXCLUSIVE != 0 {
             ensure(nested.is_none() && wanted.events & !WITH_EXCLUSIVE == 0, EINVAL)?;
         }
+        // Instances that watch each other must form neither a cycle nor too long a chain.
         if let Some(nested) = nested {
             ensure(self.0.height() + nested.depth(&self.0)? <= CHAIN_MAX, ELOOP)?;
         }
@@ -226,6 +227,7 @@ impl Epoll {
         Ok(())
     }
 
+    /// Handles `EPOLL_CTL_MOD`. As in Linux, `EPOLLEXCLUSIVE` can be neither set nor modified.
     pub fn modify(
         &self,
         call: &Call<'_>,
@@ -302,6 +304,7 @@ impl File for Epoll {
         b"anon_inode:[eventpoll]".to_vec()
     }
 
+    /// The instance is readable if one of its interests has events. This consumes none of them.
     fn events(&self, call: &Call<'_>) -> Events {
         let Some((interest, _)) = self.0.next_ready(call) else { return 0 };
         self.0.put_back(interest);

@@ -40,8 +40,8 @@ impl Errno {
         Self(number)
     }
 
-    /// The error of a call that elara has made for itself. If the machine is to blame, the whole
-    /// run fails.
+    /// The error of a real system call that elara has made for its own needs. It is also reported
+    /// to `host_error`, which fails the whole run if the real machine is to blame.
     fn of_own_call(number: i32) -> Self {
         host_error::report_errno(number);
         Self(number)

@@ -14,6 +14,8 @@
 //! Names and attributes are in elara's memory, and each change of them is also made on the disk,
 //! from which the next start builds the tree again. Content is only on the disk, so reads and
 //! writes take its time and suffer its faults.
+//!
+//! A *command* is the program of a crash test. A *step* is one turn of the node in the simulation.
 
 mod cache;
 mod change;
@@ -164,8 +166,9 @@ impl Files {
         self.failed_at.is_some()
     }
 
-    /// Writes a command's stores to shared mappings to the disk. Call it before anything that could
-    /// depend on them, with no content borrowed.
+    /// Writes to the disk the changes that a command has made through shared mappings. The program
+    /// does not learn of errors. Call it before anything that could depend on those changes, with
+    /// no content borrowed.
     pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
         if std::mem::take(&mut self.has_unwritten_stores) {
             let mut disk = machine.disk();
@@ -223,7 +226,8 @@ pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8], id: u64) -> Result {
     ensure(resolved.inode.is_none(), EADDRINUSE)?;
 
     let mode = libc::S_IFSOCK | 0o777 & !call.process().directories.umask;
-    let inode = names::create(call, &resolved, mode, &[])?;
+    let no_link_target = &[];
+    let inode = names::create(call, &resolved, mode, no_link_target)?;
     call.kernel.files.sockets.insert(inode.key(), id);
     Ok(())
 }

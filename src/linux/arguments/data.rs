@@ -74,6 +74,7 @@ fn bytes(memory: Memory, at: Pointer, length: usize, filled: Option<usize>) -> R
     })
 }
 
+/// Formats an array of `iovec`. The `filled` bytes are spread over its buffers, in order.
 fn vectors(memory: Memory, at: Pointer, count: usize, mut filled: Option<usize>) -> Result<String> {
     array(count, |index| {
         let vector = memory.structure(at + IOVEC_SIZE * index, IOVEC_SIZE)?;
@@ -90,6 +91,7 @@ fn message(memory: Memory, at: Pointer, filled: Option<usize>) -> Result<String>
     Ok(format!("{{msg_iov={data}}}"))
 }
 
+/// Formats an array of `mmsghdr`. Here `filled` counts messages, and each entry has its own length.
 fn messages(memory: Memory, at: Pointer, count: usize, filled: Option<usize>) -> Result<String> {
     array(filled.unwrap_or(count), |index| {
         let entry = at + index * ENTRY_SIZE;

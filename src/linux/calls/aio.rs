@@ -2,6 +2,9 @@
 //!
 //! A request runs the ordinary call when it is submitted, but does not wait for a sync: it
 //! completes when the sync ends. So its data is as durable as after the ordinary call.
+//!
+//! A handler that must wait returns the pseudo-error `BLOCKED`, and later runs again from its
+//! start. `call.progress.transferred` counts the requests or events that it has already handled.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -76,7 +79,7 @@ enum Outcome {
 }
 
 impl AioContext {
-    /// Linux doubles the size, and fills whole pages with the ring.
+    /// Whether another request fits. Linux doubles the size, and fills whole pages with the ring.
     fn has_room(&self) -> bool {
         let capacity = (2 * self.size).next_multiple_of(PAGE as usize / EVENT_SIZE);
         self.running.get() + self.completed.borrow().len() < capacity
@@ -136,6 +139,8 @@ pub(crate) fn io_submit(
     Ok(count)
 }
 
+/// Starts the request whose `struct iocb` is at `at`. Its completion is queued at once, or when its
+/// sync ends.
 fn submit(call: &mut Call<'_>, context: &Rc<AioContext>, at: Pointer) -> Result {
     let request = call.memory.structure(at, REQUEST_SIZE)?;
     ensure(request.get::<u64>(AIO_RESERVED) == 0 && request.get::<i64>(AIO_NBYTES) >= 0, EINVAL)?;
@@ -202,6 +207,7 @@ fn perform(call: &mut Call<'_>, fd: Fd, request: &Structure) -> Result<Result<us
 
     ensure(offset >= 0, EINVAL)?;
     match io::transfer(call, direction, fd, user_buffers, Some(offset), flags) {
+        // These errors fail `io_submit` itself. Any other one is reported in the request's event.
         Err(error @ (EBADF | EOPNOTSUPP)) => Err(error),
         result => Ok(result),
     }

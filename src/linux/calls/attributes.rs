@@ -169,7 +169,8 @@ fn read_times(call: &Call<'_>, at: Pointer) -> Result<Times> {
     Ok(Some([decode(0), decode(TIME_SIZE)]))
 }
 
-/// The fractions of `times` are nanoseconds, `UTIME_NOW` or `UTIME_OMIT`.
+/// Sets the access time and the modification time of the inode at `path`, or of `directory` itself
+/// if `path` is null. The fractions of `times` are nanoseconds, `UTIME_NOW` or `UTIME_OMIT`.
 fn set_times(
     call: &mut Call<'_>,
     directory: Fd,
@@ -206,6 +207,7 @@ fn set_times(
         return Ok(());
     }
 
+    // Setting the times to the present is treated like the side effect of a write: it has no kind.
     let has_explicit_time = accessed.into_iter().chain(modified).any(|time| time != now);
     inode.set_attributes(call, has_explicit_time.then_some(AttributeKind::Times), |attributes| {
         attributes.accessed = accessed.unwrap_or(attributes.accessed);

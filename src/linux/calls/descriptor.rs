@@ -37,6 +37,7 @@ pub(crate) fn close(call: &mut Call<'_>, fd: Fd) -> Result {
     let description = Rc::clone(call.process().descriptors.get(fd)?);
     call.process_mut().descriptors.close(fd)?;
 
+    // The last close of a writable file may report a failed write-back. It makes nothing durable.
     let is_last_reference = Rc::strong_count(&description) == 1;
     if is_last_reference
         && description.may_write()
@@ -160,6 +161,7 @@ pub(crate) fn fcntl(call: &mut Call<'_>, fd: Fd, command: i32, argument: Pointer
         }
         libc::F_GETLEASE => Ok(libc::F_UNLCK.into()),
         libc::F_SETLEASE => Err(call.refuse("a lease on a file (use a lock)", EINVAL)),
+        // A request for no event only cancels notifications, so it can succeed.
         libc::F_NOTIFY if number & !DN_MULTISHOT == 0 => Ok(0),
         libc::F_NOTIFY => {
             Err(call.refuse("`F_NOTIFY` (look at the directory from time to time)", EINVAL))

@@ -43,6 +43,7 @@ pub(crate) fn epoll_ctl(
     let instance = call.description(epoll)?;
     let target = call.description(fd)?;
     ensure(!target.is_path_only(), EBADF)?;
+    // A file without wait queues, such as a regular one, is always ready, and cannot be watched.
     ensure(target.file.queues().is_some(), EPERM)?;
     ensure(!Rc::ptr_eq(&instance, &target), EINVAL)?;
 
@@ -92,6 +93,8 @@ pub(crate) fn epoll_pwait2(
     wait(call, epoll, events, count_max, timeout)
 }
 
+/// Writes up to `count_max` ready events to `array`, and returns their number. Blocks until there
+/// is one or `timeout` has passed; `None` waits without a limit.
 fn wait(
     call: &mut Call<'_>,
     epoll: Fd,

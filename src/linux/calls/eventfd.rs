@@ -72,6 +72,7 @@ impl File for Counter {
         Ok(u64::SIZE)
     }
 
+    /// As in Linux, `lseek` succeeds and does nothing.
     fn seek(&self, _: &mut Call<'_>, _: i64, _: i32) -> Result<u64> {
         Ok(0)
     }

@@ -62,6 +62,8 @@ pub(crate) fn execveat(
     let mut path = path.read(call.memory)?;
     let file = files::open_executable(call, directory, &path, flags)?;
 
+    // As in Linux, a path relative to a descriptor becomes `/dev/fd/N/path`, by which the
+    // interpreter of a script can open it.
     if directory != Fd::WORKING_DIRECTORY && !path.starts_with(b"/") {
         let separator = if path.is_empty() { "" } else { "/" };
         path.splice(..0, format!("/dev/fd/{}{separator}", directory.0).bytes());
@@ -117,11 +119,13 @@ fn load(
 ) -> Result {
     let name = path.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
     let name = name[..name.len().min(NAME_MAX)].to_vec();
+    // As in Linux, a program always has an `argv[0]`.
     if arguments.is_empty() {
         arguments.push(Vec::new());
     }
 
-    // A program may look for its files beside itself, so it must not learn of elara's link.
+    // The `PATH` of a node leads to symbolic links that elara has made. A program may look for its
+    // files beside itself, so give it the path behind such a link.
     if let Some(program) = follow_program_link(OsStr::from_bytes(&path).as_ref(), &mut environment)
     {
         let link = std::mem::replace(&mut path, program.into_os_string().into_vec());
@@ -134,6 +138,7 @@ fn load(
         let mut header = Structure::zeroed(HEADER_SIZE);
         file.content.read_at(&mut header.0, 0)?;
 
+        // A script: its interpreter gets the script's path in place of `argv[0]`.
         if let Some(line) = header.0.strip_prefix(b"#!") {
             let words = interpreter(line)?;
             let script = std::mem::replace(&mut path, words[0].clone());
@@ -206,6 +211,7 @@ fn begin_program(call: &mut Call<'_>, name: Vec<u8>, program: ProgramImage) {
     process.program = Rc::new(program);
     process.has_executed = true;
     process.descriptors.close_where(|_, descriptor| descriptor.close_on_exec);
+    // The timers of `setitimer` survive `execve`; those of `timer_create` do not.
     process.timers.retain(|id, _| matches!(id, TimerId::Interval(_)));
     process.aio_contexts.clear();
     process.actions.on_exec();

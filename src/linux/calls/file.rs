@@ -31,6 +31,7 @@ pub(crate) fn ftruncate(call: &mut Call<'_>, fd: Fd, size: i64) -> Result {
     resize(call, &inode, size as u64)
 }
 
+/// Sets the size of a regular file, and updates its modification time. It may block.
 fn resize(call: &mut Call<'_>, inode: &Rc<Inode>, size: u64) -> Result {
     if size > inode.size() {
         files::check_size_limit(call, size)?;
@@ -84,6 +85,8 @@ pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::data(0..u64::MAX))
 }
 
+/// Starts a sync, and blocks until it ends. The handler then runs again, and `resume_sync` has the
+/// result. While the thread waits, the result is the pseudo-error `BLOCKED`.
 fn sync_descriptor(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     let description = call.description(fd)?;
     let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd, scope));
@@ -103,15 +106,18 @@ pub(super) fn with_failed_syncs(description: &Description, result: Result<usize>
 
 fn begin_sync(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     let inode = at_descriptor(call, fd)?;
+    // Generated files, such as those of `/proc`, cannot be synced.
     ensure(inode.volume != Volume::System, EINVAL)?;
     match inode.kind() {
         libc::S_IFDIR => files::sync_directory(call, &inode).map(|()| 0),
+        // The last argument is the call's result once the sync has succeeded.
         _ => files::sync_file(call, &inode, scope, 0),
     }
 }
 
 /// Always succeeds, because sync(2) cannot report an error.
 pub(crate) fn sync(call: &mut Call<'_>) -> Result {
+    // The whole node waits during this sync, so first let its output so far go out.
     call.end_step_first()?;
     files::with_error_visibility(call, ErrorVisibility::Hidden, files::sync_all).or(Ok(()))
 }

@@ -82,6 +82,7 @@ impl Word {
 impl Futexes {
     /// At most `count` threads that wait for one of these bits of a futex.
     fn waiters(&mut self, word: Word, bits: u32, count: usize) -> Vec<Rc<Waiter>> {
+        // Drop the waiters whose call has ended, or that have been woken already.
         self.0.retain(|waiter| waiter.upgrade().is_some_and(|waiter| waiter.queue.wake_ups() == 0));
 
         let waiters = self.0.iter().filter_map(Weak::upgrade);
@@ -123,6 +124,7 @@ pub(crate) fn futex(
     } else {
         ClockKind::Wall
     };
+    // As in Linux, a wake with a count below 1 still wakes one thread.
     let count = (value as i32).max(1) as usize;
     let second_count = timeout.0 as u32 as usize;
 
@@ -161,6 +163,7 @@ pub(crate) fn futex(
             let deadline = absolute_deadline(call, clock, timeout)?;
             lock(call, word, deadline)
         }
+        // A deadline in the past makes `lock` fail instead of blocking.
         libc::FUTEX_TRYLOCK_PI => lock(call, word, Some(LocalTime::ZERO))
             .map_err(|error| if error == ETIMEDOUT { EAGAIN } else { error }),
         libc::FUTEX_UNLOCK_PI => unlock(call, word),
@@ -177,6 +180,9 @@ fn absolute_deadline(
     Ok(call.memory.timeout(timeout)?.map(|reading| call.deadline_at(clock, reading)))
 }
 
+/// Blocks until a wake that shares one of `bits`, or until the deadline. Fails with `EAGAIN` if the
+/// word is not `expected`. A blocked handler runs again from its start, and finds its waiter in
+/// `call.progress.state`.
 fn wait(
     call: &mut Call<'_>,
     word: Word,
@@ -202,6 +208,7 @@ fn wait(
     }
 
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), ETIMEDOUT)?;
+    // As in Linux, `SA_RESTART` restarts only a wait without a timeout.
     let on_signal = if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart };
     Err(call.block([&queue], deadline, on_signal))
 }

@@ -112,6 +112,8 @@ fn size_of_capability_sets(call: &Call<'_>, header: Pointer) -> Result<usize> {
     }
 }
 
+/// Reports empty capability sets. With null `sets`, the caller only asks for the supported version,
+/// so an unknown one is no error.
 pub(crate) fn capget(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Result {
     match size_of_capability_sets(call, header) {
         Ok(_) | Err(EINVAL) if sets.is_null() => Ok(()),
@@ -174,6 +176,8 @@ pub(crate) fn getrandom(
     call.memory.write(buffer, &bytes).map(|()| bytes.len())
 }
 
+/// Always reports that address randomization is off. Accepts only a query, the default persona, or
+/// that same flag.
 pub(crate) fn personality(call: &mut Call<'_>, persona: u32) -> Result<i32> {
     if [UNCHANGED, 0, libc::ADDR_NO_RANDOMIZE as u32].contains(&persona) {
         return Ok(libc::ADDR_NO_RANDOMIZE);

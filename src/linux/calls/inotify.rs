@@ -29,6 +29,7 @@ pub(crate) fn inotify_add_watch(
     let flags = if mask & libc::IN_DONT_FOLLOW == 0 { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
     let inode = files::find(call, Fd::WORKING_DIRECTORY, &path.read(call.memory)?, flags)?;
     if mask & libc::IN_ONLYDIR != 0 {
+        // Fails with `ENOTDIR` for any other inode.
         inode.directory()?;
     }
     inode.check_access(libc::R_OK)?;

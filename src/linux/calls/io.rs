@@ -1,4 +1,7 @@
 //! Reading, writing and seeking, for every kind of file.
+//!
+//! Every read and write is a call of `transfer`. An offset of `None` uses and moves the file's own
+//! position. Only `preadv2` and `pwritev2` have flags; the others pass `NO_FLAGS`.
 
 use nix::libc;
 
@@ -8,6 +11,9 @@ use crate::call::Call;
 use crate::descriptors::Transfer;
 use crate::errno::{EBADF, EINVAL, EOPNOTSUPP, ESPIPE, Result, ensure};
 use crate::memory::Pointer;
+
+/// None of the `RWF_*` flags of `preadv2` and `pwritev2`.
+const NO_FLAGS: i32 = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
@@ -30,11 +36,11 @@ pub(crate) fn read(
     buffer: DataPointer<OUT>,
     count: usize,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, UserBuffers::Single(buffer.0, count), None, 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Single(buffer.0, count), None, NO_FLAGS)
 }
 
 pub(crate) fn write(call: &mut Call<'_>, fd: Fd, data: DataPointer, count: usize) -> Result<usize> {
-    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), None, 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), None, NO_FLAGS)
 }
 
 pub(crate) fn pread64(
@@ -44,7 +50,8 @@ pub(crate) fn pread64(
     count: usize,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, UserBuffers::Single(buffer.0, count), Some(offset), 0)
+    let buffers = UserBuffers::Single(buffer.0, count);
+    transfer(call, Direction::Read, fd, buffers, Some(offset), NO_FLAGS)
 }
 
 pub(crate) fn pwrite64(
@@ -54,7 +61,7 @@ pub(crate) fn pwrite64(
     count: usize,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), Some(offset), 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Single(data.0, count), Some(offset), NO_FLAGS)
 }
 
 pub(crate) fn readv(
@@ -63,7 +70,7 @@ pub(crate) fn readv(
     vectors: VectorsPointer<OUT>,
     count: u32,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), None, 0)
+    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), None, NO_FLAGS)
 }
 
 pub(crate) fn writev(
@@ -72,9 +79,10 @@ pub(crate) fn writev(
     vectors: VectorsPointer,
     count: u32,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), None, 0)
+    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), None, NO_FLAGS)
 }
 
+/// Reads at `offset` into `count` buffers, whose `iovec` array is at `vectors`.
 pub(crate) fn preadv(
     call: &mut Call<'_>,
     fd: Fd,
@@ -82,9 +90,11 @@ pub(crate) fn preadv(
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), Some(offset), 0)
+    let buffers = UserBuffers::Vectored(vectors.0, count);
+    transfer(call, Direction::Read, fd, buffers, Some(offset), NO_FLAGS)
 }
 
+/// Writes `count` buffers, whose `iovec` array is at `vectors`, at `offset`.
 pub(crate) fn pwritev(
     call: &mut Call<'_>,
     fd: Fd,
@@ -92,9 +102,12 @@ pub(crate) fn pwritev(
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), Some(offset), 0)
+    let buffers = UserBuffers::Vectored(vectors.0, count);
+    transfer(call, Direction::Write, fd, buffers, Some(offset), NO_FLAGS)
 }
 
+/// Like `preadv`, with flags. An `offset` of -1 stands for the file's position. The high half of
+/// the offset is unused on 64-bit machines.
 pub(crate) fn preadv2(
     call: &mut Call<'_>,
     fd: Fd,
@@ -108,6 +121,7 @@ pub(crate) fn preadv2(
     transfer(call, Direction::Read, fd, UserBuffers::Vectored(vectors.0, count), offset, flags)
 }
 
+/// Like `pwritev`, with flags. The offset is as in `preadv2`.
 pub(crate) fn pwritev2(
     call: &mut Call<'_>,
     fd: Fd,
@@ -121,7 +135,8 @@ pub(crate) fn pwritev2(
     transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), offset, flags)
 }
 
-/// Reads or writes a descriptor. `flags` are those of `preadv2`.
+/// Reads or writes a descriptor, and returns the number of bytes. With an `offset`, the file's
+/// position stays as it is. `flags` are those of `preadv2`.
 pub(super) fn transfer(
     call: &mut Call<'_>,
     direction: Direction,
@@ -147,6 +162,7 @@ pub(super) fn transfer(
         ensure(i64::try_from(offset + buffers.len() as u64).is_ok(), EINVAL)?;
     }
     let flags = description.flags.get() | status_flags(flags)?;
+    // As in Linux, an empty vectored transfer succeeds without reaching the file.
     if matches!(user_buffers, UserBuffers::Vectored(..)) && buffers.len() == 0 {
         return Ok(0);
     }

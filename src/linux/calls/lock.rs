@@ -52,7 +52,8 @@ pub(crate) fn fcntl_lock(
         EINVAL,
     )?;
 
-    // As for `flock`, nothing conflicts with the lock of a pipe.
+    // A pipe or a socket has no table of locks. It gets a temporary one, so that, as with `flock`,
+    // nothing conflicts with its lock.
     let unshared = OpenFile::new(call, files::inode_of(description));
     let file = description.downcast::<OpenFile>().unwrap_or(&unshared);
     let owner = if matches!(command, libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW) {
@@ -84,6 +85,8 @@ pub(crate) fn fcntl_lock(
     acquire(call, file, lock, may_block)
 }
 
+/// The bytes that a `struct flock` covers. A length of 0 reaches to the end of the file, and a
+/// negative one covers the bytes before the start.
 fn range_of(file: &OpenFile, request: &Structure) -> Result<Range<u64>> {
     let base = match request.get::<i16>(offset_of!(Flock, l_whence)).into() {
         libc::SEEK_SET => 0,
@@ -123,6 +126,8 @@ fn describe_conflict(answer: &mut Structure, conflict: Option<FileLock>) {
         .set(offset_of!(Flock, l_pid), pid);
 }
 
+/// Takes a lock. On a conflict, fails with `EAGAIN`, or with `may_block` waits for a release; the
+/// handler then runs again from its start.
 fn acquire(call: &mut Call<'_>, file: &OpenFile, lock: FileLock, may_block: bool) -> Result {
     // End the wait of the previous attempt.
     call.progress.state = None;
@@ -138,6 +143,7 @@ fn acquire(call: &mut Call<'_>, file: &OpenFile, lock: FileLock, may_block: bool
     if let LockOwner::Process(waiter) = lock.owner
         && let LockOwner::Process(holder) = conflict.owner
     {
+        // Record who waits for whom. The call owns its entry, so that expires with the call.
         let waits = &mut call.kernel.files.lock_waits;
         waits.retain(|wait| wait.strong_count() > 0);
         ensure(!would_deadlock(waits, waiter, holder), EDEADLK)?;

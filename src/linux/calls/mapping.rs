@@ -46,7 +46,8 @@ pub(crate) fn msync(
     length: usize,
     flags: i32,
 ) -> Result<usize> {
-    // Each attempt syncs one mapping. The result of that sync is the number of synced mappings.
+    // A sync blocks, and this handler then runs again from its start. So each run syncs one
+    // mapping, and makes that sync return the number of mappings that are done.
     let done = files::resume_sync(call).transpose()?.unwrap_or(0);
     ensure(flags & !(libc::MS_SYNC | libc::MS_ASYNC | libc::MS_INVALIDATE) == 0, EINVAL)?;
     ensure(flags & libc::MS_SYNC == 0 || flags & libc::MS_ASYNC == 0, EINVAL)?;

@@ -45,6 +45,8 @@ pub(crate) fn openat(
     call.process().descriptors.lowest_free(0, call.process().limits.descriptors())?;
 
     let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
+    // Whether to follow a symbolic link at the end of the path. A trailing slash overrides
+    // `O_NOFOLLOW`, and is an error with `O_CREAT`.
     let follow = match (has(libc::O_CREAT), is_exclusive || has(libc::O_NOFOLLOW)) {
         (false, false) => Follow::Always,
         (false, true) => Follow::BeforeSlash,
@@ -56,10 +58,12 @@ pub(crate) fn openat(
 
     let permissions = mode & 0o7777 & !call.process().directories.umask;
     let description = if has(libc::O_CREAT) && resolved.inode.is_none() {
-        let inode = names::create(call, &resolved, libc::S_IFREG | permissions, &[])?;
+        let no_link_target = &[];
+        let inode = names::create(call, &resolved, libc::S_IFREG | permissions, no_link_target)?;
         Description::new(OpenFile::new(call, inode), flags)
     } else if has(libc::O_TMPFILE) {
         let directory = resolved.existing()?;
+        // Fails with `ENOTDIR` for any other inode.
         directory.directory()?;
         directory.check_access(libc::W_OK | libc::X_OK)?;
         let inode = names::create_unnamed(call, directory.volume, permissions)?;
@@ -78,6 +82,8 @@ pub(crate) fn openat(
     call.install_description(description, has(libc::O_CLOEXEC))
 }
 
+/// Checks the flags and the permissions, and opens an inode according to its type. Applies
+/// `O_TRUNC` to a regular file.
 fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc<Description>> {
     if flags & libc::O_DIRECTORY != 0 {
         inode.directory()?;
@@ -96,6 +102,7 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
     inode.check_access(read_permission | write_permission)?;
 
     match (&inode.body, inode.kind()) {
+        // A link in `/proc/self/fd` to an object without a name. Only a pipe can be opened again.
         (Body::Generated(Generated::Object(object)), _) => {
             object.downcast::<PipeEnd>().ok_or(ENXIO)?.reopen(call, flags)
         }
@@ -115,6 +122,7 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
         }
         (Body::Content(_), _) => {
             if writes {
+                // A file of the real machine is first replaced by the node's private copy.
                 inode.prepare_change(call)?;
             }
             if truncates {
@@ -133,6 +141,7 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: PathPointer, flags: u32) -
     let name = name.map_err(|error| if error == ENAMETOOLONG { EINVAL } else { error })?;
 
     let inode = names::create_unnamed(call, Volume::Memory, 0o777)?;
+    // A new file has `F_SEAL_SEAL`, which forbids further seals.
     if flags & libc::MFD_ALLOW_SEALING != 0 {
         inode.content()?.borrow_mut().seals = 0;
     }

@@ -28,7 +28,8 @@ pub(crate) fn mkdir(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result
 
 pub(crate) fn mkdirat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
     let mode = libc::S_IFDIR | mode & 0o1777 & !call.process().directories.umask;
-    names::create(call, &resolve(call, directory, path)?, mode, &[]).map(drop)
+    let no_link_target = &[];
+    names::create(call, &resolve(call, directory, path)?, mode, no_link_target).map(drop)
 }
 
 pub(crate) fn mknod(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
@@ -39,12 +40,14 @@ pub(crate) fn mknodat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mod
     let kind = match mode & libc::S_IFMT {
         0 => libc::S_IFREG,
         kind @ (libc::S_IFREG | libc::S_IFIFO | libc::S_IFSOCK) => kind,
+        // Only root may create a device, and only `mkdir` creates a directory.
         libc::S_IFCHR | libc::S_IFBLK | libc::S_IFDIR => return Err(EPERM),
         _ => return Err(EINVAL),
     };
 
     let mode = kind | mode & 0o7777 & !call.process().directories.umask;
-    names::create(call, &resolve(call, directory, path)?, mode, &[]).map(drop)
+    let no_link_target = &[];
+    names::create(call, &resolve(call, directory, path)?, mode, no_link_target).map(drop)
 }
 
 pub(crate) fn symlink(call: &mut Call<'_>, target: PathPointer, path: PathPointer) -> Result {
@@ -75,6 +78,7 @@ pub(crate) fn linkat(
     flags: i32,
 ) -> Result {
     ensure(flags & !(libc::AT_SYMLINK_FOLLOW | libc::AT_EMPTY_PATH) == 0, EINVAL)?;
+    // Unlike most calls, this one does not follow a symbolic link by default.
     let flags = if flags & libc::AT_SYMLINK_FOLLOW == 0 {
         flags | libc::AT_SYMLINK_NOFOLLOW
     } else {
@@ -93,6 +97,8 @@ pub(crate) fn rmdir(call: &mut Call<'_>, path: PathPointer) -> Result {
     unlinkat(call, AT_FDCWD, path, libc::AT_REMOVEDIR)
 }
 
+/// Removes a file's name as `unlink` does, or with `AT_REMOVEDIR` an empty directory as `rmdir`
+/// does.
 pub(crate) fn unlinkat(
     call: &mut Call<'_>,
     directory: Fd,
@@ -101,11 +107,13 @@ pub(crate) fn unlinkat(
 ) -> Result {
     ensure(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
     let resolved = resolve(call, directory, path)?;
-    let is_directory = flags & libc::AT_REMOVEDIR != 0;
+    let is_rmdir = flags & libc::AT_REMOVEDIR != 0;
 
     match &resolved.name[..] {
-        _ if resolved.is_entry() => names::remove(call, &resolved, is_directory),
-        _ if !is_directory => Err(EISDIR),
+        // The usual case: the last component is a name in a directory.
+        _ if resolved.is_entry() => names::remove(call, &resolved, is_rmdir),
+        // The path ends in `.` or `..`, or is the root. The errors are those of Linux.
+        _ if !is_rmdir => Err(EISDIR),
         b"." => Err(EINVAL),
         b".." => Err(ENOTEMPTY),
         _ => Err(EBUSY),
@@ -184,6 +192,8 @@ enum DirentLayout {
     Legacy,
 }
 
+/// Writes as many entries of a directory as fit into `size` bytes, and returns their total length.
+/// The directory's position counts entries. `EINVAL` if not even one fits.
 fn read_entries(
     call: &mut Call<'_>,
     fd: Fd,
@@ -213,6 +223,7 @@ fn read_entries(
 
         let mut record = Structure::zeroed(length);
         record.set(D_INO, entry.number).set(D_OFF, position).set(D_RECLEN, length as u16);
+        // A `DT_*` constant is its `S_IF*` constant, shifted right by 12 bits.
         let d_type = (entry.kind >> 12) as u8;
         match layout {
             DirentLayout::Dirent64 => {
@@ -250,6 +261,7 @@ pub(crate) fn fchdir(call: &mut Call<'_>, fd: Fd) -> Result {
 }
 
 fn set_working_directory(call: &mut Call<'_>, directory: Rc<Inode>) -> Result {
+    // Fails with `ENOTDIR` for any other inode.
     directory.directory()?;
     directory.check_access(libc::X_OK)?;
     call.process_mut().directories.working = directory;

@@ -1,4 +1,7 @@
 //! `poll` and `select`, which wait for events of several descriptors.
+//!
+//! A handler that must wait returns the pseudo-error `BLOCKED`. It later runs again from its start,
+//! and checks all descriptors anew.
 
 use std::mem::offset_of;
 use std::rc::Rc;
@@ -47,7 +50,8 @@ impl Watched {
         Some(description.file.events(call))
     }
 
-    /// Blocks, unless a descriptor is ready or the deadline has passed.
+    /// Blocks, unless a descriptor is ready or the deadline has passed. `ready` is the number of
+    /// those that are.
     fn wait(self, call: &mut Call<'_>, ready: usize, deadline: Option<LocalTime>) -> Result {
         if ready > 0 {
             return Ok(());
@@ -91,6 +95,8 @@ pub(crate) fn ppoll(
     store_remaining(call, result, timeout, deadline, Structure::set_timespec)
 }
 
+/// Fills in `revents` in an array of `count` `pollfd`, and returns how many have events. Blocks
+/// until one has, or until the deadline. A negative descriptor is ignored.
 fn poll_until(
     call: &mut Call<'_>,
     array: Pointer,
@@ -172,6 +178,8 @@ pub(crate) fn pselect6(
     store_remaining(call, result, timeout, deadline, Structure::set_timespec)
 }
 
+/// Waits until one of the descriptors below `count` in the three bit sets is ready, or until the
+/// deadline. Leaves only the ready ones in the sets, and returns the number of those bits.
 fn select_until(
     call: &mut Call<'_>,
     count: i32,
@@ -187,6 +195,7 @@ fn select_until(
     let mut ready = 0;
     let mut results = Vec::new();
     for (at, wanted) in sets.into_iter().zip(SELECTED).filter(|(at, _)| !at.is_null()) {
+        // A set is a whole number of 64-bit words.
         let set = call.memory.bytes(at, count.div_ceil(64) * 8)?;
         let mut result = vec![0_u8; set.len()];
         for fd in (0..count).filter(|fd| set[fd / 8] & (1 << (fd % 8)) != 0) {

@@ -15,6 +15,7 @@ pub(crate) const TASKS_MAX: usize = 1_024;
 const SHARED_BY_THREADS: i32 =
     libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES | libc::CLONE_FS;
 
+/// The other flags of `clone` that are accepted.
 const OTHER_FLAGS: i32 = libc::CSIGNAL
     | libc::CLONE_VM
     | libc::CLONE_VFORK
@@ -37,6 +38,8 @@ pub(crate) fn vfork(call: &mut Call<'_>) -> Result<Pid> {
     clone(call, flags, Pointer::NULL, Pointer::NULL, Pointer::NULL, Pointer::NULL)
 }
 
+/// Creates a thread or a process, and returns its id. `fourth` and `fifth` are the address for the
+/// child's id, and its thread-local storage.
 pub(crate) fn clone(
     call: &mut Call<'_>,
     flags: i32,
@@ -45,7 +48,7 @@ pub(crate) fn clone(
     fourth: Pointer,
     fifth: Pointer,
 ) -> Result<Pid> {
-    // The parent of a `vfork` has been woken.
+    // A blocked handler runs again from its start. The parent of a `vfork` has its child already.
     if let Some(&child) = call.progress.state.as_ref().and_then(|state| state.downcast_ref()) {
         return wait_for_exec(call, child);
     }
@@ -72,6 +75,7 @@ pub(crate) fn clone(
     }
     ensure((tasks as u64) < call.process().limits.soft(libc::RLIMIT_NPROC), EAGAIN)?;
 
+    // Create the real thread or process, and then its record in the simulated kernel.
     let (tracer, parent) = call.transport();
     let tracee = tracer.clone(parent, flags, stack, tls.0)?;
     call.kernel.last_pid += 1;
@@ -102,6 +106,7 @@ pub(crate) fn clone(
     if has(libc::CLONE_PARENT_SETTID) {
         let _ = call.memory.set(parent_tid, id);
     } else if has(libc::CLONE_PIDFD) {
+        // The pidfd is written to the same address as the id would be.
         let fd = super::wait::pidfd_open(call, id, 0).map_or(-1, |fd| fd.0);
         let _ = call.memory.set(parent_tid, fd);
     }

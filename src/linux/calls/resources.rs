@@ -76,6 +76,8 @@ pub(crate) fn setrlimit(call: &mut Call<'_>, resource: u32, limit: Pointer) -> R
     prlimit64(call, 0, resource, limit, Pointer::NULL)
 }
 
+/// Sets a limit of a process from `new`, and writes the previous one to `old`. Either may be null.
+/// Without privileges, a hard limit can only be lowered.
 pub(crate) fn prlimit64(
     call: &mut Call<'_>,
     pid: Pid,
@@ -190,6 +192,7 @@ pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: i32, nice: i32) 
 /// Checks the first argument of the calls `sched_*`.
 fn check_thread(call: &Call<'_>, tid: Pid) -> Result {
     ensure(tid >= 0, EINVAL)?;
+    // The init process exists only as its number, so `find` would miss it.
     if tid == INIT { Ok(()) } else { find(call, tid).map(drop) }
 }
 
@@ -258,6 +261,7 @@ pub(crate) fn sched_get_priority_max(_: &mut Call<'_>, policy: i32) -> Result<i3
     }
 }
 
+/// Returns 1 for the real-time policies, and 0 for the others.
 pub(crate) fn sched_get_priority_min(call: &mut Call<'_>, policy: i32) -> Result<i32> {
     sched_get_priority_max(call, policy).map(|max| max.min(1))
 }

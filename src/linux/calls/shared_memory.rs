@@ -66,6 +66,7 @@ struct Attachment {
 impl Attachment {
     /// Decodes a line of `/proc/PID/maps`, if it is about a segment.
     fn parse(line: &str) -> Option<Self> {
+        // The fields are the addresses, permissions, offset, device, inode and path.
         let fields: Vec<_> = line.split_ascii_whitespace().collect();
         let id = fields.get(5)?.strip_prefix("/memfd:")?.strip_prefix(NAME)?.parse().ok()?;
 
@@ -105,6 +106,7 @@ fn wall_seconds(call: &Call<'_>) -> u64 {
     call.kernel.clock.read(ClockKind::Wall).as_secs()
 }
 
+/// Returns the id of the segment with this key, or of a new one. `IPC_PRIVATE` always creates one.
 pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i32) -> Result<i32> {
     destroy_removed(call);
     let now = wall_seconds(call);
@@ -145,6 +147,8 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: libc::key_t, size: u64, flags: i3
     Ok(id)
 }
 
+/// Maps a segment into the calling process, and returns its address. With a null `address`, the
+/// real kernel chooses it.
 pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) -> Result<Pointer> {
     destroy_removed(call);
     ensure(address.0.is_multiple_of(PAGE) || flags & libc::SHM_RND != 0, EINVAL)?;
@@ -177,6 +181,7 @@ pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) 
         offset: 0,
     };
     let content = content.try_clone()?;
+    // If the address is in use, `mmap` fails with `EEXIST`, but `shmat` with `EINVAL`.
     let address = call
         .map(content.as_fd(), mapping)
         .map_err(|error| if error == EEXIST { EINVAL } else { error })?;
@@ -190,7 +195,7 @@ pub(crate) fn shmat(call: &mut Call<'_>, id: i32, address: Pointer, flags: i32) 
 }
 
 pub(crate) fn shmdt(call: &mut Call<'_>, address: Pointer) -> Result {
-    // `mprotect` may have split the mapping.
+    // `mprotect` may have split the mapping, so find all parts whose segment begins at `address`.
     let mut parts = Attachment::all_in(call.memory);
     parts.retain(|part| part.addresses.start.checked_sub(part.offset) == Some(address.0));
     let id = parts.first().ok_or(EINVAL)?.id;
@@ -230,6 +235,7 @@ pub(crate) fn shmctl(call: &mut Call<'_>, id: i32, command: i32, buffer: Pointer
         libc::IPC_RMID => {
             let segment = segment(call, id)?;
             segment.mode |= SHM_DEST;
+            // Free the key at once, although the segment lives on until its last attachment ends.
             segment.key = libc::IPC_PRIVATE;
             destroy_removed(call);
             Ok(())

@@ -81,6 +81,9 @@ pub(crate) fn rt_sigprocmask(
     old.optional().map_or(Ok(()), |at| call.memory.set(at, previous))
 }
 
+/// Returns from a signal handler, and restores the registers and the mask. The result is the
+/// restored result register, so that the return does not overwrite it. A bad frame kills the
+/// process.
 pub(crate) fn rt_sigreturn(call: &mut Call<'_>) -> Result<i64> {
     let (tracer, tracee) = call.transport();
     let (mask, register) = tracer
@@ -104,6 +107,7 @@ pub(crate) fn pause(call: &mut Call<'_>) -> Result {
 }
 
 pub(crate) fn rt_sigsuspend(call: &mut Call<'_>, mask: Pointer, set_size: usize) -> Result {
+    // Reject a null mask here: the next line would take it as no change.
     call.signal_set(mask, set_size)?;
     call.mask_signals_during_call(mask, set_size)?;
     pause(call)
@@ -133,6 +137,7 @@ pub(crate) fn rt_sigtimedwait(
 }
 
 pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
+    // Init belongs to root, so a program may not signal it.
     ensure(pid != INIT, EPERM)?;
 
     let caller = call.pid;
@@ -221,6 +226,7 @@ fn signal_information(
     }
 
     let mut fields = call.memory.structure(supplied, INFORMATION_SIZE)?;
+    // The first field is `si_signo`.
     fields.set(0, signal);
     Ok(Some(SignalInformation(fields)))
 }
@@ -255,6 +261,7 @@ pub(crate) fn signalfd4(
     }
 
     call.description(fd)?.downcast::<SignalFile>().ok_or(EINVAL)?.signals.set(signals);
+    // A signal of the new set may be pending already.
     call.kernel.signal_arrivals.wake();
     Ok(fd)
 }

@@ -1,5 +1,8 @@
 //! The calls that send and receive on sockets, and the layout of their messages.
 //!
+//! A handler that blocks runs again from its start; each run is an *attempt*. `done` is the number
+//! of bytes of the current message that have been transferred so far, in all attempts.
+//!
 //! Sources: send(2), recv(2), sendmmsg(2), recvmmsg(2), cmsg(3).
 
 use elara_base::primitives::time::LocalTime;
@@ -117,6 +120,8 @@ pub(crate) fn sendmmsg(
     Ok(call.progress.transferred)
 }
 
+/// Receives up to `count` messages, and returns their number. With `MSG_WAITFORONE`, it blocks only
+/// for the first.
 pub(crate) fn recvmmsg(
     call: &mut Call<'_>,
     fd: Fd,
@@ -156,6 +161,7 @@ struct Batch {
     start: Option<LocalTime>,
 }
 
+/// The state that this call keeps between its attempts. The first use creates it.
 fn batch<'a>(call: &'a mut Call<'_>) -> &'a mut Batch {
     let state = call.progress.state.get_or_insert_with(|| Box::new(Batch::default()));
     state.downcast_mut().expect("the call has no other state")
@@ -198,6 +204,7 @@ fn buffers_of(memory: Memory, header: &Structure) -> Result<Buffers> {
     Buffers::vectored(memory, Pointer(header.get(VECTOR)), header.get(VECTOR_LENGTH))
 }
 
+/// Sends the message that the `msghdr` at `at` describes, and returns the number of bytes.
 fn send_message(
     call: &mut Call<'_>,
     socket: &OpenSocket,
@@ -219,6 +226,8 @@ fn send_message(
     socket.send(call, &message, done)
 }
 
+/// Receives a message into the `msghdr` at `at`: its data, its sender, its ancillary data and its
+/// flags. Returns the number of bytes.
 fn receive_message(
     call: &mut Call<'_>,
     socket: &OpenSocket,
@@ -269,6 +278,7 @@ fn receive_message(
     Ok(count)
 }
 
+/// Splits ancillary data into its items. Each begins with its length, which includes its header.
 fn decode_control(mut bytes: &[u8]) -> Result<Vec<Control>> {
     let mut items = Vec::new();
     while bytes.len() >= ITEM_HEADER_SIZE {

@@ -70,6 +70,7 @@ pub(super) fn write_address(
     memory.set(length, address.len() as u32)
 }
 
+/// Gives a new socket an inode number and a descriptor. Of `flags`, only those in `FLAGS` count.
 fn install(call: &mut Call<'_>, protocol: Box<dyn Protocol>, flags: i32) -> Result<Fd> {
     let inode = call.kernel.new_inode();
     protocol.common().inode.set(inode);

@@ -3,6 +3,9 @@
 //! Each looks at the source's next bytes, writes them, and only then takes from the source as many
 //! as the destination has accepted. So no byte is lost if the destination blocks or fails. Like
 //! `write`, each may move fewer bytes than it was asked to.
+//!
+//! A handler that blocks runs again from its start. If it was waiting for the sync of an `O_SYNC`
+//! destination, the bytes have moved already, and `resume_sync` has the result.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -85,7 +88,8 @@ impl End {
         let buffers = Buffers::Kernel(RefCell::new(vec![0; count]));
         let transfer = Transfer { buffers: &buffers, offset, flags: self.description.flags.get() };
 
-        // The progress of the call is that of its writes, and a socket would add its own.
+        // `transferred` must count only the bytes that the call has written. A read from a socket
+        // would add its own count, so set the value aside during the read.
         let written = std::mem::take(&mut call.progress.transferred);
         let count = file.read(call, &transfer);
         call.progress.transferred = written.min(count.unwrap_or(written));
@@ -93,14 +97,16 @@ impl End {
         buffers.gather(0, count?)
     }
 
-    /// Takes bytes that `peek` has returned.
+    /// Removes from the source the first `count` bytes that `peek` has returned. `start` is the
+    /// source's position before `peek`; `None` for a stream.
     fn consume(&self, call: &mut Call<'_>, start: Option<u64>, count: usize) -> Result {
         if let Some(pipe) = self.pipe() {
             pipe.consume(count);
         } else if self.offset.is_none()
             && let Some(start) = start
         {
-            // The destination may share this position, and has then moved it already.
+            // Seek to an absolute position, not by `count`: the destination may be the same
+            // description, whose position its write has moved already.
             self.description.file.seek(call, (start + count as u64) as i64, libc::SEEK_SET)?;
         }
         self.advance_offset(call, count)
@@ -111,6 +117,8 @@ impl End {
         let file = &self.description.file;
         let buffers = Buffers::Kernel(RefCell::new(bytes));
         let offset = self.offset.map(|offset| offset.value);
+        // The file must neither block nor sync here: the match below blocks, and `sync` comes
+        // later.
         let transfer = Transfer {
             buffers: &buffers,
             offset,
@@ -208,7 +216,8 @@ pub(crate) fn sendfile(
     let status = from.description.file.status(call)?;
     ensure(status.mode & libc::S_IFMT != libc::S_IFDIR, EINVAL)?;
 
-    // Programs ask for gigabytes to copy a small file. Those of `/proc` have no size.
+    // Programs ask for gigabytes to copy a small file, so limit the buffer to the file's size.
+    // Files in `/proc` report no size.
     let count =
         if status.size > 0 { count.min(status.size as usize) } else { count.min(CHUNK_STREAM_MAX) };
 

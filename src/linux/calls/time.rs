@@ -54,6 +54,7 @@ fn read(call: &Call<'_>, clock: i32) -> Result<Duration> {
     let (id, is_thread) = match clock {
         libc::CLOCK_PROCESS_CPUTIME_ID => (0, false),
         libc::CLOCK_THREAD_CPUTIME_ID => (0, true),
+        // The bits above those three are the complement of the id.
         ..0 if clock & 3 != 3 => (!(clock >> 3), clock & 4 != 0),
         _ => return Ok(call.kernel.clock.read(ClockKind::of(clock)?)),
     };
@@ -73,6 +74,7 @@ pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: i32, time: Pointer) -> R
 }
 
 pub(crate) fn clock_getres(call: &mut Call<'_>, clock: i32, resolution: Pointer) -> Result {
+    // Check that the clock exists.
     read(call, clock)?;
     resolution.optional().map_or(Ok(()), |at| call.memory.set_timespec(at, Duration::from_nanos(1)))
 }
@@ -130,6 +132,7 @@ pub(crate) fn clock_nanosleep(
 
 /// The end of a relative sleep. A very short sleep is lengthened: see [`SHORT_SLEEP_MAX`].
 fn sleep_deadline(call: &mut Call<'_>, time: Duration) -> LocalTime {
+    // If the call has blocked before, `deadline` returns the end that it got then.
     if time >= SLEEP_MIN || call.progress.has_blocked {
         return call.deadline(time);
     }
@@ -151,6 +154,7 @@ struct Setting {
     interval: Duration,
 }
 
+/// The current setting of one of the caller's timers; `None` if there is no such timer.
 fn setting(call: &Call<'_>, id: TimerId) -> Option<Setting> {
     let timer = call.process().timers.get(&id)?;
     let now = call.kernel.timer_time(call.pid, timer);
@@ -176,6 +180,7 @@ fn arm(call: &mut Call<'_>, id: TimerId, Setting { value, interval }: Setting) {
 
 /// Returns the setting of a timer of `setitimer`, and replaces it with `new` if there is one.
 fn set_interval_timer(call: &mut Call<'_>, which: i32, new: Option<Setting>) -> Result<Setting> {
+    // A timer without a clock counts the processor time of its process.
     let (clock, signal) = match which {
         libc::ITIMER_REAL => (Some(ClockKind::Monotonic), libc::SIGALRM),
         libc::ITIMER_VIRTUAL => (None, libc::SIGVTALRM),
@@ -231,6 +236,8 @@ pub(crate) fn setitimer(call: &mut Call<'_>, which: i32, new: Pointer, old: Poin
     set_interval_timer(call, which, Some(new)).map(drop)
 }
 
+/// Creates a disarmed timer, and writes its id to `id_at`. With a null `event`, it sends `SIGALRM`
+/// to the process.
 pub(crate) fn timer_create(
     call: &mut Call<'_>,
     clock: i32,

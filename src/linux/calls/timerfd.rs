@@ -2,6 +2,9 @@
 //!
 //! As in Linux, only the first expiration after a read wakes anybody, and the later ones are
 //! counted at the next read. So a timer that nobody reads does not keep the node busy.
+//!
+//! A *step* of the wall clock is a jump, as when the clock is set. `clock.steps.wake_ups()` counts
+//! them.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -71,6 +74,8 @@ struct Timer {
 }
 
 impl Timer {
+    /// Replaces the schedule. Wakes the readers at once if it has expired, or else sets an alarm
+    /// that wakes them at its first expiration.
     fn set(&self, call: &mut Call<'_>, schedule: Schedule) {
         self.schedule.set(schedule);
 
@@ -90,6 +95,8 @@ impl Timer {
         schedule.expire(clock.read(schedule.clock))
     }
 
+    /// Whether the timer has `TFD_TIMER_CANCEL_ON_SET`, and the wall clock has jumped since the
+    /// program last learned of a jump.
     fn is_canceled(&self, clock: &Clock) -> bool {
         self.steps_seen.get().is_some_and(|seen| seen != clock.steps.wake_ups())
     }
@@ -127,6 +134,7 @@ pub(crate) fn timerfd_settime(
 
     let clocks = &call.kernel.clock;
     let previous = timer.schedule.get().encode(clocks);
+    // A relative time counts on the monotonic clock. An absolute time in the past expires now.
     let (clock, first) = match flags & libc::TFD_TIMER_ABSTIME {
         0 => (ClockKind::Monotonic, clocks.read(ClockKind::Monotonic).saturating_add(value)),
         _ => (timer.clock, value.max(clocks.read(timer.clock))),
@@ -137,6 +145,7 @@ pub(crate) fn timerfd_settime(
     timer.steps_seen.set(can_be_canceled.then(|| clocks.steps.wake_ups()));
     timer.set(call, Schedule { clock, first: (!value.is_zero()).then_some(first), interval });
 
+    // As in Linux, the timer is set even if the call reports an earlier jump of the clock.
     ensure(!was_canceled, ECANCELED)?;
     old.optional().map_or(Ok(()), |old| call.memory.write(old, &previous.0))
 }
@@ -170,6 +179,7 @@ impl File for Timer {
         transfer.buffers.scatter(0, &count.to_le_bytes()).map(|()| u64::SIZE)
     }
 
+    /// As in Linux, `lseek` succeeds and does nothing.
     fn seek(&self, _: &mut Call<'_>, _: i64, _: i32) -> Result<u64> {
         Ok(0)
     }

@@ -84,6 +84,7 @@ pub(crate) fn waitid(
         _ => return Err(EINVAL),
     };
 
+    // A non-blocking pidfd fails with `EAGAIN` where the call would block.
     let wait_options = if is_non_blocking { options | libc::WNOHANG } else { options };
     let found = wait(call, children, wait_options, usage)?;
     ensure(found.is_some() || options & libc::WNOHANG != 0, EAGAIN)?;
@@ -111,6 +112,7 @@ fn wait(
             Children::One(pid) => child.id == pid,
             Children::Group(group) => child.group == group,
         };
+        // `__WCLONE` selects the children that do not end with `SIGCHLD`, and `__WALL` selects all.
         let has_kind =
             has(libc::__WALL) || has(libc::__WCLONE) == (child.exit_signal != libc::SIGCHLD);
         child.parent == call.pid

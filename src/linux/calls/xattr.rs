@@ -55,6 +55,8 @@ fn read_name(call: &Call<'_>, name: PathPointer) -> Result<Vec<u8>> {
     Ok(name)
 }
 
+/// Checks that a program without privileges may change this attribute: it must be in the namespace
+/// `user`, of a regular file or a directory that the program may write.
 fn check_writable(inode: &Inode, name: &[u8]) -> Result {
     let is_privileged = name.starts_with(b"trusted.") || name.starts_with(b"security.");
     ensure(name.starts_with(b"user."), if is_privileged { EPERM } else { EOPNOTSUPP })?;
@@ -80,6 +82,7 @@ fn set(
         Some(_) => ensure(flags & libc::XATTR_CREATE == 0, EEXIST)?,
         None => ensure(flags & libc::XATTR_REPLACE == 0, ENODATA)?,
     }
+    // All attributes must fit into one block. Each is charged 8 bytes beyond its name and value.
     let space: usize = extended.iter().map(|(name, value)| 8 + name.len() + value.len()).sum();
     ensure(space as u64 <= BLOCK_SIZE, ENOSPC)?;
 

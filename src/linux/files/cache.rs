@@ -63,8 +63,8 @@ impl Cache {
         Ok(self.file.set_len(size)?)
     }
 
-    /// The parts of the file that may hold data, in chunks. Where holes are depends on the real
-    /// machine, so no program sees it.
+    /// The parts of the file that are not holes: the offset and the length of each chunk. The real
+    /// machine decides where holes are, so no result that a program sees may depend on them.
     fn data(&self) -> Vec<(u64, usize)> {
         let mut end = 0;
         let runs = std::iter::from_fn(|| {
@@ -108,7 +108,8 @@ impl Cache {
         Ok(())
     }
 
-    /// The runs of sectors that stores have changed.
+    /// The byte ranges of the sectors that stores to a shared mapping have changed. Adjacent
+    /// sectors form one range.
     pub fn changes(&self) -> Result<Vec<Range<u64>>> {
         let Some(clean) = &self.clean else { return Ok(Vec::new()) };
 

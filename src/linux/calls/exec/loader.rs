@@ -34,6 +34,7 @@ pub(super) fn with_loader(
     mut program: File,
     header: &Structure,
 ) -> Result<File> {
+    // Find the program header that has the loader's path. A static program has none.
     let table: u64 = header.get(offset_of!(Elf64_Ehdr, e_phoff));
     let count: u16 = header.get(offset_of!(Elf64_Ehdr, e_phnum));
     let mut segments = read(&program, table, usize::from(count) * SEGMENT_SIZE)?;
@@ -53,7 +54,8 @@ pub(super) fn with_loader(
         return Ok(program);
     }
 
-    // The new path lies beyond all that is mapped, so the program still sees the old one.
+    // Make a copy of the program whose header names the node's loader. Append that path beyond all
+    // that is mapped, so the program still sees the old one.
     let end = program.metadata()?.len().next_multiple_of(PAGE_MAX);
     ensure(end <= MEMORY_BYTES, ENOMEM)?;
     let (tracer, tracee) = call.transport();
