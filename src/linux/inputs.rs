@@ -53,6 +53,7 @@ pub fn with_inputs<T>(
     with_view(View::pinned(recorded.cloned().unwrap_or_else(own_inputs), folder), run)
 }
 
+/// Executes `run`, whose programs see the machine through `view`. Also returns all that they saw.
 fn with_view<T>(view: View, run: impl FnOnce() -> T) -> (T, RunInputs) {
     /// Puts the earlier state back, also after a panic.
     struct RestoreOnDrop(Option<RunInputs>);
@@ -92,6 +93,7 @@ impl RunInputs {
         let add = |run: &mut Self| {
             let is_same = run.view == self.view;
             if is_same {
+                // The record now applies only where it has applied in both runs.
                 run.restoration = run.restoration.min(self.restoration);
                 run.files.extend(self.files.clone());
                 run.listings.extend(self.listings.clone());
@@ -109,6 +111,7 @@ impl RunInputs {
         for (path, file) in &self.files {
             files.insert(path, file.record(&self.view.real_path(path.as_ref())));
         }
+        // The record of a directory that was listed also has its names.
         for (path, names) in &self.listings {
             let mode = match self.files.get(path) {
                 Some(&RealFile::Directory { mode }) => mode,
@@ -172,11 +175,15 @@ fn indicates_version(path: &str, file: &RealFile) -> bool {
     (is_library || is_executable) && !view::is_of_project(path.as_ref())
 }
 
-/// For a link on the `PATH`: the path at which the user's shell would have found the program. If
-/// that may be a shim, its `environment` gets the `PATH` that it needs.
+/// For a link in `/_path`, the folder of links that programs have on their `PATH`: the path at
+/// which the user's shell would have found the program. `None` for any other path.
+///
+/// If several folders have the program, it may be a *shim*: a wrapper that searches the `PATH` for
+/// the next program of its name. Its `environment` then gets a `PATH` with the real folders.
 pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> Option<PathBuf> {
     let view = in_run(|run| Arc::clone(&run.view))?;
     let program = view.link_target(link)?;
+    // The whole `PATH` of the user, in the order in which a record has it.
     let pinned = view.search_path.as_ref()?;
     let name = link.file_name()?;
 
@@ -229,6 +236,7 @@ pub fn search_path() -> Option<String> {
 /// Like [`Path::canonicalize`], in the tree that programs see.
 #[must_use]
 pub fn resolve(path: &Path) -> Option<PathBuf> {
+    /// Follows `path` from the directory `at`. `None` if a file is absent, or after too many links.
     fn walk(mut at: PathBuf, path: &Path, links_left: &mut u32) -> Option<PathBuf> {
         for component in path.components() {
             match component {

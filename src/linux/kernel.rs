@@ -162,9 +162,11 @@ impl Kernel {
             .map_err(StartError::Disk)?;
 
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
+        // The inode numbers of the pipes behind standard input, output and error.
         let stream_inodes = [2, 3, 4];
         let (streams, descriptions) = StandardStreams::new(stream_inodes);
         let clock = Clock::new(machine, launch.date, &mut boot);
+        // The id is random, so that it differs between starts, as on a real machine.
         let pid = 300 + boot.below(30_000) as Pid;
         let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
 
@@ -209,6 +211,7 @@ impl Kernel {
             .load(&mut kernel.call(pid, Progress::default(), machine))
             .map_err(StartError::Program)?;
 
+        // The processor time so far was that of the start. The rest counts as that of a server.
         if kernel.kind == LaunchKind::Node {
             kernel.charge_to(TimeAccount::Servers);
         }
@@ -281,6 +284,8 @@ impl Kernel {
             self.run_turn(tid, machine);
         }
 
+        // In a crash test, writes to shared mappings reach the disk before any output, and before
+        // the end.
         if self.end.is_some() || self.streams.has_output() {
             self.files.write_stores(machine);
         }
@@ -315,6 +320,8 @@ impl Kernel {
         }
     }
 
+    /// Whether another thread may run in this step. In a crash test, output ends the step, so that
+    /// no later disk operation seems to precede that output.
     fn may_continue_step(&self, machine: &Machine<'_>) -> bool {
         self.end.is_none()
             && !self.must_end_step
@@ -359,6 +366,7 @@ impl Kernel {
                 machine.tap(Tapped::Frame(frame));
             }
         }
+        // From these lengths, `line_order` is computed at the end of the step.
         self.streams.record_output_lengths();
     }
 

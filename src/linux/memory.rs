@@ -137,7 +137,7 @@ impl Memory {
 
         let from = [RemoteIoVec { base: at.0 as usize, len }];
         let count = process_vm_readv(self.0, &mut [IoSliceMut::new(buffer)], &from);
-        // The conversion also reports an error of the real machine.
+        // `Errno::from` also reports an error of the real machine.
         ensure(count.map_err(Errno::from) == Ok(len), EFAULT)
     }
 

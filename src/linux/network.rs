@@ -87,7 +87,8 @@ impl Network {
         self.tcp.borrow().listens_on(port)
     }
 
-    /// The node and the port of a socket's address, if it has the family of IPv4 or IPv6.
+    /// The node and the port of an encoded socket address. `None` if it is neither IPv4 nor IPv6.
+    /// The node is `None` if no node has the address.
     pub fn locate(&self, bytes: &[u8]) -> Option<(Option<NodeId>, u16)> {
         let address =
             [AF_INET, AF_INET6].iter().find_map(|&domain| address::decode(domain, bytes).ok())?;
@@ -145,6 +146,7 @@ impl Network {
 
     fn open_unix(&self, socket_type: i32, protocol: i32) -> Result<UnixSocket> {
         ensure(matches!(protocol, 0 | AF_UNIX), EPROTONOSUPPORT)?;
+        // As in Linux, a raw Unix socket is a datagram socket.
         let socket_type = if socket_type == SOCK_RAW { SOCK_DGRAM } else { socket_type };
         ensure(matches!(socket_type, SOCK_STREAM | SOCK_DGRAM | SOCK_SEQPACKET), ESOCKTNOSUPPORT)?;
 
@@ -165,7 +167,8 @@ impl Network {
     /// Handles the timeouts that have passed, and the packets within the node. It is called after
     /// each system call, so it must be cheap if there is nothing to do.
     pub fn advance(&mut self, now: LocalTime) {
-        // The messages may hold the last reference to a TCP socket.
+        // Drop the messages of closed Unix sockets first: one may carry the last reference to a TCP
+        // socket, which then closes.
         self.unix.drop_discarded();
         self.tcp.borrow_mut().advance(now);
     }
@@ -195,6 +198,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
+        // TCP connections outlive the program: the machine must still close or reset them.
         if !std::thread::panicking() {
             self.orphans.borrow_mut().extend(self.tcp.borrow_mut().close_all());
         }

@@ -58,6 +58,7 @@ impl Pages {
         [&front[..from_front], &back[..count - from_front]].concat()
     }
 
+    /// Removes the first `count` bytes, and frees the pages that were read to their end.
     fn consume(&mut self, count: usize) {
         self.bytes.drain(..count);
         self.consumed += count;
@@ -117,6 +118,7 @@ impl Pipe {
 
     /// Sets the capacity to at least `size` bytes, and returns it.
     pub fn resize(&self, size: usize) -> Result<usize> {
+        // Linux rejects a size above 2 GiB as invalid, and lets only root exceed `pipe-max-size`.
         ensure(size <= 1 << 31, EINVAL)?;
         ensure(size <= CAPACITY_MAX, EPERM)?;
 
@@ -216,6 +218,7 @@ impl PipeEnd {
             side.opened_total.set(side.opened_total.get() + 1);
         }
 
+        // An end of a FIFO whose other side is closed must notice when that side is next opened.
         if matches!(end.origin, Origin::Named(_)) && end.peers().is_closed() {
             end.peer_opens_before = Some(end.peers().opened_total.get());
         }
@@ -282,6 +285,7 @@ impl File for PipeEnd {
     fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
         let pipe = &self.pipe;
         let length = transfer.buffers.len();
+        // A blocked write runs again from its start, so skip the bytes of the earlier attempts.
         let done = call.progress.transferred;
         if length <= done {
             return Ok(done);
@@ -356,6 +360,8 @@ impl PipeEnd {
     }
 }
 
+/// Opens an end of an existing pipe. For a FIFO, it blocks until the other side is opened too,
+/// unless `flags` has `O_NONBLOCK`. See fifo(7).
 fn open(
     call: &mut Call<'_>,
     pipe: &Rc<Pipe>,
@@ -418,7 +424,8 @@ impl StandardStreams {
     pub fn write_input(&self, bytes: &[u8]) {
         let pipe = &self.input.as_ref().expect("no input follows its end").pipe;
         if !pipe.readers.is_closed() {
-            pipe.push(bytes, 0);
+            let merged = 0;
+            pipe.push(bytes, merged);
         }
     }
 
@@ -440,7 +447,9 @@ impl StandardStreams {
         }
     }
 
-    /// See [`KernelStep::line_order`](crate::KernelStep::line_order). Call it before `take_output`.
+    /// The stream of each line break, in the order of the writes; empty unless both streams have
+    /// bytes. See [`KernelStep::line_order`](crate::KernelStep::line_order). Call it before
+    /// `take_output`.
     pub fn take_line_order(&mut self) -> Vec<OutputStream> {
         let has_both = self.lengths.last().is_some_and(|last| !last.contains(&0));
         if !has_both {
@@ -462,7 +471,8 @@ impl StandardStreams {
         order
     }
 
-    /// Empties standard output and standard error. Each holds a megabyte.
+    /// Removes and returns the bytes of standard output and of standard error. Each pipe holds at
+    /// most a megabyte.
     pub fn take_output(&self) -> [Vec<u8>; 2] {
         self.outputs.each_ref().map(|end| {
             let bytes = end.pipe.pages.borrow().peek(usize::MAX);

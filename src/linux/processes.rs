@@ -147,8 +147,9 @@ impl Process {
         directories: Directories,
     ) -> Self {
         let mut descriptors = Descriptors::new(id);
+        let close_on_exec = false;
         for (fd, stream) in (0..).map(Fd).zip(streams) {
-            descriptors.insert(fd, stream, false);
+            descriptors.insert(fd, stream, close_on_exec);
         }
         Self::new(id, memory, descriptors, directories)
     }
@@ -251,6 +252,7 @@ impl Kernel {
 
     /// The living threads of a process, in the order of their creation.
     pub(crate) fn threads_of(&self, process: Pid) -> impl Iterator<Item = &Thread> {
+        // Ids only grow, so no thread has a lower id than its process.
         self.threads
             .range(process..)
             .map(|(_, thread)| thread)
@@ -310,6 +312,9 @@ impl Kernel {
         }
     }
 
+    /// Turns a dying process into a zombie: ends its threads and its real process, closes its
+    /// files, and notifies its parent and its children. The end of the first process ends the
+    /// program.
     fn end_process(&mut self, pid: Pid) {
         let end = self.process_mut(pid).dying.take().expect("it is dying");
         for tid in self.threads_of(pid).map(|thread| thread.id).collect::<Vec<_>>() {

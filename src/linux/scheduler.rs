@@ -89,6 +89,7 @@ impl Scheduler {
         }
     }
 
+    /// Gives a new thread a random positive priority, above those of all demoted threads.
     pub fn add(&mut self, thread: Pid) {
         let priority = 1 + (self.random.word() >> 2) as i64;
         let previous = self.priorities.insert(thread, priority);
@@ -110,6 +111,7 @@ impl Scheduler {
         let (thread, turn_max) = match self.strategy {
             Strategy::Turns(turn_max) => (self.random.pick(runnable), turn_max),
             Strategy::Priorities => {
+                // A turn is one call, so that a thread with a higher priority preempts at once.
                 (runnable.iter().max_by_key(|thread| self.priorities[thread]), 1)
             }
             Strategy::Starvation => {
@@ -123,6 +125,7 @@ impl Scheduler {
 
     /// Counts a call of the running thread. Returns whether its turn continues.
     pub fn continues_turn(&mut self, thread: Pid) -> bool {
+        // Now and then, demote the running thread, or make it the starving one.
         match self.strategy {
             Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
                 self.yield_turn(thread);
@@ -153,6 +156,7 @@ impl Scheduler {
         request: &Request,
         has_result: bool,
     ) -> Option<Duration> {
+        // A thread polls if it repeats one of its last calls, by number and first argument.
         let call = (request.number, request.arguments[0]);
         if has_result {
             *polling = Polling::default();

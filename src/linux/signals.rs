@@ -229,7 +229,7 @@ impl Kernel {
     /// Sends a signal that any thread of the process may take. A zombie ignores it.
     pub(crate) fn signal_process(&mut self, pid: Pid, information: SignalInformation) {
         if self.process(pid).end.is_none() {
-            self.prepare_signal(pid, information.signal());
+            self.apply_stop_and_continue(pid, information.signal());
             self.process_mut(pid).pending.add(information);
             self.apply_unhandled_signals(pid);
         }
@@ -237,7 +237,7 @@ impl Kernel {
 
     pub(crate) fn signal_thread(&mut self, tid: Pid, information: SignalInformation) {
         let pid = self.thread(tid).process;
-        self.prepare_signal(pid, information.signal());
+        self.apply_stop_and_continue(pid, information.signal());
         self.thread_mut(tid).pending.add(information);
         self.apply_unhandled_signals(pid);
     }
@@ -251,7 +251,7 @@ impl Kernel {
 
     /// Applies the effects that a signal has when it is sent, whatever the actions and the masks: a
     /// stop signal and `SIGCONT` cancel each other, and `SIGCONT` continues a stopped process.
-    fn prepare_signal(&mut self, pid: Pid, signal: i32) {
+    fn apply_stop_and_continue(&mut self, pid: Pid, signal: i32) {
         self.signal_arrivals.wake();
         if STOPPING.contains(signal) {
             self.discard_signals(pid, SignalSet::of(&[libc::SIGCONT]));
@@ -270,6 +270,7 @@ impl Kernel {
         }
     }
 
+    /// Handles `sigaction`. As POSIX demands, ignoring a signal also discards it if it is pending.
     pub(crate) fn set_action(&mut self, pid: Pid, signal: i32, action: Action) {
         assert!(!UNCATCHABLE.contains(signal), "the caller has checked the signal");
         let actions = &mut self.process_mut(pid).actions;
@@ -298,6 +299,7 @@ impl Kernel {
 
     /// Applies the pending signals that are not blocked and have no handler.
     pub(crate) fn apply_unhandled_signals(&mut self, pid: Pid) {
+        // A signal for the whole process is unblocked if any of its threads does not block it.
         let shared = self.process(pid).pending.set();
         let mut unblocked = SignalSet::EMPTY;
         for thread in self.threads_of(pid) {
@@ -324,13 +326,14 @@ impl Kernel {
         }
     }
 
-    /// The signals whose handlers a thread must run. One for its process goes to the first thread
-    /// that does not block it.
+    /// The signals whose handlers a thread must run. A signal for the whole process goes to the
+    /// first thread that does not block it.
     fn deliverable(&self, tid: Pid) -> SignalSet {
         let thread = self.thread(tid);
         let mut shared = self.process(thread.process).pending.set().0;
         if shared != 0 {
             for earlier in self.threads_of(thread.process).take_while(|other| other.id < tid) {
+                // Keep only the signals that this earlier thread blocks.
                 shared &= earlier.mask.0;
             }
         }
@@ -348,6 +351,7 @@ impl Kernel {
         let taken =
             thread.pending.take(wanted).or_else(|| self.process_mut(pid).pending.take(wanted))?;
 
+        // `timer_getoverrun` reports the overrun of the last signal that was taken.
         if let Some(id) = taken.timer()
             && let Some(timer) = self.process_mut(pid).timers.get_mut(&id)
         {
@@ -356,8 +360,9 @@ impl Kernel {
         Some(taken)
     }
 
-    /// Makes a thread continue in the handlers of its signals. The first decides whether an
-    /// `interrupted` call is repeated.
+    /// Makes a thread continue in the handlers of its signals. `interrupted` is the call that they
+    /// have interrupted, if it can be restarted. The action of the first signal decides whether it
+    /// is.
     pub(crate) fn deliver_signals(&mut self, tid: Pid, mut interrupted: Option<&Request>) {
         let pid = self.thread(tid).process;
         while self.is_interrupted(tid)
@@ -378,7 +383,8 @@ impl Kernel {
         }
     }
 
-    /// Delivers the signal for an instruction that has failed. It cannot be blocked or ignored.
+    /// Delivers the signal for an instruction that has failed. If the signal is blocked or has no
+    /// handler, it kills the process.
     pub(crate) fn deliver_fault(&mut self, tid: Pid, fault: &siginfo_t) {
         let signal = fault.si_signo;
         let thread = self.thread(tid);
@@ -394,6 +400,9 @@ impl Kernel {
 
     /// Pushes a signal frame, so that the thread continues in the handler. A thread whose stack
     /// cannot take the frame dies of `SIGSEGV`.
+    ///
+    /// `information` is the start of the `siginfo_t`. If the processor has raised the signal,
+    /// `fault` supplies the rest.
     fn enter_handler(
         &mut self,
         tid: Pid,
@@ -415,6 +424,7 @@ impl Kernel {
         }
 
         let thread = self.threads.get_mut(&tid).expect("it runs");
+        // The handler returns to the thread's own mask, not to a temporary one, as of `ppoll`.
         let own_mask = thread.saved_mask.take().unwrap_or(thread.mask).0;
         let frame =
             SignalFrame { signal, handler, flags, restorer, mask: own_mask, information, fault };
@@ -422,6 +432,7 @@ impl Kernel {
             return self.kill(pid, End::Signal(libc::SIGSEGV));
         }
 
+        // During the handler, the action's mask is blocked too, and by default the signal itself.
         let mut handler_mask = SignalSet(thread.mask.0 | mask.0);
         if flags & libc::SA_NODEFER as u64 == 0 {
             handler_mask.0 |= SignalSet::of(&[signal]).0;

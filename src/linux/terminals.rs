@@ -3,6 +3,9 @@
 //! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo;
 //! the keys that send signals; and the translations `ICRNL` and `ONLCR`. There is no flow control,
 //! no timer (`VTIME`), no `SIGHUP` and no job control.
+//!
+//! The *master* is the end of the terminal emulator: it writes keys, and reads the screen's output.
+//! The *slave* is the end that a program uses as its terminal.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -54,6 +57,7 @@ impl LineDiscipline {
             .set(C_OFLAG, libc::OPOST | libc::ONLCR)
             .set(C_CFLAG, libc::B38400 | libc::CS8 | libc::CREAD)
             .set(C_LFLAG, libc::ISIG | libc::ICANON | libc::IEXTEN | echo)
+            // The default special characters of Linux, such as `^C` for `VINTR`.
             .set_bytes(C_CC, b"\x03\x1c\x7f\x15\x04\0\x01\0\x11\x13\x1a\0\x12\x0f\x17\x16");
         Self { settings, line: Vec::new(), input: VecDeque::new(), output: Vec::new() }
     }
@@ -72,6 +76,7 @@ impl LineDiscipline {
         if !is_master {
             return self.has_output_room();
         }
+        // An end of file has no bytes, but counts as one, so that the queue stays bounded.
         let input_length: usize = self.input.iter().map(|part| part.len().max(1)).sum();
         input_length < BUFFER_MAX
     }
@@ -80,6 +85,7 @@ impl LineDiscipline {
         self.output.len() < BUFFER_MAX
     }
 
+    /// Appends a byte to the output that the master reads.
     fn print(&mut self, byte: u8) {
         if byte == b'\n' && self.has_flags(C_OFLAG, libc::OPOST | libc::ONLCR) {
             self.output.push(b'\r');
@@ -95,7 +101,7 @@ impl LineDiscipline {
         }
     }
 
-    /// Takes a byte from the master. Returns the signal that it stands for.
+    /// Handles a byte that the master has typed. Returns the signal that it stands for, if any.
     fn receive_key(&mut self, byte: u8) -> Option<i32> {
         let byte = if byte == b'\r' && self.has_flags(C_IFLAG, libc::ICRNL) { b'\n' } else { byte };
 
@@ -122,12 +128,14 @@ impl LineDiscipline {
             // Backspace, space, backspace: this wipes a character off the screen.
             self.echo(&b"\x08 \x08".repeat(count));
         } else if self.is_key(libc::VEOF, byte) {
+            // This passes the line on without a newline. An empty one reads as an end of file.
             self.input.push_back(std::mem::take(&mut self.line));
         } else if byte == b'\n' {
             self.echo(&[byte]);
             self.line.push(byte);
             self.input.push_back(std::mem::take(&mut self.line));
         } else if self.line.len() < BUFFER_MAX - 1 {
+            // The last byte of the buffer is reserved for the newline.
             self.echo(&[byte]);
             self.line.push(byte);
         }
@@ -190,6 +198,7 @@ impl Terminals {
 
     /// Opens `/dev/ptmx`.
     pub fn open_master(&mut self, flags: i32) -> Result<Rc<Description>> {
+        // Take the lowest number whose terminal is gone.
         let number = self.0.iter().take_while(|terminal| terminal.strong_count() > 0).count();
         ensure(number < TERMINALS_MAX, ENOSPC)?;
 
@@ -223,6 +232,7 @@ impl Terminals {
 /// The status of a file in `/dev/pts`. `ttyname` compares that of the path with that of the
 /// descriptor.
 pub(crate) fn slave_status(number: usize) -> Status {
+    // As in Linux, slaves have the major number 136, and their inode numbers begin at 3.
     let special_device = libc::makedev(136, number as u32);
     Status {
         device: 16,
@@ -238,6 +248,7 @@ struct TerminalEnd {
 }
 
 impl TerminalEnd {
+    /// Whether the other side is closed. A master is not hung up before its first slave was opened.
     fn is_hung_up(&self) -> bool {
         if self.is_master {
             self.terminal.slaves.get() == Some(0)
@@ -293,6 +304,7 @@ impl File for TerminalEnd {
             && discipline.settings.0[C_CC + libc::VMIN] == 0;
 
         let Some(bytes) = discipline.readable(self.is_master) else {
+            // After a hang-up, the master gets `EIO`, and a slave an end of file.
             ensure(!(self.is_master && self.is_hung_up()), EIO)?;
             if self.is_hung_up() || transfer.buffers.len() == 0 || (is_polling && !self.is_master) {
                 return Ok(0);
@@ -364,6 +376,7 @@ impl File for TerminalEnd {
                     self.signal_foreground(call, libc::SIGWINCH);
                 }
             }
+            // Only the leader of a session can make it its controlling terminal.
             libc::TIOCSCTTY => {
                 ensure(call.process().session == call.pid, EPERM)?;
                 terminal.foreground.set(call.process().group);

@@ -1,4 +1,6 @@
 //! Timers in virtual time: those that wake a queue, and those that send a process a signal.
+//!
+//! A *step* of the wall clock is a jump, as when somebody sets that clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,6 +37,7 @@ impl Alarms {
     /// Wakes the queues whose alarms are due, and drops the alarms that have nothing left to do.
     pub fn wake_due(&mut self, clock: &Clock) {
         self.0.retain_mut(|(alarm, queue)| {
+            // Each of the two conditions fires once: `take_if` clears it.
             let is_due = alarm.at.take_if(|at| *at <= clock.read(alarm.clock)).is_some();
             let was_clock_set =
                 alarm.steps_seen.take_if(|seen| *seen != clock.steps.wake_ups()).is_some();
@@ -135,6 +138,7 @@ impl Kernel {
         timer.overrun = missed.unwrap_or(0).min(i32::MAX as u128) as i32;
 
         let Some(mut information) = timer.signal.clone() else { return };
+        // Only the signal of a `timer_create` timer has a field for the overrun.
         if information.timer().is_some() {
             information.set_overrun(timer.overrun);
         }

@@ -4,7 +4,8 @@
 //! A seccomp filter stops a thread at each call that is not [native](crate::table). The real kernel
 //! then skips the call. Only elara decides which real calls a thread makes: `mmap` of a file,
 //! `clone`, `execveat`, `exit` and those for a signal's frame. It makes them in the [stub](stub), a
-//! few pages that every process has.
+//! few pages that every process has. Its *gadget* is a system call instruction, followed by a trap
+//! that returns control to elara.
 //!
 //! A real process has three descriptors: a socket over which elara lends it files, the last such
 //! file, and the stub's memory. Its real parent is elara, it blocks no real signal, and all
@@ -192,6 +193,7 @@ impl Tracer {
     fn try_resume(&mut self, tracee: &mut Tracee) -> Result<Halt> {
         self.leave_call(tracee)?;
         ptrace::setregs(tracee.id, tracee.registers)?;
+        // A thread that was parked in a spin loop probably still spins, which is cheap to check.
         if let Some(cycle) = tracee.cycle.take()
             && let Some(halt) = self.check_known_loop(tracee, cycle)?
         {
@@ -201,7 +203,8 @@ impl Tracer {
         let mut computation = None;
         loop {
             ptrace::cont(tracee.id, None)?;
-            // A wait for one thread costs less than one for a whole group.
+            // A wait for one thread costs less than one for a whole group. Only a leader needs the
+            // latter: see `wait`.
             let status = if tracee.id == tracee.leader {
                 self.wait(tracee.id)?
             } else {
@@ -211,6 +214,7 @@ impl Tracer {
             if let Some(halt) = tracee.halt_at(status)? {
                 return Ok(halt);
             }
+            // The program has not caused this stop, so it is usually the watchdog's interruption.
             if let Some(halt) = self.check_computation(tracee, &mut computation)? {
                 return Ok(halt);
             }
@@ -232,6 +236,7 @@ impl Tracer {
     }
 
     fn wait_for_any(&mut self) -> Result<WaitStatus> {
+        // For `waitpid`, a negative id means a process group.
         self.wait_for(RealPid::from_raw(-self.group.as_raw()))
     }
 
@@ -263,6 +268,8 @@ impl Tracer {
     /// Makes sure that the real kernel will not execute the call at which a thread has stopped.
     fn leave_call(&mut self, tracee: &mut Tracee) -> Result {
         let trap = tracee.trap();
+        // On x86-64, a register cancels the call. On arm64, the thread must run on with a `marked`
+        // argument, for which the filter skips the call.
         if std::mem::take(&mut tracee.is_in_call)
             && let Some(marked) = arch::skip_call(&mut tracee.registers, trap)
         {
@@ -278,7 +285,7 @@ impl Tracer {
         self.execute_at(tracee, gadget, number, arguments)
     }
 
-    /// `gadget` is the address of a system call instruction and a trap.
+    /// Like `execute`, with the gadget at this address.
     fn execute_at(
         &mut self,
         tracee: &mut Tracee,
@@ -302,6 +309,7 @@ impl Tracer {
 
         let registers = self.run_to_trap(tracee, Some(&request), None)?;
         match arch::result(&registers) {
+            // Linux returns an error as its negative number.
             error @ -4_095..0 => Err(Errno::from_number(-error as i32)),
             result => Ok(result as u64),
         }
@@ -323,6 +331,7 @@ impl Tracer {
                 WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXEC) => {
                     assert_eq!(id, tracee.leader, "only the running thread loads a program");
                     tracee.id = id;
+                    // The new program has neither the stub nor the lent file.
                     tracee.stub = Pointer::NULL;
                     self.lent.remove(&id);
                     return Ok(arch::with_result(ptrace::getregs(id)?, 0));
@@ -342,6 +351,7 @@ impl Tracer {
         Err(ESRCH)
     }
 
+    /// Sends `SIGKILL` to a process, and keeps its processor time. It does not wait for the end.
     fn send_kill(&mut self, leader: RealPid) {
         self.ended_time += processor_time(leader);
 
@@ -374,6 +384,7 @@ impl Tracee {
     /// caused the stop.
     fn halt_at(&mut self, status: WaitStatus) -> Result<Option<Halt>> {
         self.registers = ptrace::getregs(self.id)?;
+        // A single step may have left the processor's trap flag set.
         if arch::clear_trap_flag(&mut self.registers) {
             ptrace::setregs(self.id, self.registers)?;
         }
@@ -387,7 +398,8 @@ impl Tracee {
                 let fault = ptrace::getsiginfo(self.id)?;
                 let is_step =
                     signal == Signal::SIGTRAP && arch::STEP_CODES.contains(&fault.si_code);
-                // A signal from another process has no positive code.
+                // A real fault has a positive code. A signal that another process has sent does
+                // not.
                 (fault.si_code > 0 && !is_step).then(|| Halt::Fault(Box::new(fault)))
             }
             _ => None,

@@ -1,9 +1,10 @@
 //! The steps before and after a change of an inode: copying a real file, and updating the
 //! attributes.
 //!
-//! A real file or directory is durable. So its copy is installed on the disk as if it had always
-//! been there, with a whiteout that hides the real name for ever. From then on it is a file like
-//! any other, also when power fails.
+//! A *real* file or directory is one of the machine on which elara runs. It is durable. So its copy
+//! is installed on the simulated disk as if it had always been there, with a *whiteout*: an empty
+//! file that hides the real name for ever. From then on the copy is a file like any other, also
+//! when power fails.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
@@ -36,9 +37,11 @@ impl Inode {
     pub fn prepare_change(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
         ensure(self.volume != Volume::System, EPERM)?;
         if self.volume == Volume::Memory && self.is_linked() {
+            // No crash undoes a change in memory, so the disk operations before it must complete.
             disk::wait_for_operations(call)?;
         }
         if self.volume == Volume::Disk {
+            // In a crash test, earlier stores to shared mappings reach the disk before this change.
             call.kernel.files.write_stores(&mut call.machine);
         }
 
@@ -47,6 +50,7 @@ impl Inode {
         }
         match self.volume {
             Volume::Disk => self.copy_to_disk(call),
+            // A directory in memory needs no copy: the real entries show through it.
             _ if self.is_directory() => Ok(()),
             _ => self.copy_to_memory(call),
         }
@@ -86,6 +90,7 @@ impl Inode {
         self.disk_file(call).map(drop)
     }
 
+    /// Copies a real file to the memory volume, which holds `/tmp` and the other tmpfs mounts.
     fn copy_to_memory(&self, call: &mut Call<'_>) -> Result {
         ensure(call.kernel.files.memory_used() + self.size() <= MEMORY_VOLUME_BYTES, ENOSPC)?;
 
@@ -123,6 +128,7 @@ impl Inode {
             return Ok(());
         }
 
+        // A shared mapping must show later changes, so it moves to a memfd with the copy's bytes.
         let mut cache = Cache::new(0)?;
         cache.write(0, bytes)?;
         if self.volume == Volume::Memory {
@@ -140,13 +146,15 @@ impl Inode {
         self.update(call, |_| {});
     }
 
-    /// Like [`update`](Self::update). With a `kind`, a power failure can lose the change.
+    /// Like [`update`](Self::update). `kind` names the attribute that a program asked to change,
+    /// such as the mode. With a `kind`, a power failure can lose the change.
     fn update_as(
         &self,
         call: &mut Call<'_>,
         kind: Option<AttributeKind>,
         change: impl FnOnce(&mut Attributes),
     ) {
+        // Remember the first regular file that the program changes in memory, and not on its disk.
         if self.volume == Volume::Memory && self.kind() == libc::S_IFREG {
             let first = &mut call.kernel.files.first_in_memory;
             if first.is_none() {
@@ -167,6 +175,7 @@ impl Inode {
                 _ => disk.set_attributes(target, &attributes.encode()),
             })
         };
+        // This does nothing for an inode that is not on the disk.
         let stored = self.with_target(store);
         assert!(stored.is_none_or(|result| result.is_ok()), "attributes never fail");
     }

@@ -1,4 +1,8 @@
-//! The bytes of a regular file, wherever they are.
+//! The bytes of a regular file: in a file of the real machine, on the simulated disk, or in memory.
+//!
+//! A file that a program maps or executes can also have a *cache*: a memfd that the real kernel can
+//! map. A *store* is a program's write to a shared mapping. It changes only the cache, and elara
+//! finds it later by comparing the cache with its `clean` copy of the bytes on the disk.
 
 use std::fs::File;
 use std::ops::Range;
@@ -99,6 +103,7 @@ impl Inode {
     pub fn next_data(&self, call: &mut Call<'_>, offset: u64) -> Result<Option<Range<u64>>> {
         let file = self.disk_file(call)?;
         let content = self.content()?.borrow();
+        // A store may have filled a hole without the disk knowing. Then all bytes count as data.
         let has_stores = content.cache.as_ref().is_some_and(|cache| cache.clean.is_some());
 
         let run = match (&content.store, file) {
@@ -154,10 +159,12 @@ impl Inode {
             // A failed write may have made the file longer, and so may a misdirected one.
             let size =
                 call.machine.disk().metadata(DiskTarget::Open(file)).expect("it is open").len;
+            // The number of bytes of this write that lie within the file, if the file has grown.
             let grown = if size > content.size { size.min(end).saturating_sub(offset) } else { 0 };
             content.size = size;
             if let Some(cache) = &mut content.cache {
                 cache.set_size(size)?;
+                // The caller reports these bytes as written, so mappings must show them too.
                 if written.is_err() && grown > 0 {
                     cache.write(offset, &bytes[..grown as usize])?;
                 }
@@ -168,6 +175,7 @@ impl Inode {
             ensure(used + bytes.len() as u64 <= MEMORY_VOLUME_BYTES, ENOSPC)?;
             pages.write(offset, bytes);
         } else {
+            // The file is in memory, and its bytes are only in its cache.
             ensure(end <= MEMORY_VOLUME_BYTES, ENOSPC)?;
         }
 
@@ -201,6 +209,7 @@ impl Inode {
 
     /// Makes the bytes of a range zero. They keep their space.
     pub fn zero(&self, call: &mut Call<'_>, mut range: Range<u64>) -> Result {
+        // Only the cache has the stores to mappings, so it decides which pages need a write.
         let cached =
             self.content()?.borrow().cache.as_ref().map(|cache| cache.nonzero_pages(range.clone()));
         if let Some(pages) = cached {
@@ -210,6 +219,7 @@ impl Inode {
             return Ok(());
         }
 
+        // Holes are zero already, so only the runs of data are overwritten.
         while let Some(run) = self.next_data(call, range.start)?
             && run.start < range.end
         {
@@ -245,8 +255,9 @@ impl Inode {
         Ok(())
     }
 
-    /// Like [`write_back`](Self::write_back), but the program has not asked for it. If it fails,
-    /// the next sync tries again.
+    /// Writes the sectors that stores have changed to the disk, like
+    /// [`write_back`](Self::write_back). But the program has not asked for it, so it gets no error:
+    /// a sector that fails stays changed, and the next sync tries again.
     pub(super) fn write_stores(&self, disk: &mut Disk<'_>) {
         let mut content = self.content().expect("it was mapped").borrow_mut();
         let Content { store: Store::Disk(Some(handle)), cache: Some(cache), .. } = &mut *content

@@ -107,6 +107,7 @@ impl Device {
 
     pub(super) fn write(self, call: &mut Call<'_>, buffers: &Buffers) -> Result<usize> {
         ensure(self != Self::Full, ENOSPC)?;
+        // The kernel collects the output of the Antithesis SDK. The other devices discard theirs.
         if self == Self::Assertions {
             ensure(call.kernel.assertions.len() + buffers.len() <= ASSERTIONS_MAX, ENOSPC)?;
             call.kernel.assertions.extend(buffers.gather(0, buffers.len())?);

@@ -1,5 +1,8 @@
 //! Access to the simulated disk, and the paths of inodes there. [`elara_base::node::layout`]
 //! describes these paths.
+//!
+//! A disk operation returns at once, but completes later in virtual time. Until then, the operation
+//! is *pending*: a crash can still undo it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -48,10 +51,11 @@ pub(super) fn perform<T>(
     }
     files.has_pending_disk_io = true;
 
-    // No crash can undo a store to a mapping. So the program must not continue before the operation
-    // has completed.
+    // No crash can undo a program's write to a shared mapping. So a program with such a mapping
+    // must not continue before the operation has completed.
     call.kernel.must_end_step |= files.page_cache.is_written_by_stores();
 
+    // This also takes a backtrace, if one was requested for this operation.
     let result = call.watching_disk(operation);
     call.kernel.clock.update(&call.machine);
     result.map_err(|error| fail(call, error))
@@ -80,7 +84,8 @@ pub(super) fn fail(call: &mut Call<'_>, error: DiskError) -> Errno {
 /// Blocks until the disk operations of this step have completed. Call it before a change of the
 /// node's memory: a crash could undo those operations, but not the change that follows them.
 ///
-/// A copy from the disk reads its source again in each attempt. It waits for that read only once.
+/// A blocked call runs again from its start, so a copy from the disk would read, and wait, for
+/// ever. `may_end_step` prevents that: a call waits for its own operations only once.
 pub(super) fn wait_for_operations(call: &mut Call<'_>) -> Result {
     if call.kernel.files.has_pending_disk_io && call.may_end_step() {
         Err(call.end_step())
@@ -99,7 +104,8 @@ pub(super) const fn number(inode: u64) -> u64 {
     inode + 2
 }
 
-/// The path of an inode of the disk. `ENOENT` if it has no name.
+/// The path of an inode on the simulated disk. `ENOENT` if it has no name. The disk's root is the
+/// first working directory, and all other paths of the program lie below `OUTSIDE`.
 pub(super) fn path(inode: &Inode) -> Result<String> {
     if inode.directory().is_ok_and(|directory| directory.is_disk_root) {
         return Ok(String::new());

@@ -46,6 +46,7 @@ pub(super) fn names(call: &Call<'_>, directory: &Inode) -> Vec<Vec<u8>> {
     }
 }
 
+/// Generates the inode for a name in a directory. `None` if the kernel generates no such name.
 pub(super) fn look_up(call: &Call<'_>, directory: &Rc<Inode>, name: &[u8]) -> Option<Rc<Inode>> {
     let path = directory.path_of(name)?;
     let generated = at(call, &path)?;

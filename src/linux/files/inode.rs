@@ -1,5 +1,5 @@
-//! The inodes of the tree. Those that the node has written are always in memory; that of a real
-//! file is loaded at its first lookup.
+//! The inodes of the tree. Those that the node has written are always in memory. The inode of a
+//! *real* file, which is one of the machine on which elara runs, is loaded at its first lookup.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -160,6 +160,8 @@ impl Inode {
         // Root owns the generated files, so the bits for others apply. The user owns all the rest.
         let shift = if self.volume == Volume::System { 0 } else { 6 };
         let missing = wanted as u32 & !(self.attributes.borrow().mode >> shift);
+        // A read-only real file is writable, unless a program has set that mode: the write goes to
+        // the node's own copy.
         ensure(missing == 0 || (missing == libc::W_OK as u32 && self.has_real_mode()), EACCES)
     }
 
@@ -168,6 +170,7 @@ impl Inode {
         self.names.borrow().first()?.directory.upgrade()
     }
 
+    /// Whether it is `/`: the only mount point without a name.
     pub fn is_root(&self) -> bool {
         self.directory().is_ok_and(|directory| directory.is_mount_point)
             && self.names.borrow().is_empty()
@@ -227,12 +230,14 @@ impl Inode {
             // As in other union file systems, 1 means that the subdirectories were not counted.
             Body::Directory(directory) if directory.real.is_some() || directory.has_generated => 1,
             Body::Directory(directory) => {
+                // Its name, its `.`, and the `..` of each subdirectory.
                 2 + directory.entries.borrow().values().filter(|entry| entry.is_directory()).count()
             }
             _ => self.names.borrow().len(),
         }
     }
 
+    /// The result of `stat`.
     pub fn status(&self, call: &mut Call<'_>) -> Result<Status> {
         let special_device = match &self.body {
             Body::Generated(Generated::Object(description)) => {
@@ -247,6 +252,7 @@ impl Inode {
 
         let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / STAT_BLOCK_SIZE;
         let Attributes { mode, accessed, modified, changed, .. } = *self.attributes.borrow();
+        // Root owns the generated files, except those in `/proc/PID`, where `ps` finds the user.
         let is_about_process =
             || self.path().is_some_and(|path| super::proc::is_about_process(&path));
         let belongs_to_root = self.volume == Volume::System && !is_about_process();

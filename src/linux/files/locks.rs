@@ -80,6 +80,7 @@ impl Locks {
         held.push(lock);
     }
 
+    /// Unlocks a range of bytes for `owner`, and wakes the waiters if that has freed any.
     pub fn release(&self, owner: LockOwner, range: Range<u64>) {
         let overlaps = |lock: &mut FileLock| {
             lock.owner == owner && lock.range.start < range.end && range.start < lock.range.end

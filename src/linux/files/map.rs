@@ -1,4 +1,7 @@
 //! The real files behind mappings and executables.
+//!
+//! The real kernel can map and execute only real files. So a file of the node gets a *cache*: a
+//! memfd with its content. A *store* is a program's write to a shared mapping.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -38,6 +41,7 @@ pub(crate) fn open_executable(
     ensure(inode.kind() == libc::S_IFREG, EACCES)?;
     inode.check_access(libc::X_OK)?;
 
+    // If the file is open elsewhere too, duplicate its descriptor.
     let content = Rc::try_unwrap(read_only(call, &inode)?).or_else(|file| file.try_clone())?;
     let path = inode.path().unwrap_or_else(|| format!("/#{} (deleted)", inode.number).into());
     Ok(Executable { content, path })
@@ -68,8 +72,8 @@ pub(crate) fn map_file(
     content.borrow_mut().was_shared |= mapping.flags & libc::MAP_SHARED != 0;
 
     // elara does not see `mprotect`. It assumes that a `PROT_NONE` mapping will become writable,
-    // but not a read-only one: looking for stores would slow down each sync of a database that only
-    // reads through its mapping.
+    // and that a read-only mapping of a named file will not. Otherwise, looking for stores would
+    // slow down each sync of a database that only reads through its mapping.
     let expects_stores = has_prot_write || mapping.protection == libc::PROT_NONE;
     let is_writable = is_shared && !is_sealed && (expects_stores || !inode.is_linked());
     if !is_writable {
@@ -81,6 +85,7 @@ pub(crate) fn map_file(
     }
 
     inode.load_cache(call)?;
+    // No crash undoes a store, so the earlier disk operations must complete first.
     disk::wait_for_operations(call)?;
     call.kernel.files.page_cache.add_mapped(inode, is_writable);
 
@@ -119,6 +124,7 @@ pub(super) fn move_mappings(call: &mut Call<'_>, real: &Path, cache: &Cache) -> 
 pub(crate) fn map_zeros(call: &mut Call<'_>, mapping: Mapping) -> Result<Pointer> {
     const ADDRESS_SPACE_BYTES: u64 = 1 << 48;
 
+    // The program chooses the length, and no mapping is larger than the address space.
     let zeros = Cache::new((mapping.length as u64).min(ADDRESS_SPACE_BYTES))?;
     call.map(zeros.file.as_fd(), Mapping { offset: 0, ..mapping })
 }

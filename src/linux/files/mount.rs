@@ -46,6 +46,7 @@ pub(super) fn mount(
     cache: &PageCache,
     folder: Option<&Path>,
 ) -> DiskResult<[Rc<Inode>; 2]> {
+    // After a power failure, this drops the files that were in memory.
     let has_lost_power = cache.begin_mount(machine);
 
     let disk_path = folder.unwrap_or(Path::new(HOME));
@@ -62,12 +63,14 @@ pub(super) fn mount(
     let root = skeleton(cache, disk_path, &disk_root);
     attach_disk_root(&root, disk_path, &disk_root);
 
+    // The disk has the working directory at its root, and all other paths below `OUTSIDE`.
     let mut loader = Loader::new(machine.disk());
     loader.load(&disk_root, "")?;
     if loader.disk.metadata(DiskTarget::Path(OUTSIDE)).is_ok() {
         loader.load(&root, OUTSIDE)?;
     }
     let files = loader.files;
+    // This passes the previous program's writes to shared mappings on to the new inodes.
     cache.end_mount(machine, &files, has_lost_power)?;
     Ok([root, disk_root])
 }
@@ -94,6 +97,7 @@ fn skeleton(cache: &PageCache, disk_path: &Path, disk_root: &Rc<Inode>) -> Rc<In
     let root = real("/");
     let var = real("/var");
     let dev = system("/dev");
+    // The name of the home directory is its path without the leading slash.
     root.attach(&HOME.as_bytes()[1..], &real(HOME));
     root.attach(b"etc", &real("/etc"));
     root.attach(b"var", &var);
@@ -146,6 +150,7 @@ struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
+    /// Reads the whiteouts: the files in `REMOVED`, each named after a real path that it hides.
     fn new(mut disk: Disk<'a>) -> Self {
         let mut removed = BTreeMap::<_, BTreeSet<_>>::new();
         for path in disk.names(REMOVED).iter().flatten().filter_map(|name| unescape(name)) {
@@ -186,6 +191,7 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
+    /// The inode for an entry of the disk. All hard links to a file get the same inode.
     fn inode(&mut self, metadata: &DiskMetadata) -> Rc<Inode> {
         let mode =
             if metadata.is_directory { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 };

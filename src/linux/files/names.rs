@@ -1,5 +1,8 @@
 //! Changes of directories. Each is checked first, then made on the disk, which may fail, and then
 //! in memory.
+//!
+//! Files of the real machine show through the node's tree, and never change. So `prepare_change`
+//! first replaces such a file or directory by the node's private copy.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -114,11 +117,16 @@ pub(crate) fn link(call: &mut Call<'_>, inode: &Rc<Inode>, resolved: &ResolvedPa
     Ok(())
 }
 
-/// Removes a name: with `is_directory` that of an empty directory, and otherwise that of a file.
-pub(crate) fn remove(call: &mut Call<'_>, resolved: &ResolvedPath, is_directory: bool) -> Result {
+/// Removes a name: with `expects_directory` that of an empty directory, as `rmdir` does, and
+/// otherwise that of a file.
+pub(crate) fn remove(
+    call: &mut Call<'_>,
+    resolved: &ResolvedPath,
+    expects_directory: bool,
+) -> Result {
     let inode = resolved.existing()?;
-    check_removable(resolved, is_directory)?;
-    ensure(!is_directory || inode.list(call)?.is_empty(), ENOTEMPTY)?;
+    check_removable(resolved, expects_directory)?;
+    ensure(!expects_directory || inode.list(call)?.is_empty(), ENOTEMPTY)?;
 
     resolved.directory.prepare_change(call)?;
     hide_real(call, resolved)?;
@@ -145,6 +153,7 @@ pub(crate) fn rename(
     let is_exchange = flags & libc::RENAME_EXCHANGE != 0;
     let may_replace = flags & libc::RENAME_NOREPLACE == 0;
     ensure(from.directory.volume == to.directory.volume, EXDEV)?;
+    // Neither path may be the root, or end in `.` or `..`.
     ensure(from.is_entry(), EBUSY)?;
     ensure(to.is_entry(), if may_replace { EBUSY } else { EEXIST })?;
 
@@ -157,6 +166,7 @@ pub(crate) fn rename(
     ensure(!is_within(&to.directory, &moved), EINVAL)?;
     if let Some(other) = &other {
         ensure(!is_within(&from.directory, other), if is_exchange { EINVAL } else { ENOTEMPTY })?;
+        // If both names are links to the same file, rename(2) does nothing.
         if Rc::ptr_eq(other, &moved) {
             return Ok(());
         }
@@ -202,6 +212,7 @@ fn is_within(inode: &Rc<Inode>, ancestor: &Rc<Inode>) -> bool {
     inode.ancestors().any(|directory| Rc::ptr_eq(&directory, ancestor))
 }
 
+/// Reports a rename to inotify. A new cookie pairs the events of the two directories.
 fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &ResolvedPath, to: &ResolvedPath) {
     let cookie = &mut call.kernel.files.last_cookie;
     *cookie = cookie.wrapping_add(1);
@@ -211,6 +222,8 @@ fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &ResolvedPath, to: &Re
     inode.notify_entry(libc::IN_MOVE_SELF, &[], inode, NO_COOKIE);
 }
 
+/// Hides the real files behind the names that go away. Then renames on the disk, unless the names
+/// are in memory.
 fn rename_on_disk(
     call: &mut Call<'_>,
     from: &ResolvedPath,
@@ -243,24 +256,30 @@ fn check_free(resolved: &ResolvedPath, kind: u32) -> Result {
     resolved.directory.check_access(libc::W_OK)
 }
 
-fn check_removable(resolved: &ResolvedPath, is_directory: bool) -> Result {
+/// Checks that this name can be removed. Its inode must be a directory if `expects_directory`, and
+/// must not be one otherwise.
+fn check_removable(resolved: &ResolvedPath, expects_directory: bool) -> Result {
     let inode = resolved.existing()?;
     resolved.directory.check_access(libc::W_OK)?;
     ensure(inode.volume != Volume::System, EPERM)?;
-    ensure(inode.is_directory() == is_directory, if is_directory { ENOTDIR } else { EISDIR })?;
+    let wrong_type = if expects_directory { ENOTDIR } else { EISDIR };
+    ensure(inode.is_directory() == expects_directory, wrong_type)?;
     ensure(!inode.directory().is_ok_and(|directory| directory.is_mount_point), EBUSY)
 }
 
+/// Checks that the inode with this name can move into the directory `destination`.
 fn check_movable(call: &Call<'_>, resolved: &ResolvedPath, destination: &Rc<Inode>) -> Result {
     let inode = resolved.existing()?;
     check_removable(resolved, inode.is_directory())?;
 
-    // The next start looks for the root of the disk at the same path.
+    // The next start looks for the root of the disk at the same path, so no directory above that
+    // root may move.
     ensure(!is_within(&call.kernel.files.disk_root, &inode), EBUSY)?;
 
     if !inode.is_directory() || Rc::ptr_eq(&resolved.directory, destination) {
         return Ok(());
     }
+    // A directory that gets a new parent must be writable, because its `..` changes.
     inode.check_access(libc::W_OK)?;
     ensure(destination.ancestors().count() + height(&inode) <= DEPTH_MAX, ENAMETOOLONG)
 }
@@ -271,10 +290,11 @@ fn height(inode: &Inode) -> usize {
     1 + directory.entries.borrow().values().map(|entry| height(entry)).max().unwrap_or(0)
 }
 
-/// Keeps the real file with this name from showing when the name is gone. On the disk, a power
-/// failure may bring the name back.
+/// Keeps the real file with this name from showing when the name is gone.
 fn hide_real(call: &mut Call<'_>, resolved: &ResolvedPath) -> Result {
     if resolved.directory.volume == Volume::Disk {
+        // Copying the file to the disk hides the original for ever. A power failure that undoes the
+        // removal then brings the copy back.
         return resolved.existing()?.prepare_change(call);
     }
     if resolved.directory.real_entry(&resolved.name).is_some() {

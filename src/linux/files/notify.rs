@@ -50,6 +50,7 @@ struct Instance {
 pub(crate) struct Inotify(Rc<Instance>);
 
 impl Instance {
+    /// Queues an event for the watch `id`. A full queue gets one `IN_Q_OVERFLOW` instead.
     fn push(&self, id: i32, mask: u32, cookie: u32, name: &[u8]) {
         let mut events = self.events.borrow_mut();
         if events.len() >= EVENTS_MAX && mask != libc::IN_Q_OVERFLOW {
@@ -57,6 +58,7 @@ impl Instance {
             return self.push(NO_WATCH, libc::IN_Q_OVERFLOW, NO_COOKIE, &[]);
         }
 
+        // A name is followed by a zero byte, and then padded.
         let length =
             if name.is_empty() { 0 } else { (name.len() + 1).next_multiple_of(HEADER_SIZE) };
         let mut event = Structure::zeroed(HEADER_SIZE + length);
@@ -74,6 +76,7 @@ impl Instance {
         }
     }
 
+    /// Removes a watch. As in Linux, its last event is `IN_IGNORED`.
     fn remove(&self, id: i32) -> Result {
         self.watches.borrow_mut().remove(&id).ok_or(EINVAL)?;
         self.push(id, libc::IN_IGNORED, NO_COOKIE, &[]);
@@ -118,17 +121,19 @@ impl Inode {
         self.notify_entry(event, &[], self, NO_COOKIE);
     }
 
-    /// Reports an event of `inode` to the watches of this one. The two events of a rename have the
-    /// same `cookie`.
+    /// Reports an event of `inode` to the watches of this one. `name` is the name of `inode` in
+    /// this directory, and empty if the event is about this inode itself. The two events of a
+    /// rename have the same `cookie`.
     pub(super) fn notify_entry(&self, event: u32, name: &[u8], inode: &Self, cookie: u32) {
         let is_self_event = event & (libc::IN_DELETE_SELF | libc::IN_MOVE_SELF) != 0;
-        let kind = if inode.is_directory() && !is_self_event { libc::IN_ISDIR } else { 0 };
+        let directory_flag =
+            if inode.is_directory() && !is_self_event { libc::IN_ISDIR } else { 0 };
 
         for watch in self.watches.borrow().iter().filter_map(Weak::upgrade) {
             let instance = watch.instance.upgrade().expect("an instance owns its watches");
             let is_wanted = watch.mask.get() & event != 0;
             if is_wanted {
-                instance.push(watch.id, event | kind, cookie, name);
+                instance.push(watch.id, event | directory_flag, cookie, name);
             }
 
             let is_one_shot = watch.mask.get() & libc::IN_ONESHOT != 0;
@@ -138,8 +143,11 @@ impl Inode {
         }
     }
 
-    /// Reports that one of its names was removed.
+    /// Reports to its own watches that one of its names was removed. The events have no name,
+    /// because they are about the watched inode itself.
     pub(super) fn notify_unlinked(&self) {
+        // A file's link count has changed, which is an attribute. Linux reports that for `unlink`,
+        // but not for `rmdir`.
         if !self.is_directory() {
             self.notify_entry(libc::IN_ATTRIB, &[], self, NO_COOKIE);
         }
@@ -169,6 +177,7 @@ impl File for Inotify {
             events.pop_front();
         }
 
+        // A read returns only whole events, so it fails if the first one does not fit.
         ensure(!bytes.is_empty(), EINVAL)?;
         transfer.buffers.scatter(0, &bytes)?;
         Ok(bytes.len())

@@ -114,6 +114,7 @@ impl OpenFile {
         let directory = self.inode.directory()?;
         ensure(self.inode.is_linked(), ENOENT)?;
 
+        // List the directory only at its start, so that positions stay valid while it is read.
         if self.position.get() == 0 || self.entries.borrow().is_empty() {
             let mut entries = self.inode.list(call)?;
             if directory.real.is_none() && self.inode.volume != Volume::System {
@@ -146,7 +147,8 @@ impl OpenFile {
         Ok(count)
     }
 
-    /// `initial` is the content that was generated when the file was looked up.
+    /// Reads a file that the kernel generates, such as one in `/proc`. `initial` is the content
+    /// that was generated when the file was looked up.
     fn read_generated(
         &self,
         call: &Call<'_>,
@@ -155,7 +157,8 @@ impl OpenFile {
         buffers: &Buffers,
     ) -> Result<usize> {
         let mut content = self.generated.borrow_mut();
-        // Programs keep files of `/proc` open, and read them again from the start.
+        // Programs keep files of `/proc` open, and read them again from the start. Such a read must
+        // get fresh content.
         if offset == 0
             && content.is_some()
             && let Some(Generated::File(bytes)) = generated::at(call, &self.first_path)
@@ -170,11 +173,13 @@ impl OpenFile {
         Ok(count)
     }
 
-    /// Returns the range of the file that was written.
+    /// Writes to a regular file, chunk by chunk. Returns the range of the file that was written,
+    /// which is shorter than the buffers at `RLIMIT_FSIZE`, or if an error follows some bytes.
     fn write_content(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<Range<u64>> {
         self.inode.prepare_change(call)?;
         let appends = transfer.flags & libc::O_APPEND != 0;
         let offset = if appends { self.inode.size() } else { self.offset(transfer)? };
+        // The write fails only if not even its first byte is within the limit.
         check_size_limit(call, offset + 1)?;
         let room = call.process().limits.soft(libc::RLIMIT_FSIZE) - offset;
         let mut count = room.min(transfer.buffers.len() as u64);
@@ -182,6 +187,7 @@ impl OpenFile {
         for (start, length) in chunks(0..count) {
             let old_size = self.inode.size();
             let bytes = transfer.buffers.gather(start as usize, length);
+            // After the first chunk, the program sees an error only as a short count.
             let visibility =
                 if start > 0 { ErrorVisibility::ShortCount } else { ErrorVisibility::Error };
             let write = |call: &mut Call<'_>| self.inode.write(call, offset + start, &bytes?);
@@ -266,6 +272,8 @@ impl File for OpenFile {
         if let Body::Generated(Generated::Device(device)) = &self.inode.body {
             return device.write(call, transfer.buffers);
         }
+        // With `O_DSYNC`, an earlier attempt of this call may have written, and blocked in the
+        // sync.
         if let Some(result) = resume_sync(call) {
             return result;
         }
@@ -314,6 +322,7 @@ impl File for OpenFile {
     }
 
     fn on_close(&self, process: Pid) {
+        // Closing any descriptor of a file releases all POSIX record locks of the process on it.
         self.inode.locks.release(LockOwner::Process(process), 0..u64::MAX);
     }
 }

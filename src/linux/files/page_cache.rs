@@ -1,5 +1,9 @@
 //! The memory that a node keeps when its program is killed: the files of `/tmp` and of the other
 //! tmpfs mounts, and the stores to shared mappings.
+//!
+//! A *store* is a program's write to mapped memory. It changes only the file's `Cache`, whose
+//! `clean` copy has the bytes that are on the disk. Each start of a program *mounts* a new file
+//! tree.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -114,6 +118,7 @@ impl PageCache {
     /// Forgets the mapped files that nothing can reach any more. Call it only when no crash can
     /// undo their removal.
     pub(super) fn forget_removed(&self) {
+        // A count of 1 is this map's own reference.
         self.0
             .mapped
             .borrow_mut()
@@ -137,8 +142,9 @@ impl PageCache {
         has_lost_power
     }
 
-    /// Passes the stores to mapped files on to the new inodes of the disk, which are given by their
-    /// numbers.
+    /// Passes the previous program's stores on to the files of the new tree. `inodes` has these
+    /// files, by inode number. After a power failure only some stores survive; otherwise all do,
+    /// unsynced.
     pub(super) fn end_mount(
         &self,
         machine: &mut Machine<'_>,

@@ -87,6 +87,7 @@ fn fixed_names(files: &[(&str, Source)], directory: &str) -> Vec<String> {
     names
 }
 
+/// The entry at a path within `/proc/PID`, or within `/proc/PID/task/TID`.
 fn find_in_task(task: Task<'_, '_>, path: &[&str]) -> Option<Generated> {
     let Task { call, process, is_thread, .. } = task;
     let is_alive = process.end.is_none();

@@ -54,7 +54,8 @@ pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inod
     Some(inode)
 }
 
-/// The inode for a real directory. It is empty if there is none with this path.
+/// The inode for a real directory. It is empty if there is none with this path. `directory`
+/// supplies the other fields, such as `is_mount_point`.
 pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> Inode {
     let origin = path.as_os_str().as_bytes().to_vec();
     let number = number_of_path(&origin);
@@ -81,8 +82,10 @@ pub(super) fn entries(directory: &Path) -> impl Iterator<Item = DirectoryEntry> 
     })
 }
 
+/// Opens a real regular file for reading.
 pub(crate) fn open(path: &Path) -> Result<File> {
-    // The file may have been replaced since its lookup.
+    // The file may have been replaced since its lookup. These flags make it harmless to open a
+    // link, a FIFO or a terminal instead.
     let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK | libc::O_NOCTTY;
     let file = File::options().read(true).custom_flags(flags).open(path)?;
     ensure(file.metadata()?.is_file(), EACCES)?;

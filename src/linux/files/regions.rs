@@ -51,6 +51,7 @@ impl MappedRegion {
             is_shared: permissions.ends_with('s'),
             offset: hex(offset)?,
             inode: inode.parse().ok()?,
+            // The kernel escapes a newline in a path as `\012`.
             path: path.trim_start().replace("\\012", "\n"),
         })
     }

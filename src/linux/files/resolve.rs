@@ -87,6 +87,8 @@ fn start_of(call: &Call<'_>, fd: Fd) -> Result<Rc<Inode>> {
     call.process().descriptors.get(fd).map(inode_of)
 }
 
+/// Resolves a path, one component at a time. `follow` applies only to the last component: links
+/// before it are always followed. `links_followed` counts the links of the whole resolution.
 fn walk(
     call: &Call<'_>,
     start: Rc<Inode>,
@@ -101,6 +103,7 @@ fn walk(
     let mut names = path.split(|&byte| byte == b'/').filter(|name| !name.is_empty()).peekable();
     while let Some(name) = names.next() {
         let directory = resolved.inode.ok_or(ENOENT)?;
+        // This fails with `ENOTDIR` if the previous component is not a directory.
         directory.directory()?;
         directory.check_access(libc::X_OK)?;
         ensure(name.len() <= NAME_MAX, ENAMETOOLONG)?;
@@ -135,6 +138,7 @@ fn follow_link(
     *links_followed += 1;
     ensure(*links_followed <= LINKS_MAX, ELOOP)?;
 
+    // A link in `/proc/PID/fd` leads directly to the open file, which may have no path.
     if let Body::Generated(Generated::Descriptor(description)) = &link.body {
         return Ok(ResolvedPath { inode: Some(inode_of(description)), ..resolved });
     }
@@ -200,7 +204,9 @@ impl Inode {
         }
         for name in names {
             let Some(inode) = self.look_up(call, &name) else { continue };
-            // A real file that was renamed has been copied, but a real directory has not.
+            // A lookup attaches a real inode to `entries`, so it must be hidden here too. A real
+            // directory that was renamed is not stored either, but has no real entry of its new
+            // name, and so is listed.
             let is_hidden =
                 hides_real && !inode.is_stored.get() && self.real_entry(&name).is_some();
             if !is_hidden {

@@ -40,6 +40,7 @@ impl RunningSync {
         self.callback.set(Some(Box::new(callback)));
     }
 
+    /// Records the disk's result, and wakes the thread or calls the callback that waits for it.
     pub(super) fn end(self: Rc<Self>, result: DiskResult) {
         self.failed_syncs.update(|count| count + u64::from(result.is_err()));
         self.result.set(Some(result));
@@ -56,6 +57,8 @@ impl RunningSync {
             return Err(disk::fail(call, error));
         }
 
+        // A successful sync long enough after the last disk error shows that the program has
+        // recovered.
         let now = call.now();
         let failed_at = &mut call.kernel.files.failed_at;
         if failed_at.is_some_and(|at| at + RECOVERED_AFTER <= now) {
@@ -71,6 +74,7 @@ impl fmt::Debug for RunningSync {
     }
 }
 
+/// The sync in which an earlier attempt of this call has blocked.
 fn awaited_sync(call: &Call<'_>) -> Option<Rc<RunningSync>> {
     call.progress.state.as_ref()?.downcast_ref().cloned()
 }
@@ -100,8 +104,8 @@ pub(crate) fn sync_after_write(flags: i32, bytes: Range<u64>) -> SyncScope {
     SyncScope { bytes, has_inode: flags & libc::O_SYNC == libc::O_SYNC }
 }
 
-/// Syncs this part of a regular file, and then returns `value`.
-/// The handler must begin with [`resume_sync`].
+/// Syncs the part `scope` of a regular file, and then returns `value`. It blocks the call, whose
+/// handler then runs again from its start. So the handler must begin with [`resume_sync`].
 pub(crate) fn sync_file(
     call: &mut Call<'_>,
     inode: &Inode,
@@ -109,6 +113,8 @@ pub(crate) fn sync_file(
     value: usize,
 ) -> Result<usize> {
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
+    // Writes to shared mappings must reach the disk first: in a crash test those to all files, and
+    // in any case those to this file.
     call.kernel.files.write_stores(&mut call.machine);
     inode.write_back(call)?;
 
@@ -135,14 +141,18 @@ pub(crate) fn flush(call: &mut Call<'_>, inode: &Inode) -> Result {
     disk::perform(call, |disk| disk.sync(file))
 }
 
+/// Makes the entries of a directory durable. It does nothing for a directory that is not on the
+/// disk, or was removed.
 pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
     if inode.volume != Volume::Disk || !inode.is_linked() {
         return Ok(());
     }
 
+    // The whole node will wait, so first let it send its output so far.
     call.end_step_first()?;
-    // Even the sync of a real directory that has not changed commits the journal of ext4. This also
-    // writes the stores.
+    // Even the sync of a real directory that has not changed commits the journal of ext4. So the
+    // directory needs its copy on the disk. In a crash test, this call also writes the changes of
+    // shared mappings.
     inode.prepare_change(call)?;
 
     let path = disk::path(inode)?;
@@ -151,11 +161,13 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
 
 /// Syncs every dirty file and every directory of the disk, also after one has failed.
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
+    // The whole node will wait, so first let it send its output so far.
     call.end_step_first()?;
     call.kernel.files.write_stores(&mut call.machine);
 
     let mut pending = vec![Rc::clone(&call.kernel.files.root)];
-    // The walk stays on the disk, but the root of the disk may be below `/tmp`.
+    // The loop below visits only inodes of the disk. So it cannot reach the disk's root if that is
+    // below `/tmp`.
     let disk_root = &call.kernel.files.disk_root;
     if disk_root.ancestors().any(|ancestor| ancestor.volume != Volume::Disk) {
         pending.push(Rc::clone(disk_root));

@@ -83,7 +83,8 @@ pub(super) fn look_up(path: &Path) -> RealFile {
     let Some(metadata) = checked(fs::symlink_metadata(path)) else { return RealFile::Absent };
 
     if metadata.is_dir() {
-        // A node may write anywhere, and some systems give even `/` the mode 555.
+        // A node may write anywhere, and some systems give even `/` the mode 555. So the owner
+        // always gets all permissions.
         RealFile::Directory { mode: metadata.mode() & 0o1777 | 0o700 }
     } else if metadata.is_symlink() {
         checked(fs::read_link(path)).map_or(RealFile::Absent, RealFile::Link)
@@ -117,8 +118,8 @@ pub(super) fn list(directory: &Path) -> Vec<ListedName> {
     names
 }
 
-/// `None` if the file cannot be read. Each version of a file is read once, because the shrinker
-/// replays a record thousands of times.
+/// The CRC-32C of a real file; `None` if the file cannot be read. Each version of a file is read
+/// once, because the shrinker replays a record thousands of times.
 pub(super) fn checksum(path: &Path) -> Option<u32> {
     static KNOWN: Mutex<BTreeMap<[u64; 5], u32>> = Mutex::new(BTreeMap::new());
     let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);

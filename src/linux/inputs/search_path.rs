@@ -7,6 +7,9 @@
 //! A program that overrides another one may be a shim, as those of pyenv are. It removes its own
 //! folder from the `PATH` and searches again, so it would find its link for ever. Such a program
 //! gets the overriding folders themselves, with the links at the end.
+//!
+//! The *pinned* `PATH` is the user's whole `PATH` in a standard order, which a failure's record
+//! keeps. The `PATH` that programs get is derived from it.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -33,6 +36,8 @@ pub(super) fn pinned(user_path: &str) -> String {
         folders.iter().position(|folder| SYSTEM.contains(folder)).unwrap_or(folders.len());
     let (before, after) = folders.split_at(system_at);
 
+    // `front` has the folders that stay before the links. Going backwards, a folder joins them if
+    // it is node-local, or if it hides a program in one of them.
     let mut front = if after.is_empty() { Vec::new() } else { SYSTEM.to_vec() };
     front.extend(after.iter().filter(|folder| is_node_local(folder)));
     for folder in before.iter().rev() {
@@ -45,7 +50,8 @@ pub(super) fn pinned(user_path: &str) -> String {
     [front, vec![LINKS], linked].concat().join(":")
 }
 
-/// The `PATH` with which commands start.
+/// The `PATH` with which commands start: only the node-local and the system folders, with the links
+/// after the leading node-local ones. A `PATH` without the links stays as it is.
 pub(super) fn visible(pinned: &str) -> String {
     let mut folders: Vec<&str> = pinned.split(':').collect();
     if folders.contains(&LINKS) {
@@ -63,13 +69,16 @@ pub(super) fn for_shim(pinned: &str, has_program: impl Fn(&&str) -> bool) -> Opt
         return None;
     }
 
+    // Keep the folders before the links. Of those after them, keep the ones with the program.
     let mut rest = pinned.split(':');
     let mut folders: Vec<&str> = rest.by_ref().take_while(|folder| *folder != LINKS).collect();
     folders.extend(rest.filter(has_program).chain([LINKS]));
     Some(folders.join(":"))
 }
 
-/// The target of the link with this name. `real` maps a path to that of this machine.
+/// The target of the link with this name: the file that a shell would find on the pinned `PATH`.
+/// `None` if there is no such file, or if it is in a system folder and so needs no link. `real`
+/// maps a path to that of this machine.
 pub(super) fn link_target(
     pinned: &str,
     name: &OsStr,

@@ -4,6 +4,10 @@
 //! A replay goes further. Files that have moved show at their recorded paths. Modes, modification
 //! times and listings are the recorded ones, and what was absent stays so. Content always comes
 //! from this machine.
+//!
+//! A *visible* path is one that programs see, and a *real* path is one of this machine. A *move*
+//! maps a visible file or tree to its real path. The *project* is the folder in which commands
+//! start.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -74,6 +78,8 @@ impl View {
             ..Self::default()
         };
 
+        // A replay needs the recorded files and links. Find where they are on this machine, and
+        // then note those that differ.
         let mut needed: Vec<&Path> = Vec::new();
         for (path, file) in &record.files {
             if matches!(file, RecordedFile::File { .. } | RecordedFile::Link(_)) {
@@ -108,6 +114,7 @@ impl View {
         let real = found.unwrap_or(here);
         let mut real = real.canonicalize().unwrap_or(real);
 
+        // Each `_` above the project maps to the real folder at the same distance.
         for visible in Path::new(PROJECT).ancestors().filter(|path| is_of_project(path)) {
             self.moves.insert(visible.into(), real.clone());
             if !real.pop() {
@@ -124,6 +131,7 @@ impl View {
         let inside: Vec<_> =
             needed.iter().filter_map(|path| path.strip_prefix(recorded).ok()).collect();
         let has_files = |directory: &Path| inside.iter().any(|path| exists(&directory.join(path)));
+        // Nothing has moved if only the recorded directory has the files.
         if *recorded == present || (has_files(recorded) && !has_files(&present)) {
             return;
         }
@@ -139,8 +147,9 @@ impl View {
         }
     }
 
-    /// The move of a program that is missing on the recorded `PATH`, and is on the user's. If its
-    /// whole prefix is missing, such as `/home/ci/.pyenv`, its libraries have moved with it.
+    /// Finds a recorded program that is no longer in its folder of the recorded `PATH`, but is on
+    /// the user's `PATH`. Returns its old and its new path. If its whole prefix is missing, such as
+    /// `/home/ci/.pyenv`, it returns the two prefixes: the libraries have moved with the program.
     fn find_program(&self, path: &Path) -> Option<(PathBuf, PathBuf)> {
         let old = path.parent()?;
         let name = path.file_name()?;
@@ -177,7 +186,7 @@ impl View {
             (File { checksum: then, .. }, File { checksum: now, .. }) if then != now => {
                 Some("has changed")
             }
-            // Git keeps only the executable bit, and the real kernel needs it.
+            // Only the executable bit counts: Git keeps no other, and the real kernel needs it.
             (File { mode: then, .. }, File { mode: now, .. }) => {
                 ((then ^ now) & libc::S_IXUSR != 0).then_some("has other permissions")
             }
@@ -199,6 +208,7 @@ impl View {
             }
         }
 
+        // A change in the working directory leaves the least restoration, so it sorts first.
         all.sort_by_key(|(path, _)| self.restoration_after_change(path));
         let shown = |path| printable_line(&self.real_path(path).to_string_lossy(), SHOWN_MAX);
         all.iter().map(|(path, what)| format!("{} {what}", shown(path))).collect()
@@ -225,6 +235,7 @@ impl View {
 
     /// The record of a file, if `restoration` covers its path.
     fn restored(&self, path: &Path, restoration: Restoration) -> Option<&RecordedFile> {
+        // A change at `path` would reduce `restoration` exactly if it covers `path`.
         if restoration > self.restoration_after_change(path) { self.recorded(path) } else { None }
     }
 
@@ -260,6 +271,7 @@ impl View {
         file
     }
 
+    /// The names that a program sees in a directory: the recorded ones, if `restoration` covers it.
     pub fn list(&self, path: &Path, restoration: Restoration) -> Vec<ListedName> {
         if let Some(RecordedFile::Directory { names: Some(names), .. }) =
             self.restored(path, restoration)
@@ -320,6 +332,8 @@ impl View {
             return true;
         }
 
+        // pip puts a `.dist-info` folder beside each package. Look for one between the cache and
+        // the project.
         let has_packages = |folder: &Path| {
             let entries = machine::list(&self.real_path(folder));
             entries.iter().any(|(name, _)| name.ends_with(b".dist-info"))
@@ -329,6 +343,8 @@ impl View {
         folders.any(has_packages)
     }
 
+    /// Whether programs must not see a path in or near the project, because it differs between
+    /// machines: a cache of Python, or one of the system's real folders.
     fn is_hidden(&self, path: &Path) -> bool {
         if !is_of_project(path) {
             return false;
@@ -355,6 +371,8 @@ fn moved_neighbour(path: &Path, recorded: &Path, present: &Path) -> Option<(Path
     let rest = path.strip_prefix(old).ok()?;
     let top = rest.iter().next()?;
 
+    // The caller maps the working directory as a whole, unless it is the root. A tree beside it can
+    // have moved only with a common ancestor other than the root.
     let is_root = old.parent().is_none();
     let may_move = if old == recorded { is_root } else { !is_root && old != new };
     let to = new.join(top);

@@ -37,7 +37,8 @@ impl RunInputs {
     /// Adds the inputs of another run. Stops at the first file about which the two disagree, and
     /// returns its path.
     fn add(&mut self, other: Self) -> Option<PathBuf> {
-        // Only the folders that exist are on the `PATH`.
+        // Only the folders that exist are on the `PATH`. So a difference means that a folder was
+        // created or removed.
         let [ours, theirs] = [&self.view, &other.view].map(|view| {
             view.search_path.iter().flat_map(|path| path.split(':')).collect::<Vec<_>>()
         });
@@ -49,6 +50,7 @@ impl RunInputs {
             return Some(path.into());
         }
 
+        // If a directory's listings differ, name the entry that only one of them has.
         let (directory, names) = merge(&mut self.listings, other.listings)?;
         let (name, _) = only_in_one(&self.listings[&directory], &names)?;
         Some(PathBuf::from(directory).join(&*String::from_utf8_lossy(name)))

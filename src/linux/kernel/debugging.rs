@@ -35,7 +35,8 @@ pub struct WatchedCall {
 }
 
 impl Call<'_> {
-    /// Executes an operation on the disk, and takes a backtrace if that makes the watched call.
+    /// Executes an operation on the disk. The disk numbers its calls. If the operation makes the
+    /// call with the number of the `WatchedCall`, this records the thread's backtrace there.
     pub fn watching_disk<T>(&mut self, operation: impl FnOnce(&mut Disk<'_>) -> T) -> T {
         let mut disk = self.machine.disk();
         let Some(watched) = &self.kernel.watched_call else { return operation(&mut disk) };

@@ -84,7 +84,7 @@ impl LaunchKind {
 }
 
 impl Launch {
-    /// Loads the program into the first process. An error is a clause.
+    /// Loads the program into the calling process. An error is a clause for a message to the user.
     pub(super) fn load(self, call: &mut Call<'_>) -> Result<(), String> {
         let directory = call.process().directories.working.path().expect("it was just mounted");
         let defaults = ENVIRONMENT.map(|(name, value)| format!("{name}={value}").into_bytes());
@@ -102,8 +102,8 @@ impl Launch {
     }
 }
 
-/// Executes plain words as a shell would. `None` on any error: the caller then starts the real
-/// shell, which prints the proper message.
+/// Executes a simple command, such as `A=1 server -v`, as a shell would. `None` on any error: the
+/// caller then starts the real shell, which prints the proper message.
 fn load_plain(call: &mut Call<'_>, words: &[String], variables: &[Vec<u8>]) -> Option<()> {
     let command_start = words.iter().position(|word| !word.contains('='))?;
     let (assignments, arguments) = words.split_at(command_start);
@@ -121,6 +121,7 @@ fn load_plain(call: &mut Call<'_>, words: &[String], variables: &[Vec<u8>]) -> O
             .collect()
     };
 
+    // Like a shell, try the next folder only if this one has no such file.
     for path in candidates {
         let result = first_program(call, path, to_bytes(arguments), environment.clone());
         if result != Err(ENOENT) {

@@ -27,13 +27,14 @@ pub struct SideCommand {
 }
 
 impl SideCommand {
-    /// Empties its standard output and its standard error.
+    /// Returns the bytes that it has written since the last call. Its standard error goes to the
+    /// same pipe as its standard output, so the lines of both are in order.
     #[must_use]
     pub fn take_output(&self) -> Vec<u8> {
         self.streams.take_output().concat()
     }
 
-    /// Whether it has succeeded, once it has ended. An error is a clause.
+    /// `None` while it runs. An error says how it has ended, as in "it exited with code 1".
     #[must_use]
     pub fn result(&self) -> Option<Result<(), String>> {
         let end = ProgramEnd::from(self.end.get()?);
@@ -76,10 +77,11 @@ impl Kernel {
         self.network.reset_connections()
     }
 
-    /// Starts a command without input. Of `launch`, only its words and its variables count.
+    /// Starts a command without input. Of `launch`, only `arguments`, `plain_words` and
+    /// `environment` count.
     ///
     /// # Errors
-    /// A clause, if it cannot be executed.
+    /// The reason, if the command cannot be executed.
     pub fn start_side_command(
         &mut self,
         launch: Launch,
@@ -87,7 +89,8 @@ impl Kernel {
     ) -> Result<SideCommand, String> {
         self.clock.update(machine);
 
-        // Any real process will do as the parent: it is confined, and passes nothing else on.
+        // Fork a real process: no flags, no new stack, and no thread pointer. Any real process will
+        // do as the parent: it is confined, and passes nothing else on.
         let parent = self.threads.values_mut().next().ok_or("the program has ended")?;
         let tracee = Tracer::clone(&mut self.tracer, &mut parent.tracee, 0, Pointer::NULL, 0)
             .map_err(|error| format!("`fork` failed: {error}"))?;

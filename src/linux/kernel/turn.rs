@@ -8,6 +8,11 @@
 //! - each call takes [`CALL_TIME`], and more if the program has not been idle for very long;
 //! - a thread that repeats calls without a result is made to back off now and then;
 //! - a thread that spins without any call is parked until another one has run.
+//!
+//! # Blocking
+//!
+//! A handler that must wait returns `BLOCKED`, a pseudo-errno that no program sees. The handler
+//! then runs again from its start. Each such run is an *attempt* at the call.
 
 use std::time::Duration;
 
@@ -45,6 +50,7 @@ impl Kernel {
         self.threads.values().filter(|thread| self.is_runnable(thread)).map(|thread| thread.id)
     }
 
+    /// Whether a thread can run now: its wait has ended, and its process is not stopped.
     fn is_runnable(&self, thread: &Thread) -> bool {
         let is_due = match &thread.state {
             ThreadState::Running => true,
@@ -54,6 +60,7 @@ impl Kernel {
             }
             ThreadState::Stalled { is_over, .. } => *is_over,
             ThreadState::BackingOff(until) => *until <= self.clock.now(),
+            // Only the progress of another thread, or a signal, can end a spin loop.
             ThreadState::Spinning { after } => {
                 *after != self.scheduler.progress || self.is_interrupted(thread.id)
             }
@@ -96,18 +103,22 @@ impl Kernel {
             return tid;
         }
 
+        // The thread reads its clocks from a shared page, without a system call.
         let monotonic = self.clock.read(ClockKind::Monotonic);
         let wall = self.clock.read(ClockKind::Wall);
         self.tracer.clock_page().show(monotonic, wall);
 
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
+        // The thread may have written to a shared mapping, which a crash test must put in order.
         self.files.has_unwritten_stores = self.kind.has_exact_order();
 
-        // Two threads that spin must not wake each other for ever.
+        // Two threads that spin must not wake each other for ever, so repeating a loop is no
+        // progress.
         if !matches!(halt, Halt::Spins { has_moved: false }) {
             self.scheduler.progress += 1;
         }
+        // Each read of a clock has taken some virtual time.
         let elapsed = self.tracer.clock_page().take_elapsed();
         self.compute(tid, elapsed);
 
@@ -147,6 +158,8 @@ impl Kernel {
         self.has_starved
     }
 
+    /// Aborts the program because a thread has exceeded a limit. `limit` says which, for the
+    /// report.
     fn end_at_limit(&mut self, tid: Pid, limit: String) {
         self.end = Some(ProgramEnd::Aborted(limit));
         self.failed_thread = Some(self.thread_backtrace(tid, "was computing"));
@@ -183,8 +196,8 @@ impl Kernel {
         }
     }
 
-    /// Emulates the instruction that has faulted, if elara traps it on purpose. Otherwise delivers
-    /// the signal.
+    /// Emulates the instruction that has faulted, if elara traps it on purpose: a read of the time
+    /// counter, or one such as `rdrand`. Otherwise delivers the signal.
     fn on_fault(&mut self, tid: Pid, fault: &siginfo_t) {
         let counter = self.clock.read(ClockKind::Monotonic).as_nanos() as u64;
         self.count_call(tid);
@@ -229,6 +242,7 @@ impl Kernel {
             result => result,
         };
 
+        // Log the call when it first blocks and when it ends, but not at the attempts in between.
         let is_still_blocked = had_blocked && wait.is_some();
         if let Some(call_text) = call_text
             && !is_still_blocked
@@ -254,11 +268,13 @@ impl Kernel {
         tid
     }
 
-    /// Gives a thread the result of its call.
+    /// Gives a thread the result of its call, enters the handlers of the signals that have
+    /// interrupted it, and delays the thread if the scheduler asks for that.
     fn finish_call(&mut self, tid: Pid, request: &Request, result: Result<i64>, has_blocked: bool) {
         let is_interrupted = result == Err(EINTR) || result == Err(ERESTARTSYS);
         let return_value = match result {
             Ok(value) => value,
+            // The program sees `EINTR`, unless `deliver_signals` restarts the call.
             Err(ERESTARTSYS) => -i64::from(EINTR.number()),
             Err(error) => -i64::from(error.number()),
         };
@@ -268,6 +284,7 @@ impl Kernel {
             let restartable = (result == Err(ERESTARTSYS)).then_some(request);
             self.deliver_signals(tid, restartable);
         }
+        // A call such as `ppoll` may have replaced the signal mask.
         self.restore_mask(tid);
 
         let thread = self.threads.get_mut(&tid).expect("it runs");

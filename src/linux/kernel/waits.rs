@@ -80,6 +80,8 @@ impl Kernel {
                 _ if process.is_stopped => _ = all.insert(Awaited::Continuation),
                 ThreadState::Blocked { request, wait, .. } => {
                     let files = self.awaited_files(process, wait, restarts);
+                    // The name of the call explains a wait for no file, and the timeout of any
+                    // wait.
                     if (files.is_empty() || wait.deadline.is_some())
                         && let Some(name) = table::name(request)
                     {
@@ -129,13 +131,16 @@ impl Kernel {
         awaited
     }
 
+    /// The thing that a thread waits for on a socket. `None` for a socket without an IP address,
+    /// and for a peer that is no node.
     fn awaited_on_socket(
         &self,
         Socket { protocol }: &Socket,
         awaits_writable: bool,
         restarts: &Restarts,
     ) -> Option<Awaited> {
-        // `poll` waits on both queues, whichever events it wants.
+        // `poll` waits on both queues, whichever events it wants. So a thread counts as a reader if
+        // the socket listens, or is writable already.
         let is_reading =
             !awaits_writable || protocol.is_listening() || protocol.events() & POLLOUT != 0;
         let Ok(peer_address) = protocol.peer_address() else {
@@ -150,6 +155,7 @@ impl Kernel {
             return Some(Awaited::Room(name));
         }
 
+        // A connection is half-open if the peer has restarted since its last segment arrived.
         Some(match (protocol.heard_at(), restarts.get(&peer)) {
             (Some(heard), Some(&restart)) if heard <= restart => Awaited::HalfOpen(name),
             _ => Awaited::Data(name),

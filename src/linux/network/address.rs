@@ -53,7 +53,8 @@ pub(super) fn decode_peer(common: &SocketCommon, bytes: &[u8]) -> Result<SocketA
 
 /// Decodes a `sockaddr_in` or a `sockaddr_in6`.
 pub(super) fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
-    // The last field of a `sockaddr_in6` is optional.
+    // Both have the family at offset 0, and the port at 2. The address is at 4 in a `sockaddr_in`,
+    // and at 8 in a `sockaddr_in6`, whose last field is optional.
     let size_min = if domain == AF_INET { 16 } else { 24 };
     ensure(bytes.len() >= size_min, EINVAL)?;
     ensure(family(bytes)? == domain, EAFNOSUPPORT)?;
@@ -69,6 +70,7 @@ pub(super) fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
 
 /// Encodes an address for a socket of this domain.
 pub(super) fn encode(domain: i32, address: SocketAddr) -> Vec<u8> {
+    // A `sockaddr_in6` has 28 bytes, and a `sockaddr_in` 16. `decode` explains the offsets.
     let mut bytes = Structure::zeroed(if domain == AF_INET6 { 28 } else { 16 });
     bytes.set(0, domain as u16).set_bytes(2, &address.port().to_be_bytes());
 

@@ -18,7 +18,7 @@ pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>
     const RECORD_SIZE: usize = 16;
 
     // The question is a name, a type and a class. The name is a list of labels, each after its
-    // length, and ends with a zero.
+    // length, and ends with a zero. Only the first label counts, so any domain matches.
     let label_length = usize::from(*query.get(HEADER)?);
     let host = query.get(HEADER + 1..HEADER + 1 + label_length)?;
     let mut name_end = HEADER;
@@ -26,6 +26,7 @@ pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>
         name_end += 1 + usize::from(query[name_end]);
     }
     let record_type = u16::from_be_bytes(query.get(name_end + 1..name_end + 3)?.try_into().ok()?);
+    // The zero takes one byte, and the type and the class two each.
     let question_end = name_end + 5;
 
     let matching = names.iter().filter(|(_, name)| name.as_bytes().eq_ignore_ascii_case(host));

@@ -39,6 +39,7 @@ pub fn frames_of(packet: &Packet, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
 fn ip_headers(ends: [NodeId; 2], route: Route) -> PacketBuilderStep<IpHeaders> {
     let [source, destination] = ends.map(|node| {
         let ip = address_of(node).octets();
+        // The first byte marks an address that no manufacturer has assigned.
         [2, 0, ip[0], ip[1], ip[2], ip[3]]
     });
     let link = PacketBuilder::ethernet2(source, destination);

@@ -12,7 +12,7 @@ use crate::memory::{Memory, Pointer, Structure};
 
 /// The size of `struct ifreq`, and the offset of the value after the name.
 const REQUEST_SIZE: usize = 40;
-const VALUE: usize = libc::IFNAMSIZ;
+const VALUE_OFFSET: usize = libc::IFNAMSIZ;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interface {
@@ -83,7 +83,7 @@ fn encode(ip: Ipv4Addr) -> Vec<u8> {
 pub(super) fn ioctl(host: IpHost, memory: Memory, request: u32, argument: Pointer) -> Result {
     let request = libc::c_ulong::from(request);
     if request == libc::SIOCGIFCONF {
-        return list(host, memory, argument);
+        return list_addresses(host, memory, argument);
     }
 
     let value_of: fn(&Interface) -> Vec<u8> = match request {
@@ -106,25 +106,34 @@ pub(super) fn ioctl(host: IpHost, memory: Memory, request: u32, argument: Pointe
     // `SIOCGIFNAME` selects the interface by its index, and all other requests by its name.
     let mut fields = memory.structure(argument, REQUEST_SIZE)?;
     let is_selected = |interface: &Interface| match request {
-        libc::SIOCGIFNAME => interface.index == fields.get::<i32>(VALUE),
+        libc::SIOCGIFNAME => interface.index == fields.get::<i32>(VALUE_OFFSET),
         _ => fields.0.strip_prefix(interface.name.as_bytes()).is_some_and(|rest| rest[0] == 0),
     };
     let interface = interfaces(host).into_iter().find(is_selected).ok_or(ENODEV)?;
 
-    fields.set_bytes(0, &[0; VALUE]).set_bytes(0, interface.name.as_bytes());
-    fields.set_bytes(VALUE, &value_of(&interface));
+    // The reply has the name, padded with zeros, and then the value.
+    fields.set_bytes(0, &[0; VALUE_OFFSET]).set_bytes(0, interface.name.as_bytes());
+    fields.set_bytes(VALUE_OFFSET, &value_of(&interface));
     memory.write(argument, &fields.0)
 }
 
-/// Fills a `struct ifconf`. Without a buffer, it gets only the length.
-fn list(host: IpHost, memory: Memory, argument: Pointer) -> Result {
+/// Handles `SIOCGIFCONF`. `argument` points to a `struct ifconf`: the length of a buffer, and its
+/// address. The buffer gets a `struct ifreq` with the name and the address of each interface that
+/// fits, and the length becomes the number of bytes used. With a null buffer, only the needed
+/// length is returned.
+fn list_addresses(host: IpHost, memory: Memory, argument: Pointer) -> Result {
+    /// The offset of the buffer's address in a `struct ifconf`.
+    const IFC_BUF: usize = 8;
+
     let buffer_size = memory.get::<i32>(argument)?;
-    let buffer = Pointer(memory.get(argument + 8)?);
+    let buffer = Pointer(memory.get(argument + IFC_BUF)?);
 
     let mut entries = Vec::new();
     for interface in interfaces(host) {
         let mut entry = Structure::zeroed(REQUEST_SIZE);
-        entry.set_bytes(0, interface.name.as_bytes()).set_bytes(VALUE, &encode(interface.address));
+        entry
+            .set_bytes(0, interface.name.as_bytes())
+            .set_bytes(VALUE_OFFSET, &encode(interface.address));
         entries.extend(entry.0);
     }
 

@@ -82,6 +82,7 @@ impl ListedSocket {
             .set(IDIAG_UID, USER)
             .set(IDIAG_INODE, self.inode as u32);
 
+        // An IPv6 socket without a peer also reports its option `IPV6_V6ONLY`.
         if self.domain == AF_INET6 && self.peer.is_none() {
             let is_ipv6_only = [self.is_ipv6_only.into()];
             super::netlink::push_attribute(&mut fields.0, INET_DIAG_SKV6ONLY, &is_ipv6_only);
@@ -91,7 +92,7 @@ impl ListedSocket {
 }
 
 impl Network {
-    /// As in Linux, the listeners come first.
+    /// The TCP or UDP sockets of an address family. As in Linux, the listeners come first.
     fn list(&self, domain: i32, protocol: i32) -> Vec<ListedSocket> {
         let mut sockets = if protocol == IPPROTO_TCP {
             self.tcp.borrow().list()
@@ -123,6 +124,7 @@ impl Network {
         for (slot, socket) in self.list(domain, protocol).into_iter().enumerate() {
             _ = write!(text, "{slot:4}: ");
             for (ip, port) in socket.ends() {
+                // Linux prints an address as words of 32 bits, in the byte order of the processor.
                 for word in ip.chunks(4) {
                     _ = write!(text, "{:08X}", u32::decode(word));
                 }
@@ -130,6 +132,7 @@ impl Network {
             }
 
             let ListedSocket { state, unread, inode, .. } = socket;
+            // For a listener, `unsent` holds the limit of its queue, which this file does not show.
             let unsent = if state == SocketState::Listen { 0 } else { socket.unsent };
             _ = writeln!(
                 text,

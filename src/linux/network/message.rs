@@ -85,6 +85,7 @@ impl QueuedMessage {
 impl Drop for QueuedMessage {
     fn drop(&mut self) {
         self.charged_to.set_charged_bytes(self.charged_to.charged_bytes() - self.cost);
+        // The sender's buffer has more room now. Only Unix sockets charge a message to its sender.
         if self.charged_to.kind.domain == libc::AF_UNIX && self.charged_to.is_mostly_free() {
             self.charged_to.queues.writable.wake();
         }
@@ -129,6 +130,7 @@ pub(super) fn receive_datagram(
         queue.pop_front();
     }
 
+    // With `MSG_TRUNC`, the call returns the datagram's full length.
     let count = if flags & libc::MSG_TRUNC == 0 { copied } else { length };
     Ok(Received { count, is_truncated: copied < length, envelope })
 }

@@ -1,5 +1,8 @@
 //! Netlink sockets, as far as programs need them to list interfaces, addresses and sockets.
 //!
+//! A request for such a list is a *dump*. The address of a netlink socket is a number, its *port*;
+//! the kernel has port 0.
+//!
 //! Sources: netlink(7), rtnetlink(7), `sock_diag`(7).
 
 use std::cell::{Cell, RefCell};
@@ -70,6 +73,7 @@ impl NetlinkSocket {
         };
 
         let Some((kind, bodies)) = self.dump(network, request) else {
+            // A `struct nlmsgerr`: the negative error, and the header of the request.
             let body = [&(-EOPNOTSUPP.number()).to_le_bytes(), &request[..HEADER_SIZE]].concat();
             return vec![message(libc::NLMSG_ERROR as u16, 0, &body)];
         };
@@ -79,6 +83,7 @@ impl NetlinkSocket {
             let messages = chunk.iter().flat_map(|body| message(kind, libc::NLM_F_MULTI, body));
             datagrams.push(messages.collect());
         }
+        // The last message has an error code, which is 0.
         datagrams.push(message(libc::NLMSG_DONE as u16, libc::NLM_F_MULTI, &[0; 4]));
         datagrams
     }
@@ -119,8 +124,16 @@ pub(super) fn push_attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
 
 /// A `struct ifinfomsg` with its attributes.
 fn link_message(interface: &Interface) -> Vec<u8> {
-    let mut fields = Structure::zeroed(16);
-    fields.set(2, interface.hardware_type).set(4, interface.index).set(8, interface.flags);
+    const SIZE: usize = 16;
+    const IFI_TYPE: usize = 2;
+    const IFI_INDEX: usize = 4;
+    const IFI_FLAGS: usize = 8;
+
+    let mut fields = Structure::zeroed(SIZE);
+    fields
+        .set(IFI_TYPE, interface.hardware_type)
+        .set(IFI_INDEX, interface.index)
+        .set(IFI_FLAGS, interface.flags);
 
     let mut body = fields.0;
     push_attribute(&mut body, libc::IFLA_IFNAME, &[interface.name.as_bytes(), &[0]].concat());
@@ -203,6 +216,7 @@ impl Protocol for NetlinkSocket {
 
     fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, _start: usize) -> Result<usize> {
         self.bind_once(call, 0);
+        // The answer goes into this socket's own queue at once, so that needs room.
         ensure(self.common.has_room(libc::SO_RCVBUF), ENOBUFS)?;
 
         // The longest request, and a byte that shows whether a filter follows it.

@@ -126,6 +126,7 @@ impl SocketCommon {
         self.options.borrow().timeouts.get(&name).copied()
     }
 
+    /// Whether this kind of socket has options of this level.
     const fn has_level(&self, level: i32) -> bool {
         match level {
             IPPROTO_IP => matches!(self.kind.domain, AF_INET | AF_INET6),
@@ -135,6 +136,7 @@ impl SocketCommon {
         }
     }
 
+    /// Handles setsockopt(2).
     pub(super) fn set_option(&self, level: i32, name: i32, value: &[u8]) -> Result {
         let error = if self.kind.domain == libc::AF_UNIX { EOPNOTSUPP } else { ENOPROTOOPT };
         ensure(self.has_level(level), error)?;
@@ -142,6 +144,7 @@ impl SocketCommon {
         match (level, name) {
             (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => self.set_timeout(name, value),
             (SOL_SOCKET, libc::SO_LINGER) => {
+                // A `struct linger` has two `int`s: whether it is on, and the seconds.
                 ensure(value.len() >= 8, EINVAL)?;
                 let seconds = (i32::decode(value) != 0).then(|| i32::decode(&value[4..]));
                 self.options.borrow_mut().linger = seconds;
@@ -149,6 +152,7 @@ impl SocketCommon {
             }
             (SOL_SOCKET, libc::SO_SNDLOWAT) => Err(ENOPROTOOPT),
             (IPPROTO_TCP, libc::TCP_CONGESTION) => {
+                // Only "cubic" exists.
                 ensure(value.starts_with(&CONGESTION[..5]), ENOENT)
             }
             // In an `ip_mreq`, the address of the interface follows that of a group.
@@ -167,6 +171,7 @@ impl SocketCommon {
 
         let timeouts = &mut self.options.borrow_mut().timeouts;
         match Structure(value.to_vec()).timeval(0) {
+            // A time of zero means no timeout.
             Ok(Duration::ZERO) => timeouts.remove(&name),
             // With a negative time, calls do not wait at all.
             timeout => timeouts.insert(name, timeout.unwrap_or_default()),
@@ -176,6 +181,7 @@ impl SocketCommon {
 
     fn set_int_option(&self, level: i32, name: i32, value: &[u8]) -> Result {
         let (values, default) = values_and_default(self, level, name).ok_or(ENOPROTOOPT)?;
+        // The value is an `int`. An option of IPv4 may also be a single byte.
         let number = match value {
             [_, _, _, _, ..] => i32::decode(value),
             [byte, ..] if level == IPPROTO_IP => (*byte).into(),
@@ -195,6 +201,7 @@ impl SocketCommon {
         Ok(())
     }
 
+    /// Handles getsockopt(2): returns the encoded value.
     pub(super) fn option(&self, level: i32, name: i32) -> Result<Vec<u8>> {
         ensure(self.has_level(level), EOPNOTSUPP)?;
 

@@ -1,6 +1,9 @@
 //! A socket as a file. A [`Protocol`] never blocks: it fails with `EAGAIN`. Here that becomes a
 //! wait, with the socket's timeouts.
 //!
+//! A call that waits returns `BLOCKED`, a pseudo-errno that no program sees. The kernel runs the
+//! call again from its start when the socket has changed.
+//!
 //! Sources: socket(7), send(2), recv(2), and "Interruption of system calls" in signal(7).
 
 use std::fmt::Debug;
@@ -135,8 +138,8 @@ impl Socket {
         }
     }
 
-    /// Sends a message. `done` is the number of its bytes that are sent, which the caller keeps
-    /// while the call is blocked.
+    /// Sends a message, and returns the number of bytes sent. `done` counts the bytes sent so far;
+    /// the caller keeps it while the call is blocked, so that the next attempt continues there.
     pub fn send(
         &self,
         call: &mut Call<'_>,
@@ -146,6 +149,7 @@ impl Socket {
         if message.flags & (libc::MSG_OOB | libc::MSG_FASTOPEN) != 0 {
             return Err(call.refuse("`MSG_OOB` or `MSG_FASTOPEN`", EOPNOTSUPP));
         }
+        // This fails with `ENOBUFS` if the node's sockets together hold too many bytes.
         self.protocol.common().check_budget()?;
 
         // Another thread may have shortened the buffers while this one was blocked.
@@ -162,6 +166,7 @@ impl Socket {
             assert!(self.is_stream(), "a datagram is sent as a whole");
         };
 
+        // After a partial send, the call returns the count and not the error, unless it only waits.
         if *done > 0 && error != BLOCKED {
             return Ok(*done);
         }
@@ -184,6 +189,7 @@ impl Socket {
         ensure(flags & libc::MSG_OOB == 0, EINVAL)?;
         ensure(flags & libc::MSG_ERRQUEUE == 0, EAGAIN)?;
 
+        // A read of a stream waits for this many bytes.
         let wanted = if flags & libc::MSG_WAITALL == 0 {
             buffers
                 .len()
@@ -197,6 +203,8 @@ impl Socket {
             match self.protocol.receive(buffers, *done, flags) {
                 Ok(received) => {
                     *done += received.count;
+                    // The end of the stream and passed descriptors (`SCM_RIGHTS`) both end the
+                    // read.
                     let is_last = received.count == 0 || !received.envelope.rights.is_empty();
                     if !self.is_stream() || is_last || *done >= wanted {
                         return Ok(Received { count: *done, ..received });
@@ -207,6 +215,7 @@ impl Socket {
             }
         };
 
+        // After a partial read, the call returns the bytes and not the error, unless it only waits.
         if *done > 0 && error != BLOCKED { Ok(Received::bytes(*done)) } else { Err(error) }
     }
 
@@ -236,11 +245,13 @@ impl Socket {
         let common = self.protocol.common();
         let result = common.set_option(level, name, value);
         if result == Err(ENOPROTOOPT) {
+            // The report names the unsupported option if the program then ends.
             let option = format!("the socket option {name} of level {level}");
             return Err(call.refuse(option, ENOPROTOOPT));
         }
         result?;
 
+        // A larger send buffer may have room for a blocked writer.
         if (level, name) == (SOL_SOCKET, libc::SO_SNDBUF) {
             common.queues.writable.wake();
         }
@@ -288,6 +299,7 @@ impl File for Socket {
         match request {
             SIOCINQ => call.memory.set(argument, self.protocol.unread()? as i32)?,
             SIOCOUTQ => call.memory.set(argument, self.protocol.unsent() as i32)?,
+            // There is never urgent data, so a reader is never at its mark.
             SIOCATMARK => call.memory.set(argument, 0_i32)?,
             _ => interfaces::ioctl(call.kernel.network.host, call.memory, request, argument)?,
         }

@@ -5,7 +5,8 @@
 //! step and the acknowledgement share one segment.
 //!
 //! An [`Endpoint`] outlives its socket until its connection is closed, and exists before it while
-//! it waits for `accept`.
+//! it waits for `accept`. A *route* is the pair of addresses and ports that identifies a
+//! connection.
 //!
 //! Sources: tcp(7), and RFC 9293.
 
@@ -114,6 +115,7 @@ impl Tcp {
                 if self.routes.get(&connection.route) == Some(&id) {
                     self.routes.remove(&connection.route);
                 }
+                // A port that the program has chosen with `bind` stays with the socket.
                 if endpoint.requested.port() == 0 {
                     self.ports.release(endpoint.local.port(), id);
                 }
@@ -127,6 +129,7 @@ impl Tcp {
         self.changed_local.remove(&id);
         self.changed_remote.remove(&id);
 
+        // Without a socket or a place in an accept queue, nothing can reach the endpoint any more.
         if matches!(endpoint.owner, Owner::Nobody | Owner::Handshake(_)) {
             self.ports.release(endpoint.local.port(), id);
             self.endpoints.remove(&id);
@@ -153,6 +156,7 @@ impl Tcp {
         }
     }
 
+    /// Queues a segment: for this node's loopback, or for the simulated network.
     fn transmit(&mut self, segment: TcpSegment) {
         let node = self.host.node_at(segment.route.to.ip()).expect("a route leads to a node");
         if node == self.host.node {
@@ -225,6 +229,8 @@ impl Tcp {
         self.after_change(id);
     }
 
+    /// Passes a segment to the connection with its route, or else to a listener. `Content::Open` is
+    /// a SYN.
     pub fn receive(&mut self, segment: TcpSegment, now: LocalTime) {
         self.now = self.now.max(now);
         let Some(&id) = self.routes.get(&segment.route.reversed()) else {
@@ -234,13 +240,14 @@ impl Tcp {
         let connection = self.endpoint(id).connected();
         match (connection.phase, &segment.content) {
             _ if connection.owns(&segment) => self.receive_known(id, segment),
+            // As in Linux, a new SYN may reuse the route of a connection in TIME-WAIT.
             (Phase::TimeWait, Content::Open) => {
                 self.endpoint(id).connected().forget();
                 self.after_change(id);
                 return self.receive_unknown(&segment);
             }
-            // The peer may have restarted. If so, it answers the probe with a reset, which frees
-            // the route for its next SYN.
+            // The peer may have restarted. `challenge` sends it a probe. A restarted peer answers
+            // with a reset, which frees the route for its next SYN.
             (Phase::HalfOpen | Phase::Open, Content::Open) => connection.challenge(),
             _ => self.refuse(&segment),
         }
@@ -249,6 +256,8 @@ impl Tcp {
 
     /// Handles a segment that belongs to the connection of endpoint `id`.
     fn receive_known(&mut self, id: SocketId, segment: TcpSegment) {
+        // The third segment of the handshake is an acknowledgement, which is `Data` without bytes.
+        // If the listener cannot queue the connection, the segment is dropped.
         let completes_handshake = matches!(segment.content, Content::Data { .. });
         if let Owner::Handshake(listener) = self.endpoint(id).owner
             && completes_handshake
@@ -293,6 +302,7 @@ impl Tcp {
             self.after_change(id);
         }
 
+        // A local segment may cause another one, so go on until all local connections are quiet.
         loop {
             if let Some(segment) = self.loopback.pop_front() {
                 self.receive(segment, now);
@@ -304,6 +314,7 @@ impl Tcp {
         }
     }
 
+    /// Makes and returns the segments for other nodes, at the end of a step.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
         self.now = self.now.max(now);
         while let Some(id) = self.changed_remote.pop_first() {
@@ -312,6 +323,7 @@ impl Tcp {
         std::mem::take(&mut self.output)
     }
 
+    /// When `advance` next has work: at once if local segments are waiting, or at the first timer.
     pub fn next_timeout(&self) -> Option<LocalTime> {
         assert!(self.changed_remote.is_empty(), "taking the output sets the timers");
         let is_busy = !self.changed_local.is_empty() || !self.loopback.is_empty();

@@ -125,6 +125,7 @@ impl Udp {
         if is_dns_query { Ok(route) } else { Ok(self.host.route(local, to)?) }
     }
 
+    /// Passes a datagram to the built-in name server, to a socket of this node, or to the network.
     fn send(&mut self, datagram: Datagram) {
         let Datagram { route, header, .. } = datagram;
         if route.to.port() == dns::PORT {
@@ -155,6 +156,7 @@ impl Udp {
         }
     }
 
+    /// Delivers a datagram. If no socket takes it, the sender gets "port unreachable".
     pub fn receive(&mut self, datagram: Datagram) {
         let route = datagram.route;
         if self.deliver(datagram) {
@@ -169,8 +171,8 @@ impl Udp {
         }
     }
 
-    /// Returns whether there is a socket for the datagram. If that is full, the datagram is lost
-    /// without notice.
+    /// Queues a datagram at its socket, and returns whether there is such a socket. If the socket
+    /// is full, or the node's sockets hold too many bytes, the datagram is lost without notice.
     fn deliver(&mut self, datagram: Datagram) -> bool {
         let Some(id) = self.receiver(datagram.route) else { return false };
         let Endpoint { common, queue, .. } = self.endpoint(id);
@@ -199,7 +201,8 @@ impl Udp {
         choose(self.ports.holders(to.port()).filter_map(candidate), from.port())
     }
 
-    /// No socket has taken a datagram of this node. Only a connected sender gets the error.
+    /// Handles "port unreachable" for a datagram that this node has sent. As in Linux, only a
+    /// connected sender gets the error.
     pub fn on_unreachable(&self, route: Route) {
         let Some(id) = self.receiver(route.reversed()) else { return };
         let sender = &self.endpoints[&id];

@@ -115,6 +115,7 @@ impl Unix {
         } else {
             let mut names = self.abstract_names.borrow_mut();
             if name.is_empty() {
+                // Five digits are 20 bits. Try each such number once, beginning at the socket's id.
                 let numbers = (end.id..).take(1 << 20).map(|number| number % (1 << 20));
                 let mut all = numbers.map(|number| format!("\0{number:05x}").into_bytes());
                 name = all.find(|name| !names.contains_key(name)).ok_or(EADDRINUSE)?;
@@ -146,14 +147,15 @@ impl Unix {
         Ok(end)
     }
 
-    /// `is_abrupt` is whether the peer gets an error even if all was read.
+    /// Closes a socket, frees its name, and ends its peer's connection. The peer gets `ECONNRESET`
+    /// if messages were unread, or if `is_abrupt`: nobody has accepted this connection.
     fn close(&self, end: &UnixEndpoint, is_abrupt: bool) {
         let name = end.state.borrow().name.clone();
         let mut state = end.state.replace(State { name, is_closed: true, ..State::default() });
         assert!(!state.is_closed, "a socket is closed once");
 
         self.ends.borrow_mut().remove(&end.id);
-        // An accepted socket has the name of its listener.
+        // An accepted socket has the name of its listener, so only the owner of a name frees it.
         if self.abstract_names.borrow().get(&state.name) == Some(&end.id) {
             self.abstract_names.borrow_mut().remove(&state.name);
         }
@@ -215,6 +217,7 @@ impl UnixEndpoint {
 
     /// Whether a datagram of `sender` must wait. If so, the sender is woken when there is room.
     fn blocks_sender(&self, sender: &Self) -> bool {
+        // As in Linux, the limit does not apply to the socket's own peer.
         let is_full =
             self.state.borrow().queue.len() > DATAGRAMS_MAX && !self.is_connected_to(sender);
         if is_full {
@@ -254,7 +257,8 @@ fn decode(address: &[u8]) -> Result<Vec<u8>> {
     Ok(name[..path_end.unwrap_or(name.len())].to_vec())
 }
 
-/// Encodes the `ucred` of a process.
+/// Encodes the `ucred` of a process: its id, its user and its group. Without a process, they are 0,
+/// -1 and -1.
 fn credentials(process: Option<Pid>) -> Vec<u8> {
     let fields = process.map_or([0, u32::MAX, u32::MAX], |id| [id as u32, USER, GROUP]);
     fields.map(u32::to_le_bytes).concat()

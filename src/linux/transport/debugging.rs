@@ -13,8 +13,9 @@ impl Tracer {
     pub fn detach(&mut self, mut tracees: Vec<&mut Tracee>) {
         // These steps fail only if somebody has killed the process, or if there is no Yama.
         for tracee in &mut tracees {
-            // Yama lets only ancestors attach without this. The call also ends at a trap: only a
-            // stop for a signal can be left with another signal.
+            // Without this call, the security module Yama lets only ancestors attach. The call also
+            // leaves the thread stopped for a trap's signal, which `detach` needs: only such a stop
+            // can be left with another signal.
             let _ = self.execute(tracee, libc::SYS_prctl, &[libc::PR_SET_PTRACER as u64, u64::MAX]);
             let _ = ptrace::setregs(tracee.id, tracee.registers);
         }

@@ -65,6 +65,7 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
     };
 
     let (opcode, rest) = rest.split_at_checked(opcode_length)?;
+    // The form is a character of the legend of `FORMS`.
     let form = match map {
         0 | 1 => FORMS[usize::from(map)][usize::from(*opcode.last()?)],
         2 | 5 | 6 => b'm',
@@ -77,6 +78,7 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
     let mut instruction = Instruction { length: 0, prefixes, opcode, operand, rex };
     let immediate = match form {
         b'.' | b'm' => 0,
+        // These opcodes are `test` only if the middle field of the ModR/M byte is 0 or 1.
         b't' | b'T' if operand[0] & 0x30 != 0 => 0,
         b'b' | b't' => 1,
         b'z' | b'Z' | b'T' => instruction.operand_size().min(4),
@@ -91,11 +93,14 @@ pub(super) fn decode(code: &[u8]) -> Option<Instruction<'_>> {
 
 /// The length of the ModR/M byte, the SIB byte and the displacement at the start of `code`.
 fn operand_length(code: &[u8]) -> Option<usize> {
+    // The top two bits are the mode. Mode 3 names a register; otherwise, 4 in the lowest three bits
+    // means that a SIB byte follows.
     let modrm = *code.first()?;
     let mode = modrm >> 6;
     let has_sib = mode != 3 && modrm & 7 == 4;
 
     let base = if has_sib { code.get(1)? & 7 } else { modrm & 7 };
+    // In mode 0, base 5 stands for a displacement of 4 bytes without a base register.
     let displacement = match (mode, base) {
         (0, 5) | (2, _) => 4,
         (1, _) => 1,
@@ -108,6 +113,7 @@ impl Instruction<'_> {
     /// In bytes, for an opcode whose default is 4.
     pub fn operand_size(&self) -> usize {
         match self.rex {
+            // The bit W is set. Otherwise, the prefix `66` selects 16 bits.
             8.. => 8,
             _ if self.prefixes.contains(&0x66) => 2,
             _ => 4,
@@ -119,8 +125,9 @@ impl Instruction<'_> {
         usize::from((byte & 7) | ((self.rex & 1) << 3))
     }
 
-    /// The offset of its operand in its segment, if it is at the address `at`. EVEX scales a short
-    /// displacement, which this does not.
+    /// The address of its memory operand, without the segment's base. `at` is the address of the
+    /// instruction itself. `None` if it has no such operand. EVEX scales a short displacement,
+    /// which this does not.
     pub fn address(&self, at: u64, registers: &[u64; 16]) -> Option<u64> {
         let modrm = *self.operand.first()?;
         let mode = modrm >> 6;
@@ -133,11 +140,13 @@ impl Instruction<'_> {
         let has_sib = modrm & 7 == 4;
         let (&byte, displacement) = self.operand[usize::from(has_sib)..].split_first()?;
 
+        // In mode 0, base 5 means no base in a SIB byte, and otherwise the next instruction.
         let base = match (mode, byte & 7) {
             (0, 5) if has_sib => 0,
             (0, 5) => at + self.length as u64,
             _ => registers[self.base_register(byte)],
         };
+        // A SIB byte has the scale in its top two bits, and then the index register; 4 means none.
         let index_register = usize::from(((byte >> 3) & 7) | ((self.rex & 2) << 2));
         let has_index = has_sib && index_register != 4;
         let index = if has_index { registers[index_register] << (byte >> 6) } else { 0 };

@@ -85,6 +85,7 @@ pub(super) fn filter() -> Vec<u8> {
         PASS,
     ]);
 
+    // On arm64, elara cancels a stopped call by writing this mark into its sixth argument.
     if let Some(mark) = arch::SKIP_MARK {
         code.extend([load(SIXTH_ARGUMENT), skip_unless(EQUAL, mark, 1), FAIL]);
     }

@@ -74,6 +74,7 @@ pub fn uncontrolled_sources<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
     let result = run();
 
     let mut sources = Vec::new();
+    // `check_machine` returns a notice if it cannot turn off address randomisation.
     let has_random_addresses = matches!(check_machine(), Ok(Some(_)));
     if has_random_addresses {
         sources.push("the addresses of memory".to_owned());
@@ -148,7 +149,8 @@ fn patch_sites(file: BorrowedFd<'_>) -> Result<Vec<PatchSite>> {
     let status = file.metadata()?;
     let scan_file = || scan(&file).unwrap_or_default();
 
-    // A file of the node has no real name, and can change faster than its real time stamp.
+    // A file of the node is a memfd, which has no name. It can change faster than its real time
+    // stamp, so it is searched each time.
     let is_file_of_node = status.nlink() == 0;
     let found = if is_file_of_node {
         scan_file()
@@ -179,6 +181,7 @@ fn scan(file: &File) -> Option<FileScan> {
 
     // The opcode follows `0f`, and its ModR/M byte names a register.
     let is_candidate = |bytes: &[u8], at| matches!(bytes[at - 1..], [0x0f, _, 0xf0..=0xff, ..]);
+    // Without section headers the code cannot be found, so the file may have such instructions.
     let mut found = FileScan { sites: Vec::new(), has_unpatched: table.is_empty() };
     for section in sections(&table, elf::SHF_ALLOC | elf::SHF_EXECINSTR) {
         for at in find(file, section, OPCODE, is_candidate) {
@@ -253,6 +256,8 @@ fn find(file: &File, section: Section, byte: u8, is_match: fn(&[u8], usize) -> b
         let mut at = 0;
         // Unlike an iterator, this is fast in a build without optimisation too.
         while let Ok(skipped @ 1..) = rest.skip_until(byte) {
+            // `skipped` includes the match, and `rest` begins at index 1, so `at` is the match's
+            // index.
             at += skipped;
             if chunk[at] == byte && is_match(&chunk, at) {
                 found.push(start + at as u64);
@@ -263,6 +268,7 @@ fn find(file: &File, section: Section, byte: u8, is_match: fn(&[u8], usize) -> b
 }
 
 /// Whether the byte at `at` is the [`OPCODE`] of an instruction; `None` if the code is ambiguous.
+/// `begins_section` means that `code` begins at the start of its section, and so of an instruction.
 fn is_opcode(code: &[u8], at: usize, begins_section: bool) -> Option<bool> {
     // Unless the start of an instruction is known, try every offset at which one can begin.
     let starts = match code[..at].windows(ENDBR64.len()).rposition(|bytes| bytes == ENDBR64) {
@@ -276,6 +282,7 @@ fn is_opcode(code: &[u8], at: usize, begins_section: bool) -> Option<bool> {
         loop {
             let instruction = decode(&code[next..])?;
             if next + instruction.length > at {
+                // This instruction covers `at`. Its opcode follows its prefixes and `0f`.
                 return Some(next + instruction.prefixes.len() + 1 == at);
             }
             next += instruction.length;

@@ -1,5 +1,9 @@
 //! The real system calls that elara has a thread make: mappings of files, new threads and
 //! processes, and new programs.
+//!
+//! A real process cannot open files. elara *lends* it one by sending the descriptor over a Unix
+//! socket. The *stub* is memory that elara shares with all processes of a node: it has the code
+//! that makes these calls (the *gadget*), and scratch space for their arguments.
 
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
@@ -89,6 +93,8 @@ impl Tracer {
         Ok(format!("/proc/thread-self/fd/{LOADER_FD}"))
     }
 
+    /// Maps a real file into a thread's process. In an executable mapping, it patches `rdrand` and
+    /// similar instructions, so that they fault.
     pub fn map(
         &mut self,
         tracee: &mut Tracee,
@@ -109,8 +115,8 @@ impl Tracer {
         self.execute(tracee, libc::SYS_munmap, &[address.0, length as u64]).map(drop)
     }
 
-    /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and
-    /// threads count.
+    /// Creates a thread or a process, in which the parent's call returns 0. Of `flags`, only those
+    /// about memory and threads count. `stack` and `tls` are the new stack and thread pointer.
     pub fn clone(
         &mut self,
         parent: &mut Tracee,
@@ -119,6 +125,7 @@ impl Tracer {
         tls: u64,
     ) -> Result<Tracee> {
         let is_thread = flags & libc::CLONE_THREAD != 0;
+        // With `CLONE_PARENT`, a new process is a child of elara, like its creator.
         let kind = if is_thread {
             libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES
         } else {
@@ -137,7 +144,8 @@ impl Tracer {
         })?;
 
         let id = RealPid::from_raw(id as i32);
-        // The program may have forged the result. But only a real child of elara stops.
+        // The program may have forged the result. So wait for the first stop of the new thread,
+        // unless it has come already: only a real child of elara stops.
         ensure(id.as_raw() > 0, ESRCH)?;
         if self.new_thread != Some(id) {
             ensure(!self.living.contains(&id), ESRCH)?;
@@ -174,7 +182,7 @@ impl Tracer {
 
         let vectors = tracee.stub + stub::SCRATCH;
         self.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
-        // The zero that ends the first vector is also the empty path.
+        // Each pointer has 8 bytes. The zero that ends the first vector is also the empty path.
         let path = vectors + 8 * arguments.len();
         let environment_vector = path + 8;
         let call = [LENT_FD, path.0, vectors.0, environment_vector.0, libc::AT_EMPTY_PATH as u64];
@@ -189,11 +197,13 @@ impl Tracer {
         let mut at = stack + 8 * (arguments.len() + environment.len() + 3);
         let memory = tracee.memory();
         loop {
+            // An entry is a key and a value, of 8 bytes each.
             let entry = memory.structure(at, 16)?;
             let value: u64 = entry.get(8);
             let value_at = at + 8;
             match entry.get(0) {
                 libc::AT_NULL => return Ok(()),
+                // The stub replaces the vDSO, which would read the real clocks.
                 libc::AT_SYSINFO_EHDR => memory.set(value_at, tracee.stub.0)?,
                 // The real one names the lent descriptor. The first argument is mostly the path.
                 libc::AT_EXECFN => memory.set::<u64>(value_at, memory.get(stack + 8)?)?,
@@ -219,7 +229,8 @@ impl Tracer {
             i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
         ptrace::write(tracee.id, at.0 as AddressType, gadget)?;
 
-        // The thread may still be within `execve`, whose result would replace a register.
+        // The thread may still be within `execve`, whose result would replace a register. So first
+        // let it run to the gadget's trap.
         let trapping = arch::with_program_counter(tracee.registers, at + arch::CALL_LENGTH);
         ptrace::setregs(tracee.id, trapping)?;
         self.run_to_trap(tracee, None, None)?;
@@ -233,7 +244,8 @@ impl Tracer {
             .or(Err(EFAULT))
     }
 
-    /// Ends a thread whose process goes on.
+    /// Ends a thread whose process goes on. The real leader only stays stopped, because elara
+    /// reaches the process's memory through its id.
     pub fn end_thread(&mut self, mut tracee: Tracee) {
         // It returns only if the program has overwritten its stub.
         if tracee.id != tracee.leader && self.execute(&mut tracee, libc::SYS_exit, &[0]).is_ok() {

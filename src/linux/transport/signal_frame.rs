@@ -45,6 +45,7 @@ impl Tracer {
         action.set(0, tracee.trap().0).set(8, flags).set(16, frame.restorer.0);
         self.stub.write_scratch(&action.0)?;
         let action = tracee.stub + stub::SCRATCH;
+        // The last two arguments are a null pointer for the old action, and the size of a mask.
         self.execute(tracee, libc::SYS_rt_sigaction, &[CARRIER as u64, action.0, 0, 8])?;
 
         // The thread has stopped for the trap's signal, which the carrier replaces.
@@ -54,6 +55,7 @@ impl Tracer {
             ptrace::setsiginfo(tracee.id, &fault)?;
         }
         tracee.registers = self.run_to_trap(tracee, None, Some(CARRIER))?;
+        // The thread has left any spin loop in which it was parked.
         tracee.cycle = None;
 
         let (information, context) =
@@ -70,8 +72,8 @@ impl Tracer {
         let mask = memory.get(context + arch::CONTEXT_MASK)?;
         let next = Pointer(memory.get(context + arch::CONTEXT_PROGRAM_COUNTER)?);
 
-        // The thread returns to the trap, because the next signal may be due before its next
-        // instruction.
+        // The real mask stays empty. The thread returns to the trap, and not into the program,
+        // because the next signal may be due before its next instruction.
         memory.set(context + arch::CONTEXT_MASK, 0_u64)?;
         memory.set(context + arch::CONTEXT_PROGRAM_COUNTER, tracee.trap().0)?;
 

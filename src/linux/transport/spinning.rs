@@ -107,7 +107,8 @@ impl Tracer {
             return Ok(Some(Halt::Exceeds(excess)));
         }
 
-        // Without the program counter, a tight loop repeats at once.
+        // Leave out the program counter, so that a tight loop looks the same wherever it is
+        // interrupted. Search for a cycle only if these registers were seen before.
         let without_program_counter = &arch::state(&tracee.registers)[1..];
         let is_new = computation.seen.insert(Digest::of(&without_program_counter));
         if is_new || samples < computation.next_search {
@@ -134,19 +135,25 @@ impl Tracer {
         Ok(Some(Halt::Spins { has_moved: false }))
     }
 
-    /// Looks for a cycle within this many single steps, and parks the thread in it. `None` if the
-    /// thread should go on.
+    /// Makes `steps` single steps, and looks for a cycle in the registers after them. If the cycle
+    /// changes no memory, the thread is *parked*: it stays at the start of the cycle until another
+    /// thread has run. `None` if the thread should go on.
     fn search_cycle(&mut self, tracee: &mut Tracee, steps: usize) -> Result<Option<Halt>> {
         let Steps { states, operands, halt } = self.single_steps(tracee, steps)?;
+
+        // The states have a period if they equal themselves shifted by that many steps.
+        let has_made_all_steps = states.len() == steps;
         let is_period =
-            |&period: &usize| states.len() == steps && states.starts_with(&states[period..]);
+            |&period: &usize| has_made_all_steps && states.starts_with(&states[period..]);
         let Some(period) = (1..=steps / 2).find(is_period) else { return Ok(halt) };
 
-        // Step to the start of the least rotation, which is the same point in each run. A state can
-        // occur twice in a cycle, but all rotations differ.
-        let rotations = states[steps - 2 * period..].windows(period).zip(0..period);
-        let (cycle, distance) = rotations.min().expect("a period is positive");
-        if let Some(halt) = self.single_steps(tracee, distance)?.halt {
+        // The interruption came at any point of the cycle, but each run must park at the same one.
+        // So step to the start of the rotation of the cycle that sorts first. The least state would
+        // not do: a state can occur twice in a cycle, but all rotations differ.
+        let last_two_periods = &states[steps - 2 * period..];
+        let rotations = last_two_periods.windows(period).zip(0..period);
+        let (cycle, steps_to_start) = rotations.min().expect("a period is positive");
+        if let Some(halt) = self.single_steps(tracee, steps_to_start)?.halt {
             return Ok(Some(halt));
         }
 
@@ -181,6 +188,7 @@ impl Tracer {
             let status = self.wait(tracee.id)?;
             steps.halt = tracee.halt_at(status)?;
 
+            // The instruction may have copied the trap flag to where the program can read it.
             if step.conceal(&mut tracee.registers, memory) {
                 ptrace::setregs(tracee.id, tracee.registers)?;
             }
@@ -193,8 +201,8 @@ impl Tracer {
         Ok(steps)
     }
 
-    /// A clause if the processes together use more memory than a node has. Pages of real files do
-    /// not count, and shared memory counts once.
+    /// The reason to abort the program, if its processes together use more memory than a node has.
+    /// Pages of real files do not count, and shared memory counts once.
     pub fn check_memory(&self) -> Option<String> {
         let shared = self.memory_sizes("status", "RssShmem:").max().unwrap_or(0);
         let upper_bound = shared + self.memory_sizes("status", "RssAnon:").sum::<u64>();
@@ -220,7 +228,8 @@ impl Tracer {
 }
 
 impl Tracee {
-    /// A digest of what a loop can change without showing it in the general registers.
+    /// A digest of all that a loop can change without showing it in the general registers: the
+    /// vector registers, the small writable mappings, and these `pages`.
     fn fingerprint(&self, pages: &BTreeSet<u64>) -> Result<u64> {
         let vector_registers = format!("{:?}", ptrace::getregset::<NT_PRFPREG>(self.id)?);
         let maps =

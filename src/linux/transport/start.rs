@@ -2,7 +2,8 @@
 //!
 //! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops
 //! itself. elara attaches to it, and has it make the calls that confine it. It never executes
-//! another instruction of its own.
+//! another instruction of its own. It makes these calls from the *stub*: memory that elara maps
+//! into every process, with some code and scratch space for arguments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
@@ -84,8 +85,9 @@ fn try_machine() -> std::result::Result<bool, String> {
         Ok(has_fixed_addresses)
     });
 
-    // Two errors would mislead. A process that could not be traced always seems to have been killed
-    // by somebody else, and `problem` says better which call is forbidden.
+    // Two errors of the machine would mislead, so they are ignored. A process that could not be
+    // traced always seems `KILLED` by somebody else. And `problem` says better than `FORBIDDEN`
+    // which call is forbidden.
     if let Some(error) = host_error
         && error != host_error::KILLED
         && error != host_error::FORBIDDEN
@@ -112,7 +114,8 @@ fn step_failed<E: Into<Errno>>(step: &str) -> impl Fn(E) -> String {
 }
 
 impl Tracer {
-    /// Starts a process that is ready for [`exec`](Self::exec). An error is a clause.
+    /// Starts a process that is ready for [`exec`](Self::exec). An error names the step that
+    /// failed.
     pub fn start() -> std::result::Result<(Self, Tracee), String> {
         let (tracer, tracee, _) = Self::start_confined().inspect_err(|problem| {
             host_error::report(&format!(
@@ -133,8 +136,8 @@ impl Tracer {
     fn attach() -> std::result::Result<(Self, Tracee), String> {
         let pinning = Pinning::of_this_thread();
 
-        // Each real file that a program has open, and each that it has mapped, takes a descriptor
-        // of elara. A mapped file of the node is a real file in memory.
+        // Raise elara's own limits. Each real file that a program has open or mapped takes a
+        // descriptor of elara, and a mapped file of the node is a real file in memory.
         for resource in [Resource::Nofile, Resource::Fsize] {
             let maximum = getrlimit(resource).maximum;
             let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
@@ -146,6 +149,7 @@ impl Tracer {
 
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", "kill -STOP $$"]).env_clear().current_dir("/").process_group(0);
+        // The shell's descriptors 0 and 1 are the control socket and the stub's memory.
         shell.stdin(OwnedFd::from(other_end)).stderr(Stdio::null());
         shell.stdout(stub.file().try_clone().map_err(step_failed("`dup`"))?);
         let id = shell.spawn().map_err(step_failed("the start of /bin/sh"))?.id();
@@ -182,6 +186,7 @@ impl Tracer {
         ptrace::setoptions(id, events | children)?;
         kill(id, Signal::SIGCONT)?;
 
+        // Setting the program counter also keeps Linux from restarting the shell's last call.
         let registers = ptrace::getregs(id)?;
         let registers = arch::with_program_counter(registers, arch::program_counter(&registers));
         let mut tracee = Tracee {
@@ -211,6 +216,7 @@ impl Tracer {
         set_limit(tracee.memory(), Resource::Data, u64::MAX);
 
         let mut call = |number, arguments: &[u64]| self.execute(tracee, number, arguments);
+        // Free the descriptor under which the process will receive files, and unblock all signals.
         call(libc::SYS_close, &[LENT_FD]).map_err(step_failed("`close`"))?;
         call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8])
             .map_err(step_failed("`sigprocmask`"))?;
@@ -246,6 +252,8 @@ impl Tracer {
 
         self.stub.write_scratch(&CHANGES.to_le_bytes())?;
         let rights = tracee.stub + stub::SCRATCH;
+        // A ruleset without rules denies all the rights that it handles. 8 is the size of
+        // `CHANGES`.
         let rules = self.execute(tracee, libc::SYS_landlock_create_ruleset, &[rights.0, 8])?;
 
         let restricted = self.execute(tracee, libc::SYS_landlock_restrict_self, &[rules]);

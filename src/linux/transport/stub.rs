@@ -78,6 +78,7 @@ impl Stub {
 impl ClockPage {
     /// Shows these times to the next thread that runs.
     pub fn show(&mut self, monotonic: Duration, wall: Duration) {
+        // Skip the write if the page has these times already, and still allows reads.
         if self.shown != [monotonic, wall] || self.reads >= READS_MAX {
             let page = [0, nanos(monotonic), nanos(wall)].map(u64::to_le_bytes);
             checked(self.stub.write_all_at(page.as_flattened(), CLOCK as u64));
@@ -91,7 +92,7 @@ impl ClockPage {
         let mut reads = [0; 8];
         checked(self.stub.read_exact_at(&mut reads, CLOCK as u64));
 
-        // A program may have overwritten the page.
+        // A program may have overwritten the page, so limit the count to the possible values.
         let reads = u64::from_le_bytes(reads).clamp(self.reads, READS_MAX + 1);
         let elapsed = READ_TIME * (reads - self.reads) as u32;
 
@@ -196,6 +197,7 @@ fn add_symbols(file: &mut Structure, strings: &mut Vec<u8>) {
             .set(at + 4, GLOBAL_FUNCTION) // st_info
             .set(at + 6, 1_u16) // st_shndx
             .set(at + 8, CODE + offset); // st_value
+        // The symbol's entry in the chain, which follows the two counts and the bucket.
         file.set(HASH + 12 + 4 * index, index as u32 - 1);
         strings.extend(name.bytes().chain([0]));
     }
@@ -215,6 +217,7 @@ fn library() -> Structure {
         (elf::DT_SYMTAB, SYMBOLS),
         (elf::DT_STRSZ, strings.len()),
         (elf::DT_SYMENT, elf::SYMBOL_SIZE),
+        // The library's name is at offset 1 of the strings.
         (elf::DT_SONAME, 1),
         (elf::DT_VERSYM, VERSIONS),
         (elf::DT_VERDEF, DEFINITION),

@@ -74,9 +74,10 @@ impl Tracee {
             let exact_caller = tables.and_then(|tables| tables.caller(address, &known, memory));
             is_guess |= exact_caller.is_none();
             let caller = exact_caller.unwrap_or_else(|| by_frame_pointer(&known, memory));
+            // A return address of 0 marks the outermost frame.
             let Caller::At(returns_to @ 1.., registers) = caller else { break };
 
-            // A return address may belong to the line after the call.
+            // A return address may belong to the line after the call, so step back into the call.
             address = (returns_to - 1) & ADDRESS_BITS;
             known = registers;
         }
@@ -95,6 +96,7 @@ enum Caller {
 fn by_frame_pointer(known: &KnownRegisters, memory: Memory) -> Caller {
     let [stack_pointer, frame_pointer] = arch::DWARF_POINTERS;
     let Some(&record) = known.get(&frame_pointer) else { return Caller::None };
+    // The stack grows down, so a value below the stack pointer is no frame pointer.
     let is_below_stack = known.get(&stack_pointer).is_some_and(|&top| record < top);
     if is_below_stack {
         return Caller::None;
@@ -153,6 +155,7 @@ impl Module<'_> {
         self.tables.get_or_init(|| self.read_tables(memory)).as_ref()
     }
 
+    /// Reads the unwinding tables from the process's memory. `None` if the file has none.
     fn read_tables(&self, memory: Memory) -> Option<Tables> {
         let read =
             |at, length: u64| memory.bytes(Pointer(at), length.min(TABLE_BYTES_MAX) as usize).ok();
@@ -230,6 +233,7 @@ impl Tables {
 
         let addresses = &self.addresses;
         let get_cie = EhFrame::cie_from_offset;
+        // Find the function's entry (FDE): through the index, or else by a linear search.
         let entry = match EhFrameHdr::new(&self.index, LittleEndian).parse(addresses, 8) {
             Ok(index) => index.table()?.fde_for_address(&frames, addresses, address, get_cie),
             Err(_) => frames.fde_for_address(addresses, address, get_cie),
@@ -243,6 +247,7 @@ impl Tables {
         let CfaRule::RegisterAndOffset { register, offset } = row.cfa() else { return None };
         let frame_address = known.get(&register.0)?.wrapping_add_signed(*offset);
 
+        // The row says where the function has saved each register of its caller.
         let mut registers = known.clone();
         for (register, rule) in row.registers() {
             let value = match rule {

@@ -41,6 +41,8 @@ pub(super) struct Watch {
 }
 
 impl Watch {
+    /// Registers a node with the watchdog. The first call starts the watchdog's thread, which
+    /// serves all runs.
     #[allow(clippy::disallowed_methods, reason = "the thread only watches")]
     pub fn new() -> io::Result<Self> {
         static IS_STARTED: Mutex<bool> = Mutex::new(false);
@@ -65,6 +67,8 @@ impl Watch {
         Ok(Self { running, resumptions: 0 })
     }
 
+    /// Shows that a thread of this process begins to run. The count tells this resumption from the
+    /// previous one of the same process.
     pub fn begin(&mut self, process: RealPid) {
         assert!(process.as_raw() > 0, "a signal to another id would reach many processes");
         self.resumptions = self.resumptions.wrapping_add(1);

@@ -117,6 +117,7 @@ const ROUTES: &str = "Iface\tDestination\tGateway \
     \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
     eth0\t00000000\t00000000\t0001\t0\t0\t0\t00000000\t0\t0\t0\n";
 
+/// The content of `/proc/meminfo`.
 fn memory(_: &Call<'_>) -> String {
     let sizes = [
         ("MemTotal", MEMORY_BYTES),
@@ -149,6 +150,7 @@ fn runnable_threads(call: &Call<'_>) -> usize {
     call.kernel.threads.values().filter(|thread| is_runnable(call, thread)).count()
 }
 
+/// The content of `/proc/uptime`: the seconds since the boot, and the idle seconds.
 fn uptime(call: &Call<'_>) -> String {
     let seconds = |time: Duration| format!("{}.{:02}", time.as_secs(), time.subsec_millis() / 10);
     let uptime = call.kernel.clock.read(ClockKind::Monotonic);
@@ -156,6 +158,8 @@ fn uptime(call: &Call<'_>) -> String {
     format!("{} {}\n", seconds(uptime), seconds(idle))
 }
 
+/// The content of `/proc/loadavg`: three load averages, the runnable and all threads, and the last
+/// process id.
 fn load(call: &Call<'_>) -> String {
     format!(
         "0.00 0.00 0.00 {}/{} {}\n",
@@ -165,6 +169,7 @@ fn load(call: &Call<'_>) -> String {
     )
 }
 
+/// The content of `/proc/stat`. All busy time counts as user time.
 fn statistics(call: &Call<'_>) -> String {
     let (busy, idle) = processor_times(call);
     let times = format!("{} 0 0 {} 0 0 0 0 0 0", ticks(busy), ticks(idle));
@@ -195,6 +200,7 @@ fn random_id(call: &Call<'_>) -> String {
 
 /// A line with a UUID of version 4 (RFC 9562).
 fn uuid(high: u64, low: u64) -> String {
+    // The thirteenth digit is the version, and `low` begins with the variant bits `10`.
     let digits = format!("{:016x}{:016x}", high & !0xf000 | 0x4000, low >> 2 | 1 << 63);
     format!(
         "{}-{}-{}-{}-{}\n",

@@ -71,6 +71,7 @@ impl<'a> Task<'a, '_> {
         self.call.kernel.threads.get(&self.id)
     }
 
+    /// The thread's name; without a thread, the beginning of the executable's file name.
     fn name(self) -> &'a [u8] {
         let file =
             self.process.program.executable.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
@@ -150,10 +151,12 @@ impl<'a> Task<'a, '_> {
         [format!("{} (", self.id).as_bytes(), self.name(), fields.as_bytes()].concat()
     }
 
+    /// The content of `status`.
     fn status(self) -> Vec<u8> {
         let Process { id: process, parent, group, session, .. } = *self.process;
         let [pending, blocked, ignored, caught] = self.signals();
         let last_fd = self.process.descriptors.iter().last();
+        // `FDSize` is the size of the descriptor table, which grows by 64 slots here.
         let slots = last_fd.map_or(0, |(fd, _)| (fd.0 as u32 + 1).next_multiple_of(64));
 
         let fields = format!(
@@ -264,6 +267,7 @@ fn mounts() -> String {
     MOUNTS.map(|(source, point, kind, _)| format!("{source} {point} {kind} rw 0 0\n")).concat()
 }
 
+/// The content of `mountinfo`. The parent of each mount is the root, whose id is 1.
 fn mount_information() -> String {
     let mut text = String::new();
     for (id, (source, point, kind, volume)) in (1..).zip(MOUNTS) {

@@ -29,6 +29,7 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
 
         let start = text.len();
         text.extend([range, permissions, offset].join(&b' '));
+        // Inode 0 marks anonymous memory. All files appear on the simulated disk's device, `08:01`.
         if inode == b"0" {
             text.extend(b" 00:00 0 ");
         } else {

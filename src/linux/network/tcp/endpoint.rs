@@ -18,7 +18,7 @@ use crate::network::common::{SocketCommon, events_if};
 use crate::network::listing::{ListedSocket, SocketState};
 use crate::network::ports::{Binding, SocketId};
 
-/// The bytes that an endpoint with a connection takes of the node's budget, beyond its data.
+/// The bytes that a connection counts towards the node's limit on socket memory, beyond its data.
 const OVERHEAD: usize = 1_024;
 
 /// The holder of an endpoint.
@@ -127,7 +127,7 @@ impl Endpoint {
             probes: option(libc::TCP_KEEPCNT),
         };
 
-        // Linux doubles the wait after each SYN, up to two minutes.
+        // Linux doubles the wait after each SYN, from one second up to two minutes.
         let syn_waits = (0..=option(libc::TCP_SYNCNT)).map(|retry| 120.min(1 << retry.min(7)));
         let user_timeout = Duration::from_millis(option(libc::TCP_USER_TIMEOUT).into());
         let buffer = self.common.explicit_option(SOL_SOCKET, libc::SO_RCVBUF);
@@ -149,8 +149,9 @@ impl Endpoint {
         self.connection.as_ref().map_or(0, |connection| connection.receiver.unread())
     }
 
-    /// Whether its connection ends in order if the program closes it now. Otherwise the peer must
-    /// learn that data was lost (RFC 2525, section 2.17), or that nobody has accepted it.
+    /// Whether closing the socket now sends a FIN, and not a reset. A reset tells the peer that
+    /// data was not read (RFC 2525, section 2.17), or that nobody has accepted the connection. A
+    /// `SO_LINGER` of 0 also asks for a reset.
     pub fn closes_in_order(&self) -> bool {
         self.phase() == Phase::Open
             && self.unread() == 0
@@ -169,8 +170,8 @@ impl Endpoint {
         2 * self.room() >= self.unsent()
     }
 
-    /// Passes the changes of the connection on to the socket. An edge-triggered `epoll` reports
-    /// each wake-up.
+    /// Passes the changes of the connection on to the socket. It wakes a queue only for a change
+    /// since the last call, because an edge-triggered `epoll` reports each wake-up.
     pub fn notify(&mut self) {
         let has_room = self.has_room();
         let charged_bytes = OVERHEAD + self.unsent() + self.unread();
@@ -206,15 +207,19 @@ impl Endpoint {
         }
     }
 
+    /// The events of `poll` that follow from the connection or the accept queue.
     pub fn events(&self) -> Events {
         if let Some(backlog) = &self.backlog {
             return events_if(!backlog.queue.is_empty(), READABLE);
         }
 
+        // As in Linux, a socket that is not connected is writable and hung up.
         let Some(connection) = &self.connection else { return WRITABLE | libc::POLLHUP };
 
+        // As in Linux, the mark is at most half the buffer, so that the data can reach it.
         let low_water_mark = self.common.int_option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize;
         let is_readable = self.unread() >= low_water_mark.clamp(1, connection.settings.window / 2);
+        // After a shutdown, a write fails at once, so it does not block either.
         let is_writable = self.common.is_write_shut.get() || self.has_room();
         events_if(is_readable, READABLE)
             | events_if(is_writable && connection.phase != Phase::Opening, WRITABLE)
@@ -245,6 +250,7 @@ impl Endpoint {
         })
     }
 
+    /// The state of RFC 9293, as the program's socket shows it.
     fn state(&self) -> SocketState {
         let connection = match &self.connection {
             Some(connection) if !connection.has_ended() => connection,
@@ -252,6 +258,8 @@ impl Endpoint {
             _ => return SocketState::Closed,
         };
 
+        // The pair is: whether this end has closed, and whether the peer's FIN has arrived. The
+        // sender is finished once the peer has acknowledged this end's FIN.
         match (connection.sender.is_closed(), connection.receiver.is_finished()) {
             _ if connection.phase == Phase::Opening => SocketState::SynSent,
             (false, false) => SocketState::Established,

@@ -33,6 +33,8 @@ impl Tcp {
         Ok(())
     }
 
+    /// Makes a socket a listener with an accept queue of `limit`, or changes the limit of a
+    /// listener.
     pub(super) fn listen(&mut self, id: SocketId, limit: usize) -> Result {
         let endpoint = self.endpoint(id);
         assert!(endpoint.connection.is_none(), "a listener has no connection");
@@ -41,8 +43,8 @@ impl Tcp {
             return Ok(());
         }
 
-        // Two sockets with `SO_REUSEADDR` can have the same address, but only one of them can
-        // listen.
+        // Bind again, to repeat the check: two sockets with `SO_REUSEADDR` can have the same
+        // address, but only one of them can listen. A socket without a port gets one here.
         let local = endpoint.local;
         self.bind(id, local)?;
 
@@ -83,7 +85,8 @@ impl Tcp {
         Ok(())
     }
 
-    /// An ephemeral port. Connections to different peers can share one.
+    /// An ephemeral port for a route. Connections to different peers can share one, but not with a
+    /// socket that only is bound or listens. A socket never connects to itself.
     fn port_for(&self, route: Route) -> Option<u16> {
         self.ports.ephemeral(|port| {
             let from = SocketAddr::new(route.from.ip(), port);
@@ -106,6 +109,7 @@ impl Tcp {
         self.after_change(id);
     }
 
+    /// The listener that gets a SYN with this route.
     fn listener_for(&self, Route { from, to }: Route) -> Option<SocketId> {
         let candidates = self
             .listeners
@@ -117,14 +121,16 @@ impl Tcp {
         choose(candidates, from.port())
     }
 
-    /// Handles a segment whose route has no connection.
+    /// Handles a segment whose route has no connection. A SYN (`Content::Open`) to a listener
+    /// begins one. Any other segment is refused with a reset, if it calls for one.
     pub(super) fn receive_unknown(&mut self, segment: &TcpSegment) {
         if segment.content != Content::Open {
             return self.refuse(segment);
         }
         let Some(listener) = self.listener_for(segment.route) else { return self.refuse(segment) };
 
-        // Without room, the SYN is dropped, and the client sends it again.
+        // If the accept queue is full, or the node's sockets hold too many bytes, the SYN is
+        // dropped, and the client sends it again.
         let endpoint = &self.endpoints[&listener];
         if endpoint.backlog.as_ref().is_some_and(Backlog::is_full)
             || endpoint.common.check_budget().is_err()

@@ -50,6 +50,7 @@ impl TcpSocket {
             tcp.after_change(self.id);
         }
 
+        // A port that the program has chosen with `bind` stays with the socket.
         let Endpoint { local, requested, .. } = *tcp.endpoint(self.id);
         if requested.port() == 0 {
             tcp.ports.release(local.port(), self.id);
@@ -57,7 +58,8 @@ impl TcpSocket {
         tcp.endpoint(self.id).reset();
     }
 
-    /// The result of a `connect` after the first.
+    /// The result of a repeated `connect`, by which a program or a blocked call learns how the
+    /// first one has ended.
     fn finish_connecting(&self) -> Result {
         let phase = self.endpoint().phase();
         ensure(phase != Phase::Opening, EALREADY)?;
@@ -67,6 +69,7 @@ impl TcpSocket {
             return Ok(());
         }
 
+        // The handshake has failed. The error is gone if the program has read `SO_ERROR`.
         self.disconnect();
         self.common.take_error()?;
         Err(ECONNABORTED)
@@ -89,6 +92,7 @@ impl Protocol for TcpSocket {
     }
 
     fn connect(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        // Connecting to `AF_UNSPEC` dissolves the connection. See connect(2).
         if address::family(address)? == libc::AF_UNSPEC {
             self.disconnect();
             return Ok(());
@@ -100,6 +104,7 @@ impl Protocol for TcpSocket {
         ensure(!self.is_listening(), EISCONN)?;
         ensure(self.endpoint().connection.is_none(), EISCONN)?;
         let to = address::decode_peer(&self.common, address)?;
+        // This fails with `ENOBUFS` if the node's sockets together hold too many bytes.
         self.common.check_budget()?;
 
         // An error of an earlier attempt must not fail this one.
@@ -143,11 +148,13 @@ impl Protocol for TcpSocket {
                 }
                 self.endpoint().is_connecting = false;
             }
+            // As in Linux, a shutdown during the handshake aborts it.
             Phase::Opening => {
                 self.disconnect();
                 self.common.fail(ECONNRESET);
             }
             _ if !self.is_listening() => return Err(ENOTCONN),
+            // A listener stops listening if it may no longer read, and ignores the other direction.
             _ if reading => self.disconnect(),
             _ => {}
         }
@@ -187,6 +194,8 @@ impl Protocol for TcpSocket {
         Ok(bytes.len())
     }
 
+    /// `start` is the number of bytes that this call has received already. With `MSG_PEEK` they are
+    /// still in the connection, and must be skipped.
     fn receive(&self, buffers: &Buffers, start: usize, flags: i32) -> Result<Received> {
         let is_peek = flags & libc::MSG_PEEK != 0;
         let skipped = if is_peek { start } else { 0 };
@@ -197,6 +206,8 @@ impl Protocol for TcpSocket {
                 .connection
                 .as_ref()
                 .is_some_and(|connection| connection.receiver.is_finished());
+            // After a partial read, the error is left for the next call. After the peer's FIN, the
+            // reader gets the end of the stream instead.
             if start == 0 && !is_finished {
                 self.common.take_error()?;
             }

@@ -26,6 +26,7 @@ pub(in crate::network) fn pieces(segment: &TcpSegment) -> impl Iterator<Item = (
     })
 }
 
+/// The TCP header for a simulated segment. `Content::Open` is a SYN, and `Accept` a SYN-ACK.
 fn header(segment: &TcpSegment) -> TcpHeader {
     let Route { from, to } = segment.route;
     let is_syn = matches!(segment.content, Content::Open | Content::Accept);
@@ -35,6 +36,7 @@ fn header(segment: &TcpSegment) -> TcpHeader {
     let is_behind = is_syn || (segment.is_probe && segment.length() == 0);
     let sequence = wire_number(segment, from, segment.sequence).wrapping_sub(is_behind.into());
 
+    // The window of a SYN is never scaled.
     let room = segment.window_end.saturating_sub(segment.received);
     let window = if is_syn { room } else { room.div_ceil(1 << WINDOW_SHIFT) };
     let window = window.try_into().unwrap_or(u16::MAX);
@@ -46,7 +48,8 @@ fn header(segment: &TcpSegment) -> TcpHeader {
     header.rst = segment.content == Content::Reset;
     header.ack = match segment.content {
         Content::Open => false,
-        // A refusal has no window, and acknowledges only a SYN.
+        // The reset of a live connection has a window, and acknowledges. A reset that refuses an
+        // unknown segment has none, and acknowledges only if it answers a SYN.
         Content::Reset => segment.window_end > 0 || segment.incarnation.acceptor.is_none(),
         Content::Accept | Content::Data { .. } => true,
     };
@@ -61,8 +64,9 @@ fn header(segment: &TcpSegment) -> TcpHeader {
     header
 }
 
-/// Each direction begins at a number of its own. By that, a reader of the capture tells a new
-/// connection from an earlier one with the same ports.
+/// A sequence number as a capture shows it. In the simulation each direction counts from 0. Here
+/// each begins at a number of its own, so a reader can tell a new connection from an earlier one
+/// with the same ports.
 fn wire_number(segment: &TcpSegment, sender: SocketAddr, sequence: u64) -> u32 {
     Digest::of(&(segment.incarnation.opener, sender)).wrapping_add(sequence) as u32
 }

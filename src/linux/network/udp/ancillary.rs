@@ -16,6 +16,7 @@ use crate::network::message::Control;
 
 /// The header of an outgoing datagram. Its ancillary data overrides the options of its socket.
 pub(super) fn header(common: &SocketCommon, is_ipv4: bool, control: &[Control]) -> Result<Header> {
+    // The value of one field: from the last item of type `kind`, or else the socket's `option`.
     let field = |level, option, kind| {
         let default = common.int_option(level, option) as u8;
         let Some(item) = control.iter().rfind(|item| item.level == level && item.kind == kind)
@@ -53,6 +54,7 @@ pub(super) fn header(common: &SocketCommon, is_ipv4: bool, control: &[Control]) 
 /// The ancillary data for which the receiver has asked, in the order of Linux.
 pub(super) fn control(datagram: &Datagram, receiver: &SocketCommon) -> Vec<Control> {
     let mut control = Vec::new();
+    // Adds an item of type `kind` with these bytes, if the socket's `option` is on.
     let mut add_if_enabled = |level, option, kind, parts: &[&[u8]]| {
         if receiver.is_on(level, option) {
             control.push(Control { level, kind, data: parts.concat() });
@@ -71,6 +73,7 @@ pub(super) fn control(datagram: &Datagram, receiver: &SocketCommon) -> Vec<Contr
         &[&mapped(to).octets(), &interface],
     );
     if let IpAddr::V4(to) = to {
+        // A `struct in_pktinfo`: the interface, the local address, and the header's destination.
         add_if_enabled(
             IPPROTO_IP,
             libc::IP_PKTINFO,

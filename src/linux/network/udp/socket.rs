@@ -51,6 +51,7 @@ impl UdpSocket {
         RefMut::map(self.udp.borrow_mut(), |udp| udp.endpoint(self.id))
     }
 
+    /// Forgets the peer. The socket keeps its port only if the program has chosen it with `bind`.
     fn disconnect(&self) {
         let mut udp = self.udp.borrow_mut();
         let endpoint = udp.endpoint(self.id);
@@ -79,6 +80,7 @@ impl Protocol for UdpSocket {
     }
 
     fn connect(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        // Connecting to `AF_UNSPEC` dissolves the association. See connect(2).
         if address::family(address)? == libc::AF_UNSPEC {
             self.disconnect();
             return Ok(());
@@ -93,7 +95,8 @@ impl Protocol for UdpSocket {
     }
 
     fn shut_down(&self, reading: bool, writing: bool) -> Result {
-        // It takes effect in spite of the error, which programs use to wake a reader.
+        // Even without a peer, the shutdown takes effect in spite of `ENOTCONN`. Programs use that
+        // to wake a reader.
         self.common.shut(reading, writing);
         ensure(self.endpoint().peer.is_some(), ENOTCONN)
     }

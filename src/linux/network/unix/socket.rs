@@ -59,6 +59,7 @@ impl UnixSocket {
         accepted.is_pending = true;
         self.pair_with(&accepted, caller);
 
+        // The accepted end has the listener's name, and the client sees the listener's credentials.
         let mut state = listener.state.borrow_mut();
         accepted.end.state.borrow_mut().name.clone_from(&state.name);
         self.end.state.borrow_mut().peer_process = state.peer_process;
@@ -75,6 +76,7 @@ impl Protocol for UnixSocket {
 
     fn bind(&self, call: &mut Call<'_>, address: &[u8]) -> Result {
         let name = decode(address)?;
+        // A socket that has a name keeps it. As in Linux, a request for an automatic name succeeds.
         if !self.end.state.borrow().name.is_empty() {
             return ensure(name.is_empty(), EINVAL);
         }
@@ -82,6 +84,7 @@ impl Protocol for UnixSocket {
     }
 
     fn connect(&self, call: &mut Call<'_>, address: &[u8]) -> Result {
+        // Connecting a datagram socket to `AF_UNSPEC` dissolves the association. See connect(2).
         if !self.end.is_connection_oriented() && address::family(address)? == libc::AF_UNSPEC {
             self.end.state.borrow_mut().peer = None;
             return Ok(());
@@ -92,6 +95,7 @@ impl Protocol for UnixSocket {
             return self.connect_to_listener(&other, call.pid);
         }
 
+        // A datagram socket that is connected to a third one refuses this one.
         ensure(other.admits(&self.end), EPERM)?;
         self.end.state.borrow_mut().peer = Some(other);
         Ok(())
@@ -104,6 +108,7 @@ impl Protocol for UnixSocket {
 
         state.backlog.get_or_insert_with(UnixBacklog::default).limit = backlog;
         state.peer_process = Some(call.pid);
+        // A larger backlog may have room for a blocked `connect`.
         state.wake_waiting();
         Ok(())
     }
@@ -160,6 +165,7 @@ impl Protocol for UnixSocket {
             self.receive_datagram(buffers, flags)?
         };
 
+        // Each message carries the sender's credentials, but the reader gets them only on request.
         if !self.end.common.is_on(libc::SOL_SOCKET, libc::SO_PASSCRED) {
             received.envelope.control.clear();
         }
@@ -173,6 +179,7 @@ impl Protocol for UnixSocket {
         }
 
         let peer = end.peer();
+        // If the peer's queue is full, this also asks for a wake-up when it has room.
         let is_peer_full = peer.as_ref().is_some_and(|peer| peer.blocks_sender(end));
         events_if(!end.state.borrow().queue.is_empty(), READABLE)
             | events_if(end.common.is_mostly_free() && !is_peer_full, WRITABLE | libc::POLLWRBAND)

@@ -20,8 +20,9 @@ const RIGHTS_MAX: usize = 253;
 const PIECE_MAX: usize = 36_544;
 
 impl UnixSocket {
-    /// The envelope of an outgoing message. It always has the credentials, because the receiver may
-    /// ask for them later.
+    /// The data that travel with an outgoing message: the sender's address, the descriptors that it
+    /// passes (`SCM_RIGHTS`), and its credentials. The credentials are always there, because the
+    /// receiver may ask for them later.
     fn envelope(&self, call: &Call<'_>, control: &[Control]) -> Result<Envelope> {
         let own_credentials = credentials(Some(call.pid));
         let mut rights = Vec::new();
@@ -34,6 +35,7 @@ impl UnixSocket {
                     }
                 }
                 libc::SCM_CREDENTIALS if item.data.len() == own_credentials.len() => {
+                    // Only root may send other credentials than its own.
                     ensure(item.data == own_credentials, EPERM)?;
                 }
                 _ => return Err(EINVAL),
@@ -54,6 +56,7 @@ impl UnixSocket {
         to.common.queues.readable.wake();
     }
 
+    /// Sends the next piece of a stream, from byte `start` of the message on. Returns its length.
     pub(super) fn send_bytes(
         &self,
         call: &Call<'_>,
@@ -82,6 +85,7 @@ impl UnixSocket {
         Ok(count)
     }
 
+    /// Sends a whole message of a `SOCK_DGRAM` or `SOCK_SEQPACKET` socket.
     pub(super) fn send_datagram(
         &self,
         call: &mut Call<'_>,
@@ -97,10 +101,12 @@ impl UnixSocket {
             _ => self.end.peer().ok_or(ENOTCONN)?,
         };
 
+        // As in Linux, a message must be 32 bytes smaller than the send buffer.
         let length_max = common.int_option(SOL_SOCKET, SO_SNDBUF) as usize - 32;
         ensure(length <= length_max, EMSGSIZE)?;
         common.take_error()?;
         ensure(!common.is_write_shut.get(), EPIPE)?;
+        // As in Linux, a send to a closed peer also disconnects this socket.
         if to.state.borrow().is_closed {
             self.end.state.borrow_mut().peer = None;
             return Err(ECONNREFUSED);
@@ -118,12 +124,16 @@ impl UnixSocket {
         ensure(state.peer.is_some() || !self.end.is_connection_oriented(), ENOTCONN)?;
         let received =
             message::receive_datagram(&self.end.common, &mut state.queue, buffers, flags)?;
+        // The queue may now have room for a blocked sender.
         state.wake_waiting();
         Ok(received)
     }
 
     /// Reads from a stream. It joins queued messages, and stops after one with descriptors. If the
     /// reader asks for credentials, it also stops before a message of another process.
+    ///
+    /// `start` is the number of bytes that this call has received already. With `MSG_PEEK` they are
+    /// still in the queue, and must be skipped.
     pub(super) fn receive_bytes(
         &self,
         buffers: &Buffers,
@@ -161,6 +171,7 @@ impl UnixSocket {
         }
 
         let Some(envelope) = envelope else {
+            // There is nothing to read. After a partial read, an error is left for the next call.
             if start == 0 {
                 common.take_error()?;
             }

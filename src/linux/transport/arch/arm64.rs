@@ -1,7 +1,8 @@
 //! Linux on arm64.
 //!
 //! A system call has its number in `x8` and its arguments in `x0` to `x5`. Its result replaces
-//! `x0`.
+//! `x0`. A *gadget* is a system call instruction followed by a trap, with which elara has a thread
+//! make a real call.
 
 #![allow(
     clippy::large_types_passed_by_value,
@@ -118,6 +119,7 @@ pub(crate) const fn in_place_of_call(
 /// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must
 /// first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, trap: Pointer) -> Option<Registers> {
+    // The seccomp filter skips a call whose sixth argument is this mark.
     let mut marked = with_program_counter(*registers, trap);
     marked.regs[5] = SKIP as u64;
     Some(marked)
@@ -131,6 +133,7 @@ pub(crate) const fn set_result(registers: &mut Registers, result: i64) {
     registers.regs[0] = result as u64;
 }
 
+/// Makes a thread repeat a call. The result has overwritten its first argument.
 pub(crate) const fn restart(registers: &mut Registers, request: &Request) {
     registers.regs[0] = request.arguments[0];
     registers.pc -= CALL_LENGTH as u64;
@@ -161,8 +164,8 @@ pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
     super::with_result(Registers { sp: real.sp, ..parent }, 0)
 }
 
-/// Turns the entry of one signal's handler into that of another. Returns the addresses of the
-/// `siginfo_t` and the `ucontext_t`.
+/// Redirects a thread that is entering a signal handler to `handler`, for `signal`. Returns the
+/// addresses of the `siginfo_t` and the `ucontext_t`, which are the handler's other two arguments.
 pub(crate) const fn call_handler(
     registers: &mut Registers,
     handler: Pointer,

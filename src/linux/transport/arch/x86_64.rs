@@ -1,7 +1,8 @@
 //! Linux on x86-64.
 //!
 //! A system call has its number and its result in `rax`, and its arguments in `rdi`, `rsi`, `rdx`,
-//! `r10`, `r8` and `r9`.
+//! `r10`, `r8` and `r9`. A *gadget* is a system call instruction followed by a trap, with which
+//! elara has a thread make a real call.
 
 use nix::libc::{self, user_regs_struct as Registers};
 
@@ -109,6 +110,7 @@ pub(crate) const fn in_place_of_call(
 /// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must
 /// first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, _trap: Pointer) -> Option<Registers> {
+    // Linux skips a call with the number -1.
     registers.orig_rax = u64::MAX;
     None
 }
@@ -131,6 +133,7 @@ pub(crate) const fn program_counter(registers: &Registers) -> Pointer {
 }
 
 pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> Registers {
+    // With -1 as the call's number, Linux does not move `rip` back to restart an interrupted call.
     Registers { rip: at.0, orig_rax: u64::MAX, ..registers }
 }
 
@@ -152,8 +155,8 @@ pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
     Registers { rax: 0, rsp: real.rsp, fs_base: real.fs_base, ..parent }
 }
 
-/// Turns the entry of one signal's handler into that of another. Returns the addresses of the
-/// `siginfo_t` and the `ucontext_t`.
+/// Redirects a thread that is entering a signal handler to `handler`, for `signal`. Returns the
+/// addresses of the `siginfo_t` and the `ucontext_t`, which are the handler's other two arguments.
 pub(crate) const fn call_handler(
     registers: &mut Registers,
     handler: Pointer,
@@ -208,8 +211,8 @@ fn next_code(registers: &Registers, memory: Memory) -> Vec<u8> {
     read(LENGTH_MAX).or_else(|_| read(rest_of_page)).unwrap_or_default()
 }
 
-/// Returns whether the flag was set. After a single step over `popf` or `iret`, Linux takes it for
-/// the program's own, and leaves it set.
+/// Clears the trap flag, and returns whether it was set. After a single step over `popf` or `iret`,
+/// Linux takes the flag for the program's own, and leaves it set.
 pub(crate) const fn clear_trap_flag(registers: &mut Registers) -> bool {
     let was_set = registers.eflags & TRAP_FLAG != 0;
     registers.eflags &= !TRAP_FLAG;
@@ -227,7 +230,8 @@ pub(crate) struct SingleStep {
 }
 
 impl SingleStep {
-    /// Every instruction can be a single step.
+    /// Decodes the next instruction. It never returns `None`: unlike on arm64, every instruction
+    /// can be a single step.
     pub fn at(registers: &Registers, memory: Memory) -> Option<Self> {
         let code = next_code(registers, memory);
         let Some(instruction) = decode(&code) else { return Some(Self::default()) };
@@ -245,8 +249,9 @@ impl SingleStep {
         })
     }
 
-    /// Takes the trap flag out of the copy of the flags that `pushf` or `syscall` has made. Returns
-    /// whether that changes a register.
+    /// Hides a single step from the program. `pushf` copies the flags to the stack, and `syscall`
+    /// to `r11`, so this clears the trap flag in that copy. Returns whether it has changed a
+    /// register.
     pub fn conceal(&self, registers: &mut Registers, memory: Memory) -> bool {
         const PUSHF: &[u8] = &[0x9c];
         const SYSCALL: &[u8] = &[0x0f, 0x05];
@@ -288,13 +293,16 @@ pub(crate) fn emulate_patched(
     if instruction.opcode != [0x0f, PATCHED_OPCODE] {
         return None;
     }
+    // The ModR/M byte of these three names a register, and has 6 or 7 in its middle field.
     let &[operand @ 0xf0..=0xff] = instruction.operand else { return None };
 
+    // `rdpid` returns the number of the processor, which is 0 on a node.
     let is_rdpid = instruction.prefixes.contains(&0xf3);
     let destination =
         general_registers(registers).into_iter().nth(instruction.base_register(operand))?;
     *destination = match instruction.operand_size() {
         _ if is_rdpid => 0,
+        // A write of 16 bits keeps the rest of the register, and one of 32 bits clears it.
         2 => (*destination & !0xffff) | (random() >> 48),
         4 => random() >> 32,
         _ => random(),
