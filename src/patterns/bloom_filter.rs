@@ -45,6 +45,7 @@ impl KeyHash {
     /// Double hashing: probe `n` is at `first + n * step`.
     fn bit_positions(self, bit_count: u64) -> impl Iterator<Item = usize> {
         let first = self.0;
+        // The second hash is the first with its halves swapped, and is never 0.
         let step = self.0.rotate_left(32) | 1;
         (0..PROBES).map(move |n| (first.wrapping_add(n.wrapping_mul(step)) % bit_count) as usize)
     }

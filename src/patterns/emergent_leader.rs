@@ -128,8 +128,8 @@ impl SplitRule {
     /// Decides, given the configured nodes that are missing now, in order.
     pub fn decide(&mut self, missing: Vec<NodeId>, now: LocalTime) -> SplitDecision {
         if missing != self.missing {
-            // The minority must be down before the majority continues, so further missing nodes
-            // must not restart its timer.
+            // A change restarts the wait, except on a side that was a minority and still is. That
+            // side must be down before the majority continues, so its wait must not grow.
             let had_majority = self.has_majority();
             self.missing = missing;
             if had_majority || self.has_majority() {
@@ -153,6 +153,7 @@ impl SplitRule {
     fn has_majority(&self) -> bool {
         let total = self.configured.len();
         let reachable = total - self.missing.len();
+        // Both lists are in order, so if the first configured node is missing, it is first in both.
         let wins_tie = self.missing.first() != self.configured.first();
         2 * reachable > total || (2 * reachable == total && wins_tie)
     }

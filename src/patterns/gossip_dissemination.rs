@@ -122,9 +122,9 @@ impl<S: Clone> Records<S> {
     // The pattern:
     /// Adopts newer records, and returns the nodes that they belong to.
     ///
-    /// If this node's own record comes back with a higher version, the record is from an earlier
-    /// start and the generation has decreased since (for example because it comes from a clock). So
-    /// the node starts a generation above that of the record.
+    /// This node's own record may come back with a higher version. Then it is from an earlier
+    /// start, which had a higher generation, for example because generations come from a clock. The
+    /// node starts a generation above that of the record, so that its own state wins again.
     pub fn merge(&mut self, records: Vec<Record<S>>) -> Vec<NodeId> {
         let mut updated = Vec::new();
         for record in records {

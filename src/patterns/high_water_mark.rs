@@ -48,8 +48,8 @@ impl HighWaterMark {
         Some(majority_index)
     }
 
-    /// The leader sent its mark in a message that verified this log through `verified`. Returns the
-    /// new mark if it advanced.
+    /// A follower learns the leader's mark. The message has proved that the two logs match through
+    /// `verified`, so the follower's mark goes no further. Returns the new mark if it advanced.
     pub fn learn(&mut self, leader_mark: LogIndex, verified: LogIndex) -> Option<LogIndex> {
         self.advance(leader_mark.min(verified))
     }

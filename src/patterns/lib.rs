@@ -49,6 +49,9 @@ pub mod write_ahead_log;
 use elara_base::book::PatternOrigin::{Chapter, Publication};
 pub use elara_base::book::{Pattern, PatternOrigin, StateView};
 
+/// Builds a `Pattern` from each entry. `in` names the file with its code. `draws` lists the parts
+/// of the state that its lesson shows, followed by its effect in that lesson. `also` lists its
+/// synonyms.
 macro_rules! patterns {
     ($(
         $origin:expr, $name:literal $(in $file:literal)?: $about:literal,

@@ -107,8 +107,8 @@ impl Voters {
         }
     }
 
-    /// The highest position that a majority has reached: the (n/2 + 1)-th largest; `None` without
-    /// members. In etcd, this is `CommittedIndex`.
+    /// The highest position, such as a log index, that a majority has reached: the (n/2 + 1)-th
+    /// largest; `None` without members. In etcd, this is `CommittedIndex`.
     ///
     /// This runs at each acknowledgement, so it allocates only if there are more than eight
     /// members.
