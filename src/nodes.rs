@@ -126,9 +126,9 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         self
     }
 
-    /// States how many of these nodes may be down at once, as a protocol must that recovers its
-    /// state from its peers. A node also counts between its claims `Recovering` and `Recovered`.
-    /// By default there is no limit.
+    /// States how many of these nodes may be down at once. A protocol that recovers its state from
+    /// its peers needs such a limit. A node also counts as down between its claims `Recovering` and
+    /// `Recovered`. By default there is no limit.
     pub fn may_stop(mut self, limit: impl Into<AtMost>) -> Self {
         self.code.kind.may_stop = limit.into();
         self
@@ -173,6 +173,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         handle: fn(&mut N, A, &mut Context<'_, N>),
     ) -> Self {
         self.code.kind.has_actions = true;
+        // The index of this call of `action` tells its inputs from those of other calls.
         let generator = self.code.actions.len();
         self.code.actions.push(Arc::new(move |random, config| {
             Box::new(TypedAction { action: draw(random, config), generator, handle })
@@ -191,19 +192,21 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         Nodes { code, requirements: PhantomData }
     }
 
-    /// Chooses the part of a message that names its kind, as `|message| &message.msg_type` does for
-    /// a protobuf. By default, the kind is the variant of the message. Steps, faults and reports
-    /// tell messages apart by it.
+    /// Chooses the part of a message that names the message's kind, such as "vote request". For a
+    /// protobuf, that may be `|message| &message.msg_type`. By default, it is the message's enum
+    /// variant. Steps, faults and reports tell messages apart by it.
     ///
-    /// The messages then need not implement `Hash`. Their `Debug` text is hashed instead, which is
-    /// slower, and must depend only on the value. Call it on the first kind of a cluster.
+    /// The messages then need not implement `Hash`, so `H` becomes `()`. Their `Debug` text is
+    /// hashed instead, which is slower, and must depend only on the value.
+    ///
+    /// All nodes of a cluster share one message type, so call this on the cluster's first `Nodes`.
     pub fn message_kind(self, part_of: fn(&N::Message) -> &dyn Debug) -> Nodes<N, S, ()> {
         let code = NodeCode { message_kind: Some(part_of), ..self.code };
         Nodes { code, requirements: PhantomData }
     }
 
     /// States the size of a message in bytes, for links with a bandwidth; by default 64. Call it on
-    /// the first kind of a cluster.
+    /// the cluster's first `Nodes`.
     pub fn message_size(mut self, size_of: fn(&N::Message) -> usize) -> Self {
         self.code.message_size = Some(size_of);
         self
@@ -218,10 +221,13 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         self.code.message_kind.is_some() || self.code.message_size.is_some()
     }
 
+    /// How the simulation hashes, names and sizes the cluster's messages.
     pub(crate) fn message_traits(&self) -> MessageTraits<N::Message>
     where
         H: Hash + 'static,
     {
+        // `H` is the message itself, unless `message_kind` was called. Then this digest is
+        // replaced.
         let mut traits = MessageTraits::with_digest(|message| Digest::of(cast::<H>(message)));
         if let Some(part_of) = self.code.message_kind {
             traits.digest = |message| Digest::of_debug(message);
@@ -239,6 +245,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     {
         let NodeCode { factory, role_of, actions, write_state, .. } = self.code;
         match write_state {
+            // A state without any data has nothing to show.
             _ if size_of::<S>() == 0 => {}
             Some(write) => format.add(write),
             None => format.add(|node: &N, text| write!(text, "{:?}", cast::<S>(node))),
@@ -255,6 +262,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
             let mut processes = Processes::new(move |node| factory(&config(node)));
             processes.role_of = role_of;
             processes.group = group;
+            // `None` if no node has a twin.
             processes.twins = Some(system.twins().clone()).filter(|all| !all.originals.is_empty());
 
             if !actions.is_empty() {
@@ -270,7 +278,8 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     }
 }
 
-/// Casts a node or a message to `S` or `H` of [`Nodes`], which by default are those same types.
+/// Casts a node or a message to `S` or `H` of [`Nodes`], which by default are those same types. The
+/// cast supplies the bound, `Debug` or `Hash`, that only `S` or `H` is known to have.
 #[inline]
 fn cast<T: 'static>(value: &impl Any) -> &T {
     (value as &dyn Any).downcast_ref().expect("only a method that replaces the value changes it")
