@@ -29,7 +29,7 @@ use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The index and generation of a log entry. They identify the entry and all entries before it.
 ///
-/// Positions are compared like Raft's logs (§5.4.1): by generation, then by index.
+/// Positions are compared like Raft's logs (§5.4.1): by generation (Raft's term), then by index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// The generation; 0 before the first entry.

@@ -69,8 +69,8 @@ impl Segment {
         LogIndex(self.header.previous.index.0 + self.slots.len() as u64)
     }
 
-    /// The tail of the log if it ended at `index`, a record of this segment or the one before its
-    /// first.
+    /// The tail that the log would have if it ended at `index`. That is a record of this segment,
+    /// or the last record before this segment.
     fn tail_at(&self, index: LogIndex) -> LogTail {
         let Some(position) = index.0.checked_sub(self.first().0) else {
             return self.header.previous;

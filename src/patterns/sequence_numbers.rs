@@ -92,7 +92,7 @@ impl Memtable {
         Some(KeyVersion { key, sequence: *sequence, value: value.as_deref() })
     }
 
-    /// All versions from `key` on, in order.
+    /// All versions of `key` and of the keys after it: by key, then newest version first.
     pub fn versions_from(&self, key: &[u8]) -> impl Iterator<Item = KeyVersion<'_>> {
         let keys = self.keys.range::<[u8]>((Bound::Included(key), Bound::Unbounded));
         keys.flat_map(|(key, versions)| {

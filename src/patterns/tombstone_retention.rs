@@ -40,7 +40,8 @@ impl MergedVersion<'_> {
     /// Whether the merge must keep this version.
     #[must_use]
     pub fn is_needed(&self) -> bool {
-        // Readers see the newest version. A snapshot sees the last one that was written up to it.
+        // A reader without a snapshot sees the newest version. A snapshot sees the last version
+        // that was written up to its sequence number.
         let sees_version = |snapshot: &LogIndex| {
             self.sequence <= *snapshot && self.newer.is_none_or(|newer| *snapshot < newer)
         };

@@ -92,6 +92,7 @@ impl SegmentHeader {
             u64::from_le_bytes(covered[offset..offset + 8].try_into().expect("8 bytes"))
         };
         let first = LogIndex(u64_at(FIRST_INDEX_OFFSET));
+        // Log indices begin at 1.
         if first < LogIndex(1) {
             return None;
         }
@@ -99,6 +100,7 @@ impl SegmentHeader {
         let previous = LogTail {
             index: first.previous(),
             generation: Generation(u64_at(PREVIOUS_GENERATION_OFFSET)),
+            // The checksum has 4 bytes. The cast drops the padding after it.
             checksum: u64_at(PREVIOUS_CHECKSUM_OFFSET) as u32,
         };
         let log_low = u128::from(u64_at(LOG_ID_OFFSET));

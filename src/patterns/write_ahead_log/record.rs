@@ -50,7 +50,7 @@ pub struct RecordView<'a> {
 }
 
 impl RecordView<'_> {
-    /// The last index that this record proves to have been durable.
+    /// The last index that this record proves to have been durable; 0 if its lag is unknown.
     #[must_use]
     pub const fn durable_through(&self) -> LogIndex {
         let unsynced = if self.lag == LAG_UNKNOWN { u64::MAX } else { self.lag as u64 };

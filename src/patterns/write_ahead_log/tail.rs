@@ -54,6 +54,7 @@ pub(super) fn classify(rest: &[u8], tail: LogTail) -> LogEnd {
             continue;
         };
 
+        // The invalid record, which follows `tail`, had been synced: this is no torn append.
         if later.record.durable_through() > tail.index {
             return LogEnd::Damaged;
         }
