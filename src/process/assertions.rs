@@ -45,12 +45,15 @@ pub enum SdkLine {
 pub struct SdkReader(LineBuffer);
 
 impl SdkReader {
-    /// Takes the bytes of a step, and returns the meanings of the lines that they complete.
+    /// Takes the bytes that the SDK has written in one step of the program, and decodes the lines
+    /// that they complete. `is_last` says that the program has ended.
     pub fn read(&mut self, bytes: &[u8], is_last: bool) -> Vec<SdkLine> {
         self.0.add(bytes, is_last).into_iter().map(decode).collect()
     }
 }
 
+/// Decodes one line. The SDK declares each assertion with `hit` false, and reports its evaluations
+/// with `hit` true. An `unreachable` is a `reachability` without `must_hit`.
 fn decode(line: String) -> SdkLine {
     let json: Json = serde_json::from_str(&line).unwrap_or_default();
     if json["antithesis_setup"]["status"] == "complete" {
@@ -76,7 +79,8 @@ fn decode(line: String) -> SdkLine {
     }
 }
 
-/// The message of an assertion is its identity, so it is the signature.
+/// The incident for a failed assertion. The message identifies an assertion, so it is also the
+/// signature: the text by which failures of different runs are grouped.
 fn failure(assertion: &Json, message: String) -> Incident {
     let location = &assertion["location"];
     let place = match (location["file"].as_str(), location["begin_line"].as_u64()) {
@@ -137,6 +141,7 @@ impl Checker for AssertionsHold {
         self.has_checked |= matches!(event.fact, Fact::Covered(CHECKED));
         match self.damaged.observe(event) {
             Some(incident) if incident.kind == IncidentKind::Assertion => {
+                // On a node with a damaged disk, the failure may be excused: `mark` records that.
                 Err(self.damaged.mark(violation(event, incident), incident.kind))
             }
             _ => Ok(()),

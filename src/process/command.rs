@@ -51,7 +51,7 @@ pub fn launch(command: &str, folder: &Path, environment: &[String]) -> Launch {
     }
 }
 
-/// Moves the launch of a command to a machine of a cluster.
+/// Adapts the result of `launch` to a machine of a cluster, on which it runs like a server.
 pub(crate) fn on_node(
     launch: Launch,
     node: NodeId,
@@ -65,7 +65,7 @@ pub(crate) fn on_node(
     Launch { host_names, page_cache, kind, watched_call: source::watched_call(node), ..launch }
 }
 
-/// The launch of a node's program.
+/// The launch of a node's program: its arguments, its environment and its machine.
 pub(crate) fn launch_node(
     command: &str,
     node: NodeId,
@@ -74,6 +74,7 @@ pub(crate) fn launch_node(
 ) -> Launch {
     let command = with_absolute_paths(command, &inputs::directory());
     Launch {
+        // `exec` replaces the shell, and `env` lets the command begin with `NAME=value`.
         arguments: in_shell(&format!("exec env {command}")),
         plain_words: without_shell(&command),
         // `elara-sdk` does nothing without this variable, and `elara-tokio` sets it to the name of
@@ -130,6 +131,7 @@ fn with_absolute_paths(command: &str, folder: &Path) -> String {
     for word in command.split(' ') {
         let path = folder.join(word);
         let is_relative = word.contains(['/', '.']) && !word.starts_with('/');
+        // A word that needs quotes may mean something else to a shell, so it stays as it is.
         let is_file = is_relative && quoted(word) == word && real_file(&path).is_some();
         let path = quoted(&path.to_string_lossy());
 
@@ -177,7 +179,9 @@ pub(crate) fn check_program(command: &str) -> Result<(), String> {
     for word in words {
         match word.split_once('=') {
             Some(("PATH", value)) => search_path = value.into(),
+            // Another variable.
             Some(_) => {}
+            // Only a shell can tell what follows a keyword, so the command passes.
             None if KEYWORDS.contains(&&*word) => break,
             None => {
                 let checked =
@@ -242,6 +246,8 @@ fn find(word: &str, search_path: &OsString) -> Result<PathBuf, String> {
     })
 }
 
+/// Checks that the file exists and is executable, and that a script's interpreter exists. An error
+/// names the remedy.
 fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
     let name = excerpt(&quoted(&file.to_string_lossy()));
     if !real_file(file).is_some_and(|path| path.is_file()) {
@@ -258,6 +264,7 @@ fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
     }
 
     match missing_interpreter(file, search_path) {
+        // A carriage return at the end of the line `#!` becomes a part of the name.
         Some(missing) if missing.ends_with('\r') => {
             Err(format!("{name} has the line ends of Windows; convert them to those of Unix"))
         }

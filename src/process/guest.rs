@@ -1,4 +1,8 @@
 //! A running program with its kernel: the part that nodes, servers and clients have in common.
+//!
+//! The program runs in *steps*. Each call of `Kernel::step` runs it a little further, and returns
+//! what it has written and sent meanwhile. Its *last words* are the recent errors that may explain
+//! its end.
 
 mod interventions;
 
@@ -108,6 +112,7 @@ impl Guest {
         }
     }
 
+    /// Counts the real processor time that the program uses from now on under this account.
     pub fn charge_to(&mut self, account: TimeAccount) {
         if let Some(kernel) = &mut self.kernel {
             kernel.charge_to(account);
@@ -128,7 +133,8 @@ impl Guest {
         }
     }
 
-    /// Carries out a part of a fault. `launch` makes the launch of a command. A step must follow.
+    /// Begins or ends the fault with the number `fault` in this kernel, and reports the result if
+    /// it is known at once. `launch` is called if the fault runs a command. A step must follow.
     pub fn intervene(
         &mut self,
         fault: u32,
@@ -188,15 +194,18 @@ impl Guest {
             // An assertion may fail only because the disk has failed.
             let is_excused = matches!(line, SdkLine::Failed(_)) && self.has_disk_error();
             if !is_excused {
+                // `report` passes an assertion on to the checkers, and returns any other line.
                 log.extend(line.report(ctx.machine()));
             }
         }
 
+        // The program may be a test runner: look for the name of a failed test.
         for line in &log {
             self.tests.add(line);
         }
 
         let errors = String::from_utf8_lossy(&errors);
+        // `refused` is an unsupported feature of Linux that the program has tried to use.
         if let Some(what) = &refused {
             ctx.note(|| Note::from(Text::from("is refused ").quote(what)).kind(NoteKind::Routine));
         }
@@ -231,7 +240,8 @@ impl Guest {
     ) -> Option<Activity> {
         let mut activity = self.step(ctx)?;
         if activity.end.is_some() {
-            activity.lines.extend(self.output_lines.add(&[], true));
+            let is_last = true;
+            activity.lines.extend(self.output_lines.add(&[], is_last));
         }
 
         for (stream, line) in activity.in_order() {
@@ -259,20 +269,21 @@ impl Guest {
         self.kernel.as_ref().is_some_and(Kernel::has_disk_error)
     }
 
-    /// Takes the line of its log that is most likely to explain its end, instead of the last one.
+    /// Replaces the program's last words by `line`, which explains its end better.
     pub fn set_last_error(&mut self, line: &str, ctx: &GuestContext<'_>) {
         self.last_words.replace(ctx.now(), line);
     }
 
-    /// If it has reported a failed test, takes that to explain its end.
+    /// If the program has printed a failed test, makes that test its last words.
     pub fn blame_failed_test(&mut self, ctx: &GuestContext<'_>) {
         if let Some(failure) = self.tests.first_failure() {
             self.set_last_error(&failure, ctx);
         }
     }
 
-    /// Takes note of the end. Returns it as a crash, with the program's last words, and whether a
-    /// disk error may have caused it.
+    /// Drops the kernel of a program that has ended. Returns the end as a crash, with the program's
+    /// last words, and whether a disk error may have caused it. `host_names` are masked in the
+    /// crash's signature, so that one bug has the same signature on all nodes.
     pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
         self.has_ended = true;
@@ -283,8 +294,8 @@ impl Guest {
         (Incident::new(IncidentKind::Crash, text, signature), kernel.has_disk_error())
     }
 
-    /// Whether this is the end that it has been asked for. Any exit code will do, and so will the
-    /// signal of the request. A crash will not.
+    /// Whether the program has ended because `request_stop` asked it to. That is any end after the
+    /// request, except by the signal of a crash.
     pub fn is_shutdown(&self, end: &ProgramEnd) -> bool {
         self.is_stopping && end.crash_signal().is_none()
     }
@@ -310,7 +321,8 @@ impl Guest {
         self.kernel.take().map(Kernel::detach)
     }
 
-    /// The symptoms of the program. If it `is_silent`, they show where its threads wait.
+    /// The program's state for a report, with its last errors. It includes where the threads wait
+    /// if the program runs and `is_silent`, and otherwise the backtraces of its crash, if any.
     pub fn symptoms(&self, state: String, hint: String, is_silent: bool) -> Symptoms {
         let threads = match &self.kernel {
             Some(kernel) if is_silent => kernel.thread_backtraces(),

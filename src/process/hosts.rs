@@ -35,6 +35,7 @@ impl ProgramHost {
         if let Some((deployment, clients)) = config.deployment() {
             return servers::host(deployment, clients);
         }
+        // Without servers, the nodes are a service on tokio, or else Maelstrom programs.
         if !self.0.host.is_defined_by_workload {
             return ProgramSettings::of_service(&config.text(PROGRAM), config).host();
         }
@@ -57,6 +58,7 @@ impl ProgramHost {
         let deployment = config.deployment().map(|(deployment, _)| deployment);
 
         let mut checkers: Vec<Box<dyn Checker>> = Vec::new();
+        // The name is empty if there is no workload.
         if host.has_client_programs && ["", COMMANDS.name].contains(&config.workload()) {
             let command = deployment.map_or("", |deployment| &deployment.client.run);
             checkers.push(Box::new(CommandsSucceed::of(command)));
@@ -72,6 +74,7 @@ impl ProgramHost {
         if host.is_black_box() {
             checkers.extend(of_servers(deployment));
         }
+        // Replies are checked only if they follow a workload's protocol. Plain commands have none.
         if host.is_defined_by_workload && config.workload() != COMMANDS.name {
             checkers.push(Box::new(WellFormed::new(host.has_client_programs)));
             checkers.push(Box::new(EachFunctionSucceeds::default()));

@@ -28,7 +28,8 @@ pub struct RecentErrors {
 }
 
 impl RecentErrors {
-    /// Takes the standard error and the refusal of a step that ends `now`.
+    /// Adds a step that ends `now`: its standard error, and the request that the kernel has refused
+    /// in it, if any. Forgets those that are older than `AGE_MAX`.
     pub fn add(&mut self, now: LocalTime, errors: &str, refused: Option<String>) {
         for words in [&mut self.errors, &mut self.refused] {
             words.take_if(|(at, _)| *at + AGE_MAX < now);
@@ -65,8 +66,9 @@ impl RecentErrors {
         end.to_owned() + &error.unwrap_or_default() + &refused.unwrap_or_default()
     }
 
-    /// The kernel's clause about the end, and as much of the error as is equal in all runs with the
-    /// same bug. Of a panic in Rust, that is its place.
+    /// A text that is equal in all runs with the same bug: `end`, and the error with its numbers
+    /// and the names of `nodes` masked. For a panic in Rust, its source location replaces the
+    /// error.
     #[must_use]
     pub fn signature(&self, end: &str, nodes: &[String]) -> String {
         let Some(line) = self.error().and_then(|error| error.lines().next()) else {

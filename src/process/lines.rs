@@ -8,13 +8,13 @@ use crate::protocol::LINE_BYTES_MAX;
 pub(crate) struct LineBuffer(Vec<u8>);
 
 impl LineBuffer {
-    /// Adds bytes, and returns the lines that they complete. A line is also complete if it is too
-    /// long, or `is_last`.
+    /// Adds bytes, and returns the lines that they complete. An unfinished line is returned too if
+    /// it is too long, or if `is_last` says that the stream has ended.
     pub fn add(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
-        let after_last_break = bytes.iter().rev().position(|&byte| byte == b'\n');
+        let bytes_after_last_break = bytes.iter().rev().position(|&byte| byte == b'\n');
         self.0.extend(bytes);
 
-        let unfinished = after_last_break.unwrap_or(self.0.len());
+        let unfinished = bytes_after_last_break.unwrap_or(self.0.len());
         let takes_all = is_last || unfinished > LINE_BYTES_MAX;
         let end = if takes_all { self.0.len() } else { self.0.len() - unfinished };
 

@@ -30,7 +30,7 @@ pub fn decode_request(line: &str) -> Option<(ReplyToken, Operation)> {
 }
 
 /// The line for a reply. It also begins with a line break, because the service may have written a
-/// part of a line.
+/// part of a line. Only `ok` has a version; the other kinds write 0.
 #[must_use]
 pub fn encode_reply(token: ReplyToken, reply: Reply) -> String {
     let (kind, value, version) = match reply {

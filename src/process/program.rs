@@ -1,4 +1,8 @@
 //! The node that runs a program.
+//!
+//! The program is a Maelstrom node, or a *service* on tokio (`Protocol::Service`). Maelstrom's
+//! stores, such as `lin-kv`, are called services too. A `Guest` holds the running program and its
+//! simulated kernel.
 
 pub(crate) mod output;
 mod routing;
@@ -240,17 +244,20 @@ impl Program {
         }
         let Some(step) = self.guest.step(ctx) else { return };
 
-        let mut result = Ok(());
+        // After the first breach of the protocol, further lines of standard output are ignored.
+        let mut handled = Ok(());
         for (stream, line) in step.in_order() {
             match stream {
                 OutputStream::Errors => ctx.log(line),
                 // `elara-sdk` and `elara-tokio` write an empty line before each of their own.
                 OutputStream::Output if line.trim().is_empty() => {}
-                OutputStream::Output => result = result.and_then(|()| self.handle_line(line, ctx)),
+                OutputStream::Output => {
+                    handled = handled.and_then(|()| self.handle_line(line, ctx));
+                }
             }
         }
 
-        if let Err(breach) = result {
+        if let Err(breach) = handled {
             return self.reject(&breach, ctx);
         }
         if let Some(end) = step.end {
@@ -275,7 +282,9 @@ impl Program {
 
     /// Reports a crash for a reason that elara has found, and stops the node.
     fn fail(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
-        self.crash(Incident::new(IncidentKind::Crash, reason.to_owned(), masked(reason, &[])), ctx);
+        // The signature hides the numbers in the reason, so that it is the same in all runs.
+        let signature = masked(reason, &[]);
+        self.crash(Incident::new(IncidentKind::Crash, reason.to_owned(), signature), ctx);
     }
 
     fn crash(&mut self, crash: Incident, ctx: &mut Context<'_, Self>) {
@@ -302,6 +311,7 @@ impl Program {
 
     /// The likely reason why a running program gives no answers, if its output suggests one.
     fn hint(&self) -> String {
+        // Whether this node has answered its setup requests, and any node has answered a client.
         let has_answered =
             self.stage.get().unanswered().is_none() && self.shared.borrow().has_answered;
 
@@ -330,6 +340,7 @@ impl Node for Program {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let mut shared = self.shared.borrow_mut();
         shared.unanswered.remove(&self.id);
+        // The other nodes wait for this node's first setup.
         shared.first_stages.add(self.id, &self.stage);
         let page_cache = shared.page_caches.entry(self.id).or_default().clone();
         drop(shared);
@@ -425,6 +436,8 @@ impl KernelHooks<Self> for Program {
     }
 
     fn symptoms(&self, _: LocalTime) -> Option<Symptoms> {
+        // Describe the first problem of these: a failure, an unanswered setup request, unanswered
+        // client requests, error replies. Without any, there are no symptoms.
         let unanswered = self.shared.borrow().unanswered.get(&self.id).copied();
         let (state, hint) = match (self.failure, self.stage.get().unanswered(), unanswered) {
             (Some(failure), ..) => (failure.to_owned(), String::new()),

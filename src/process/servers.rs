@@ -13,6 +13,9 @@
 //! - `check`: the command that must succeed after the faults. `forbid`: notices as violations.
 //! - `exceptions`: the uncaught exceptions of servers and clients.
 //! - [`checkers`]: the verdict of clients that are plain commands.
+//!
+//! An *administrator* is an extra client machine that runs the set-up, the check and an operator's
+//! commands. A *kind* is a set of servers with the same command.
 
 mod check;
 pub mod checkers;
@@ -191,7 +194,7 @@ impl ServerCluster {
         restarts.insert(server, PeerRestarts::default());
     }
 
-    /// A kind for which this one still waits.
+    /// The name of a kind that `kind` depends on, and that is not set up yet.
     fn awaited_kind<'k>(&self, kind: &'k ServerKind) -> Option<&'k String> {
         kind.depends_on.iter().find(|name| !self.state.borrow().kinds_set_up.contains(*name))
     }
@@ -209,12 +212,13 @@ impl ServerCluster {
         names
     }
 
-    /// The text with the placeholders of `machine`, whose server is `server`.
+    /// Fills in the placeholders of a command or a file on `machine`. `server` is the server that
+    /// the machine talks to, or the machine itself.
     fn fill(&self, text: &str, machine: NodeId, server: NodeId) -> String {
         let address = |machine| address_of(machine).to_string();
         let placeholders = Placeholders { deployment: &self.deployment, machine, server, address };
-        // The texts of a scenario were checked. Only a command that tests readiness can fail,
-        // because it was filled before.
+        // The scenario's texts were checked, so only a text that was filled in before can fail,
+        // such as a readiness command. It then stays as it is.
         placeholders.fill(text).unwrap_or_else(|_| text.to_owned())
     }
 
@@ -223,7 +227,8 @@ impl ServerCluster {
         ctx.nodes().map(|machine| self.deployment.host_name(machine)).collect()
     }
 
-    /// The launch of a command on the machine of `ctx`.
+    /// The launch of a command on the machine of `ctx`, with the placeholders of `server` filled
+    /// in.
     fn launch(&self, line: &CommandLine, server: NodeId, ctx: &GuestContext<'_>) -> Launch {
         let fill = |text: &str| self.fill(text, ctx.id(), server);
         let variables =
@@ -233,6 +238,7 @@ impl ServerCluster {
         let folder = Path::new(".");
         let launch = command::launch(&fill(&line.run), folder, &variables.collect::<Vec<_>>());
 
+        // Each server also has the name of its kind as a host name.
         let aliases =
             self.deployment.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect();
         let launch = Launch { aliases, date: self.deployment.date, ..launch };
@@ -286,6 +292,7 @@ impl Node for ProgramNode {
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut GuestContext<'_>) {
+        // `Timer::Setup` retries whatever this machine waits for. Any other timer wakes its kernel.
         match (timer, self) {
             (Timer::Setup(_), Self::Client(client)) => client.continue_setup(ctx),
             (Timer::Setup(_), Self::Check(check)) => check.attempt(ctx),
@@ -322,6 +329,7 @@ impl Node for ProgramNode {
 
 impl KernelHooks<Self> for ProgramNode {
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
+        // A machine that runs the check gets only further requests for the check.
         if let Self::Check(check) = self {
             return check.start_attempts(&request, ctx);
         }

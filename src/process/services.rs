@@ -119,8 +119,9 @@ fn execute<'a>(request: &'a Json, value: Option<&Json>) -> (Json, Option<&'a Jso
 }
 
 impl LwwStore {
+    /// Executes a request on a random replica, which first merges the state of a random replica.
     fn handle(&mut self, request: &Json, random: &mut Stream) -> Json {
-        // Each request also copies one replica's state to another.
+        // Nothing is copied if `from` and `to` are the same replica.
         let from = random.below(self.replicas.len() as u64) as usize;
         let to = random.below(self.replicas.len() as u64) as usize;
         if let Ok([from, to]) = self.replicas.get_disjoint_mut([from, to]) {
@@ -148,9 +149,9 @@ impl LwwStore {
 }
 
 impl Store {
-    /// Executes a request on this version if that changes nothing, and otherwise on the latest one.
-    /// So a compare-and-set that fails, or that writes the value that it expects, does not show
-    /// that a value is current.
+    /// Executes a request on `version`, which may be stale. If it would change the value there, it
+    /// is executed on the latest version instead. So a compare-and-set may see a stale value if it
+    /// fails, or if it writes the value that it expects.
     fn handle(&mut self, client: &str, request: &Json, mut version: u64) -> Json {
         assert!(version <= self.latest && self.latest - version <= LAG_MAX, "the version is kept");
 

@@ -99,9 +99,9 @@ const LIBRARY_SOURCES: [&str; 10] = [
 const STARTERS: [&str; 5] =
     ["lang_start", "__rust_begin_short_backtrace", "__libc_start", "start_thread", "runtime.main"];
 
-/// Executes `rerun`, in which the program of a node on this thread must cause the call of its disk
-/// with this number. Returns the innermost functions of the program's own code that have led to the
-/// call, as in `put at io.c:6, called from save at db.c:17, from main at db.c:21`. Lines may be
+/// Finds the source code that makes the disk call number `call` of `node`. `rerun` must repeat the
+/// run on this thread. Returns the innermost functions of the program's own code that have led to
+/// the call, as in `put at io.c:6, called from save at db.c:17, from main at db.c:21`. Lines may be
 /// missing.
 ///
 /// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no
@@ -123,6 +123,7 @@ pub fn source_location_of_disk_call(
     (!functions.is_empty()).then(|| parts.collect())
 }
 
+/// The disk call whose backtrace this node's kernel must record during such a rerun.
 pub(crate) fn watched_call(node: NodeId) -> Option<Rc<WatchedCall>> {
     let (watched_node, call) = WATCHED.with_borrow(Clone::clone)?;
     (watched_node == node).then_some(call)
@@ -193,6 +194,8 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
     functions
 }
 
+/// Whether code in this file only acts for a script: an interpreter, one of its extensions, or a
+/// shell tool.
 fn is_interpreter(file: &str) -> bool {
     let is_installed = file.starts_with("/usr/") || file.starts_with("/bin/");
     (is_installed && TOOLS.contains(&stem(file)))

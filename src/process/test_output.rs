@@ -35,6 +35,7 @@ pub(crate) struct TestOutput {
 }
 
 impl TestOutput {
+    /// Reads the next line of the output.
     pub fn add(&mut self, line: &str) {
         if self.failed.is_some() {
             if self.later.len() < LINES_MAX && !line.trim().is_empty() {
@@ -56,6 +57,7 @@ impl TestOutput {
         })
     }
 
+    /// The error message of the failed test, from the place where its runner prints it.
     fn message(&self, format: Format) -> Option<String> {
         let mut lines = self.later.iter().map(String::as_str);
         let message = match format {
@@ -85,6 +87,7 @@ impl TestOutput {
             Format::Tap => {
                 let mut section = lines.take_while(|line| line.starts_with(' ')).map(str::trim);
                 let error = section.find_map(|line| line.strip_prefix("error: "))?;
+                // In YAML, `|-` begins a text of several lines.
                 if error == "|-" {
                     let block =
                         section.take_while(|line| !line.starts_with("code: ") && *line != "...");

@@ -15,6 +15,7 @@ pub const TOPOLOGIES: [&str; 7] = ["grid", "line", "total", "tree", "tree2", "tr
 pub fn neighbours(topology: &str, node: usize, size: usize) -> Vec<usize> {
     assert!(node < size, "the node is in the cluster");
 
+    // In a tree with `width` children per node: the parent, and then the children.
     let tree = |width: usize| {
         let parent = node.checked_sub(1).map(|before| before / width);
         parent.into_iter().chain(node * width + 1..=node * width + width).collect()
@@ -22,6 +23,7 @@ pub fn neighbours(topology: &str, node: usize, size: usize) -> Vec<usize> {
 
     let mut all: Vec<usize> = match topology {
         "grid" => {
+            // The side of the smallest square that holds all nodes, row by row.
             let side = (size - 1).isqrt() + 1;
             let below = Some(node + side);
             let above = node.checked_sub(side);

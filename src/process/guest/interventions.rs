@@ -1,4 +1,7 @@
 //! Carries out the faults inside a machine: on its processes, on its connections, or by a command.
+//!
+//! A *pause* stops whole processes with `SIGSTOP`. A *stall* holds only one thread: the kernel
+//! catches it later, at one of its system calls.
 
 use std::time::Duration;
 
@@ -27,7 +30,8 @@ const CALLS_BEFORE_PAUSE_MAX: u64 = 16;
 #[derive(Default)]
 pub(super) struct Interventions {
     pauses: SortedMap<u32, PausedProcesses>,
-    /// The faults that pause a thread, each with a command line once it has paused one.
+    /// The faults that stall a thread. Each has the command line of the thread's process, or `None`
+    /// while it has not caught a thread.
     stalls: SortedMap<u32, Option<&'static str>>,
     /// The commands of faults, including those that have ended: their children may still write.
     commands: SortedMap<u32, Execution>,
@@ -53,7 +57,8 @@ struct Execution {
 }
 
 impl Interventions {
-    /// Returns the result, if there is one by now. `launch` makes the launch of a command.
+    /// Begins or ends the fault with the number `fault`. Returns its result, unless that is known
+    /// only after a later step or there is none. `launch` prepares the command of a fault.
     pub fn carry_out(
         &mut self,
         fault: u32,
@@ -75,16 +80,18 @@ impl Interventions {
                 None
             }
             InterventionOrder::End => {
-                if let Some(process) = self.stalls.remove(&fault) {
+                // The fault is a stall, a pause or a command.
+                if let Some(command_line) = self.stalls.remove(&fault) {
                     kernel.end_stall(fault);
-                    return process.map(InterventionResult::Released);
+                    return command_line.map(InterventionResult::Released);
                 }
                 self.resume(fault, kernel).or_else(|| self.give_up(fault, kernel))
             }
         }
     }
 
-    /// `random` is a random word, which decides the choices of the fault.
+    /// Begins a fault, and returns its result if that is known at once. All its random choices are
+    /// derived from the one number `random`.
     fn begin(
         &mut self,
         fault: u32,
@@ -123,6 +130,7 @@ impl Interventions {
                 // A server sends far more often than it writes to a file, so half of the pauses
                 // wait for a call on a file.
                 let is_at_file = random.is_multiple_of(2);
+                // Choose a limit of 16, 8, 4 or 2 calls, and then a random number below it.
                 let after_calls = scaled(random, CALLS_BEFORE_PAUSE_MAX >> (random / 2 % 4));
                 kernel.begin_stall(fault, StallPoint { processes, is_at_file, after_calls });
                 self.stalls.insert(fault, None);
@@ -156,7 +164,8 @@ impl Interventions {
         self.pauses.insert(fault, pause);
     }
 
-    /// A process continues when its last pause has ended.
+    /// Ends the pause of this fault, if it has one. A process continues unless another fault pauses
+    /// it too.
     fn resume(&mut self, fault: u32, kernel: &mut Kernel) -> Option<InterventionResult> {
         let PausedProcesses { pids, command_line } = self.pauses.remove(&fault)?;
         for pid in pids {
@@ -170,24 +179,28 @@ impl Interventions {
     /// Kills the command of a fault if it is still running.
     fn give_up(&mut self, fault: u32, kernel: &mut Kernel) -> Option<InterventionResult> {
         let execution = self.commands.get_mut(&fault)?;
+        // It has no last words if its end is already reported.
         execution.last_words.take()?;
         kernel.kill_command(&execution.command);
         Some(InterventionResult::Executed(CommandEnd::GivenUp))
     }
 
-    /// Reports the threads that have been paused in the last step.
+    /// Reports each stall that has caught a thread in the last step, with the thread's system call.
+    /// The stall then stores the command line, so that it is reported only once.
     pub fn report_stalls(&mut self, kernel: &Kernel, ctx: &mut GuestContext<'_>) {
-        for (&fault, reported) in self.stalls.iter_mut().filter(|(_, process)| process.is_none()) {
+        for (&fault, stored) in self.stalls.iter_mut().filter(|(_, stored)| stored.is_none()) {
             if let Some((pid, call)) = kernel.stalled_call(fault) {
-                let process = *reported.insert(shown_command_line(pid, kernel));
-                let result = InterventionResult::ThreadPaused { process, call };
+                let command_line = shown_command_line(pid, kernel);
+                *stored = Some(command_line);
+
+                let result = InterventionResult::ThreadPaused { process: command_line, call };
                 ctx.machine().report_intervention(fault, result);
             }
         }
     }
 
-    /// Logs the output of the commands, and reports their ends. It is not the server's log, so it
-    /// shows no role and no bug.
+    /// Logs the output of the faults' commands, and reports their ends. That output is not the
+    /// server's log, so it is not searched for roles or bugs.
     pub fn after_step(&mut self, ctx: &mut GuestContext<'_>) {
         for (&fault, Execution { command, lines, last_words }) in &mut self.commands {
             let output = command.take_output();
@@ -197,6 +210,7 @@ impl Interventions {
             }
 
             let Some(words) = last_words else { continue };
+            // A command that still runs may kill the server at any time.
             self.last_interference = Some(ctx.now());
             words.add(ctx.now(), &String::from_utf8_lossy(&output), None);
             let end = match result {
@@ -213,7 +227,7 @@ impl Interventions {
     }
 }
 
-/// One of the processes whose command lines match.
+/// Picks a random process whose command line matches. Returns its id and that line.
 fn draw_process(pattern: &str, random: u64, kernel: &Kernel) -> Option<(i32, &'static str)> {
     let matching = matching_processes(pattern, kernel);
     let pid = *matching.get(scaled(random, matching.len().max(1) as u64) as usize)?;

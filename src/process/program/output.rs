@@ -34,7 +34,7 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    /// Adds text from standard error.
+    /// Adds text from standard error, which may begin or end in the middle of a line.
     pub fn add_errors(&mut self, text: &str) {
         for part in text.split_inclusive('\n') {
             let start = if self.is_error_line_open { self.errors.pop_back() } else { None };
@@ -48,8 +48,8 @@ impl Output {
         }
     }
 
-    /// Adds a reply to a client. A definite failure is a result, like that of a compare-and-set
-    /// that finds another value.
+    /// Counts the error replies in a row. Any other reply resets the count, even a definite
+    /// failure: a compare-and-set that finds another value is a normal result.
     pub fn add_reply(&mut self, reply: &Reply) {
         let earlier = self.error_replies.map_or(0, |(count, _)| count);
         self.error_replies = match *reply {
@@ -98,9 +98,9 @@ impl Output {
     }
 }
 
-/// The index of the line that starts a panic in Rust, if little but its message and its indented
-/// backtrace follows. A program may survive the panic of a thread, and end much later for another
-/// reason.
+/// The index of the line that starts the Rust panic with which the output ends. A panic does not
+/// count if many unindented lines follow: a program may survive the panic of a thread, and end much
+/// later for another reason.
 fn final_panic(lines: &[&str]) -> Option<usize> {
     let start =
         lines.iter().rposition(|line| line.starts_with("thread '") && line.contains(PANICKED))?;
@@ -120,6 +120,7 @@ pub(crate) fn error_message(errors: &str) -> Option<&str> {
     if let Some(index) = final_panic(&lines) {
         let offset_of =
             |index: usize| lines.iter().take(index).map(|line| line.len()).sum::<usize>();
+        // Two lines: the location, and the start of the message.
         let panic = &errors[offset_of(index)..offset_of(index + 2)];
         return panic.find(PANICKED).map(|start| panic[start..].trim_end());
     }

@@ -1,4 +1,7 @@
 //! Routes messages between a program and other nodes, clients and services.
+//!
+//! *Service* has two meanings here. In `Protocol::Service`, the program itself is a service on
+//! tokio. `SERVICES` are Maelstrom's stores, such as `lin-kv`, which elara plays.
 
 use elara_base::node::context::Context;
 use elara_base::node::script::ORDER_LINE;
@@ -43,7 +46,8 @@ impl Program {
         self.deliver(&Message::new(client, self.settings.names.name(ctx.id()), &body), ctx);
     }
 
-    /// Handles a line of standard output. An error is a clause about the program.
+    /// Handles a line of standard output: a claim, a message or a line of the log. An error says
+    /// how the program has broken the protocol.
     pub(super) fn handle_line(
         &mut self,
         line: &str,
@@ -78,6 +82,7 @@ impl Program {
             }
             // The lines before the setup are those of the test harness.
             _ if is_service && self.stage.get() == Stage::InitSent => {}
+            // Any program may print the greeting of the Antithesis SDK.
             _ if is_service || line.starts_with(GREETING) => ctx.log(line),
             Ok(message) => {
                 self.check_source(&message, ctx.cluster_size())?;
@@ -94,7 +99,8 @@ impl Program {
         Ok(())
     }
 
-    /// Handles a line that `elara-tokio` has written. Returns false if it is another one.
+    /// Handles a line that `elara-tokio` has written: a reply, a view of the state, or a test
+    /// script's order to begin or end a fault. Returns false for any other line.
     fn handle_service_line(
         &mut self,
         line: &str,
@@ -172,8 +178,8 @@ impl Program {
         self.answer(token, reply, ctx);
     }
 
-    /// Sends a reply to a client. Clients retry after some errors and then report only a timeout,
-    /// so the text is kept here.
+    /// Sends a reply to a client. An error's text is kept for the report, because clients retry
+    /// after some errors and then record only a timeout.
     fn answer(&mut self, token: ReplyToken, reply: Reply, ctx: &mut Context<'_, Self>) {
         self.guest.output.add_reply(&reply);
         ctx.reply(token, reply);
@@ -194,7 +200,8 @@ impl Program {
         ctx.set_timer(Timer::Arrival(self.sent), delay);
     }
 
-    /// Handles the arrival of a message at a service, or of its response.
+    /// Ends the delay of the message with this number from `send_delayed`. A request is executed by
+    /// its service, and a response goes to its receiver.
     pub(super) fn on_arrival(&mut self, number: u64, ctx: &mut Context<'_, Self>) {
         let message = self.in_flight.remove(&number).expect("each message has one timer");
         if message.destination == self.settings.names.name(ctx.id()) {

@@ -39,8 +39,8 @@ pub(super) enum Stage {
     Serving,
 }
 
-/// The stages of all nodes in their first life. Nobody waits for a node that has stopped: its entry
-/// has expired.
+/// The stage of each node in its first start. When a node stops, its weak pointer expires, so the
+/// others no longer wait for it.
 #[derive(Debug, Default)]
 pub(super) struct FirstStages(SortedMap<NodeId, Weak<Cell<Stage>>>);
 
@@ -50,6 +50,7 @@ impl FirstStages {
         self.0.entry(node).or_insert_with(|| Rc::downgrade(stage));
     }
 
+    /// Whether all `nodes` have started, and each has reached `stage` or stopped.
     fn have_all_reached(&self, stage: Stage, nodes: usize) -> bool {
         self.0.len() == nodes
             && self.0.values().filter_map(Weak::upgrade).all(|reached| reached.get() >= stage)
@@ -107,7 +108,8 @@ impl Program {
         self.deliver(&message, ctx);
     }
 
-    /// Handles a message to a client of the setup. An error is a clause about the program.
+    /// Handles a reply to `init` or `topology`, and advances the stage. An error says how the
+    /// program has broken the protocol.
     pub(super) fn on_setup_reply(
         &mut self,
         reply: &Message,
@@ -115,6 +117,7 @@ impl Program {
     ) -> Result<(), String> {
         let body = reply.body();
         let next = match (self.stage.get(), &*reply.destination) {
+            // Both requests have the `msg_id` 1.
             _ if body["in_reply_to"] != 1 => {
                 self.note_stray_reply(reply);
                 return Ok(());
@@ -131,6 +134,7 @@ impl Program {
             (Stage::InitSent, INIT_CLIENT) => Stage::AllAnswered,
             (Stage::TopologySent, TOPOLOGY_CLIENT) => {
                 let answer = excerpt(&body.to_string());
+                // Only the form of the reply is checked: it has no result.
                 result_field("topology", &body, None)
                     .map_err(|why| format!("answered `topology` with {answer}: {why}"))?;
                 Stage::AllAnswered
@@ -144,8 +148,8 @@ impl Program {
         Ok(())
     }
 
-    /// Takes the next step if all nodes are ready for it. The node has waited this long since it
-    /// last looked.
+    /// Goes on to the next stage if all nodes have reached this one, and otherwise polls again
+    /// after twice the time. `waited` is the time since the last poll.
     pub(super) fn continue_setup(&mut self, waited: Duration, ctx: &mut Context<'_, Self>) {
         let stage = self.stage.get();
         assert!(

@@ -39,7 +39,8 @@ const SETUP: [SetupRequest; 2] = [
 pub struct WellFormed {
     /// The request of the setup that each node has not answered, and when it was sent.
     unanswered: SortedMap<NodeId, (SetupRequest, Instant)>,
-    /// The errors that have replaced malformed replies. Each counts when a client gets it.
+    /// The error texts that clients get in place of malformed replies. The violation is reported
+    /// when such a text appears in the history.
     malformed: SortedSet<String>,
     /// The output for which a node is about to be stopped.
     unreadable: SortedMap<NodeId, Incident>,
@@ -48,7 +49,7 @@ pub struct WellFormed {
 }
 
 impl WellFormed {
-    /// Client programs get no `init`.
+    /// Client programs get no `init`, so with them the checker is not vacuous without an answer.
     pub(crate) fn new(has_client_programs: bool) -> Self {
         Self { has_answered: has_client_programs, ..Self::default() }
     }

@@ -34,7 +34,7 @@ pub(crate) fn decode(
     if body["type"] == "error" {
         return Ok(decode_error(operation, body));
     }
-    result(operation, message, body).map(Reply::ok)
+    decode_result(operation, message, body).map(Reply::ok)
 }
 
 /// Reports a malformed reply, and returns the error that its client gets instead.
@@ -44,6 +44,7 @@ pub(crate) fn report_malformed(why: &str, machine: &mut Machine<'_>) -> Reply {
     Reply::Unknown(reason)
 }
 
+/// The meaning of a Maelstrom error. A read of a missing key succeeds, and returns nil.
 fn decode_error(operation: &Operation, body: &Json) -> Reply {
     let text = match body["text"].as_str().filter(|text| !text.is_empty()) {
         Some(text) => interned(&excerpt(text)),
@@ -64,7 +65,7 @@ fn decode_error(operation: &Operation, body: &Json) -> Reply {
 }
 
 /// The result in a reply that is not an error, or the reason why it is malformed.
-fn result(operation: &Operation, message: &Message, body: &Json) -> Result<Value, String> {
+fn decode_result(operation: &Operation, message: &Message, body: &Json) -> Result<Value, String> {
     let function = operation.function.definition();
     let field = result_field(&messages::request_type(operation), body, function.reply)?;
     let Some(name) = function.reply else { return Ok(Value::Nil) };
@@ -77,8 +78,8 @@ fn result(operation: &Operation, message: &Message, body: &Json) -> Result<Value
     messages::result(operation, field)
 }
 
-/// Checks the type and the names of the fields of a reply to a request of this kind. Returns its
-/// field `result`; `null` for a reply that only acknowledges.
+/// Checks the type and the field names of a reply to a request of the type `kind`. Returns the
+/// field whose name is in `result`; `null` for a reply that only acknowledges.
 pub(crate) fn result_field<'a>(
     kind: &str,
     body: &'a Json,
@@ -107,6 +108,7 @@ pub(crate) fn result_field<'a>(
         return Err(format!("`{expected}` must not have the field `{}`", excerpt(name)));
     }
 
+    // A `msg_id` is optional, but must be an integer.
     match body.get("msg_id") {
         Some(id) if !id.is_u64() => integer(id, "msg_id").map(|_| found),
         _ => Ok(found),

@@ -42,6 +42,7 @@ pub(super) struct CheckCommand {
 }
 
 impl CheckCommand {
+    /// Creates the check for its first request, and makes the first attempt.
     pub fn begin(
         cluster: Rc<ServerCluster>,
         request: &Request,
@@ -79,6 +80,7 @@ impl CheckCommand {
 
         let run = self.cluster.deployment.check.clone().expect("the scenario has a check");
         let line = CommandLine { run, ..self.cluster.deployment.client.clone() };
+        // The placeholders for a server refer to the first one.
         let reason = match Guest::start(self.cluster.launch(&line, NodeId(0), ctx), ctx) {
             Ok(guest) => {
                 self.guest = guest;
@@ -92,6 +94,7 @@ impl CheckCommand {
         self.retry(Incident::new(IncidentKind::Check, reason.clone(), reason), ctx);
     }
 
+    /// Runs the command further. When it ends, replies if it has succeeded, and otherwise retries.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
         let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
         let Some(end) = end else { return };
@@ -102,6 +105,7 @@ impl CheckCommand {
             return self.retry(incident, ctx);
         }
 
+        // A success after a failure may hide a bug, so the failure is reported as a notice.
         if let Some((failure, _)) = self.failure.take() {
             ctx.machine().report(Incident { kind: IncidentKind::RetriedCheck, ..failure });
         }
@@ -110,6 +114,7 @@ impl CheckCommand {
         ctx.reply(self.token, Reply::ok(Value::Nil));
     }
 
+    /// Remembers why an attempt has failed, and sets the timer for the next one.
     fn retry(&mut self, end: Incident, ctx: &mut GuestContext<'_>) {
         self.failure = Some((end, self.last_lines()));
         ctx.set_timer(ATTEMPT_TIMER, RETRY_INTERVAL.min(self.deadline.since(ctx.now())));
@@ -184,6 +189,8 @@ impl Checker for CheckSucceeds {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.recovery.observe(event);
         match &event.fact {
+            // The message counts from the start of the recovery phase, or a later change of the
+            // links.
             Fact::PhaseBegan(Stage::Recovery) | Fact::Severed(_) => self.began_at = event.at,
             Fact::Covered(SUCCEEDED) => self.has_succeeded = true,
             Fact::Incident(incident)

@@ -14,7 +14,7 @@ use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When}
 use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
 
-/// The checkers that only runs of servers have, with any workload; without servers, all of them.
+/// The checkers that only runs of servers have. Without a deployment, all that a run can have.
 #[must_use]
 pub fn of_servers(deployment: Option<&Deployment>) -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(CleanLogs::default())];
@@ -72,6 +72,7 @@ impl Checker for CommandsSucceed {
             _ if history.operation.function != RUN => {}
             Phase::Invoke => self.started += 1,
             Phase::Ok => self.succeeded += 1,
+            // The command itself has failed. One that elara gave up leaves the verdict unknown.
             Phase::Fail if history.ended_by == EndedBy::Answer => {
                 self.failed += 1;
                 let message = Text::from(format!("the command of {} failed: ", history.actor()))
@@ -131,6 +132,7 @@ impl Checker for CleanLogs {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match self.damaged.observe(event) {
             Some(incident) if incident.kind == IncidentKind::Log => {
+                // On a node with a damaged disk, the failure may be excused: `mark` records that.
                 Err(self.damaged.mark(violation(event, incident), incident.kind))
             }
             _ => Ok(()),

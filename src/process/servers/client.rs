@@ -90,6 +90,8 @@ impl ClientProgram {
         ctx.cover(SETUP_DONE);
     }
 
+    /// Begins an operation on `server`. A command runs as a new program, to its end. Any other
+    /// operation is written to the client's program, which is started first if necessary.
     pub fn invoke(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
         assert!(self.setup.is_none(), "operations wait for the set-up");
         let cluster = Rc::clone(&self.cluster);
@@ -108,6 +110,7 @@ impl ClientProgram {
 
         let is_command = request.operation.function == RUN;
         let body = messages::request(&request.operation);
+        // The previous operation is still pending if elara has given it up.
         let is_stuck = self.pending.replace(request).is_some();
         self.unanswered += 1;
         if is_stuck {
@@ -147,6 +150,7 @@ impl ClientProgram {
         texts.map(|text| self.cluster.fill(text, ctx.id(), server)).collect()
     }
 
+    /// Starts a command that gets no input. `on_end` handles its exit, perhaps in a later step.
     fn run_to_end(&mut self, line: &CommandLine, server: NodeId, ctx: &mut GuestContext<'_>) {
         if self.start(line, server, ctx) {
             self.guest.close_input();
@@ -165,6 +169,7 @@ impl ClientProgram {
             Err(StartError::Disk(error)) => self.on_end(Err(error.to_string()), ctx),
             Err(StartError::Program(reason)) => self.on_end(Err(reason), ctx),
         }
+        // The processor time of the set-up is counted separately from that of the clients.
         if self.setup.is_none() {
             self.guest.charge_to(TimeAccount::Clients);
         }
@@ -176,6 +181,7 @@ impl ClientProgram {
         self.pending.as_ref().is_some_and(|request| request.operation.function == RUN)
     }
 
+    /// Runs the program further, and handles its result, its uncaught exceptions and its end.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
         // The first line that is a result answers the pending operation.
         let is_command = self.is_running_command();
@@ -221,7 +227,8 @@ impl ClientProgram {
         }
     }
 
-    /// Handles the end of the program. An error is a clause about it.
+    /// Handles the end of the program: continues the set-up, or answers the pending operation.
+    /// `end` has the reason if the program has failed.
     fn on_end(&mut self, end: Result<(), String>, ctx: &mut GuestContext<'_>) {
         if let Some(setup) = &mut self.setup {
             let pause = setup.on_end(end, &self.cluster);
@@ -247,6 +254,7 @@ impl ClientProgram {
         }
     }
 
+    /// Replies to the pending operation, and updates the counts for `symptoms`.
     fn answer(&mut self, reply: Reply, ctx: &mut GuestContext<'_>) {
         let request = self.pending.take().expect("only an operation has a result");
         match reply {
@@ -270,6 +278,7 @@ impl ClientProgram {
         self.setup.as_ref().map(|setup| setup.reason(&self.cluster)).unwrap_or_default()
     }
 
+    /// Describes a machine whose set-up or latest operations have not succeeded, for the report.
     pub fn symptoms(&self) -> Option<Symptoms> {
         let count = self.unanswered;
         let no_result = |why| {
@@ -281,6 +290,7 @@ impl ClientProgram {
             Some(_) => ("has not finished the set-up".to_owned(), ""),
             None if self.has_administered => return None,
             None if self.is_running_command() => ("has not finished its command".to_owned(), ""),
+            // One operation in progress is normal.
             None if count == 0 || (count == 1 && self.pending.is_some()) => return None,
             None => match self.no_result_reason {
                 NoResultReason::FailedCommand => {

@@ -40,6 +40,7 @@ pub(super) struct Exceptions {
 impl Exceptions {
     /// Reads a step that ends `now`, and returns the exceptions that it shows to be uncaught.
     pub fn read(&mut self, step: &Activity, now: LocalTime) -> Vec<Incident> {
+        // The interpreters exit with 1 after an uncaught exception in the main thread.
         let has_failed = step.end == Some(ProgramEnd::Exit(1));
         let mut texts = self.errors.read(&step.log, has_failed, now);
         texts.extend(self.output.read(&step.lines, has_failed, now));
@@ -64,6 +65,7 @@ enum Expected {
     RubyError,
 }
 
+/// A state machine over the lines of one stream: standard output or standard error.
 #[derive(Default)]
 struct StreamReader {
     expected: Expected,
@@ -77,6 +79,8 @@ struct StreamReader {
 }
 
 impl StreamReader {
+    /// Reads the lines of one step, and returns the uncaught exceptions. `has_failed` says that the
+    /// program has now exited with 1.
     fn read(&mut self, lines: &[String], has_failed: bool, now: LocalTime) -> Vec<String> {
         self.main_exception.take_if(|(at, _)| *at + EXIT_WITHIN < now);
 
@@ -94,7 +98,9 @@ impl StreamReader {
         found
     }
 
-    /// `previous` is the line before it in the same step: a logger writes its record at once.
+    /// Advances by one line, and returns the exception if the line proves it uncaught. `previous`
+    /// is the line before it, but only within the same step, because a logger writes its message
+    /// and its traceback at once.
     fn read_line(&mut self, line: &str, previous: Option<&str>, now: LocalTime) -> Option<String> {
         let is_indented = line.starts_with(char::is_whitespace);
         let ruby_error = || Some(RUBY_ERROR.captures(line)?[1].to_owned());
@@ -112,7 +118,7 @@ impl StreamReader {
             Expected::NodeError => self.node_error = Some(line.into()),
             Expected::RubyError => return Some(ruby_error().unwrap_or_else(|| line.into())),
             Expected::Anything if line.contains(":in ") && !is_indented => {
-                // Ruby prints the causes of an exception after it.
+                // Ruby prints the causes of an exception after it, so the first one is kept.
                 self.main_exception =
                     ruby_error().map(|text| self.main_exception.take().unwrap_or((now, text)));
             }
@@ -127,7 +133,8 @@ impl StreamReader {
         None
     }
 
-    /// The first frame of a Python traceback shows who has caught the exception.
+    /// Reads the first frame of a Python traceback, which shows where the exception was caught. The
+    /// traceback counts only if that is the runtime, or the main module without a logger.
     fn read_first_frame(&mut self, line: &str) {
         let is_main = line.ends_with("in <module>") || line.ends_with("in _run_module_as_main");
         let is_runtime =
@@ -141,9 +148,12 @@ impl StreamReader {
     /// the line completes the report.
     fn read_marker(&mut self, line: &str, previous: Option<&str>) -> Option<String> {
         if line.ends_with("Traceback (most recent call last):") {
+            // Python links tracebacks by a sentence with "The above exception" or "the above
+            // exception".
             let is_chained =
                 previous.is_some_and(|previous| previous.contains("he above exception"));
             if !is_chained {
+                // A logger's message comes first: on the same line, or on the line above.
                 let is_routine = |line: &str| line.contains("INFO") || line.contains("DEBUG");
                 let has_prefix = !line.starts_with("Traceback") && !line.starts_with("  + ");
                 self.is_logged = has_prefix || !previous.is_none_or(is_routine);
@@ -154,6 +164,7 @@ impl StreamReader {
         } else if line.ends_with("terminated with exception (report_on_exception is true):") {
             self.expected = Expected::RubyError;
         } else if line.ends_with('^') && line.trim_start().bytes().all(|byte| byte == b'^') {
+            // Node.js underlines the source line, and prints the error below it.
             self.expected = Expected::NodeError;
         } else if line.starts_with("Node.js v") {
             return self.node_error.take();

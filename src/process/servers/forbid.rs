@@ -1,4 +1,7 @@
 //! The checker of the key `forbid`, which makes notices violations.
+//!
+//! A *notice* is an event that breaks no guarantee but may hide a bug, such as a server that exits
+//! or a client that hangs.
 
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
@@ -36,7 +39,8 @@ impl Forbidden {
         Self { kinds: kinds.to_vec(), ..Self::default() }
     }
 
-    /// A violation about the last operation of the event's client. `problem` gets its noun.
+    /// A violation about the last operation of the event's client. `problem` gets the noun for that
+    /// operation, such as `command`, and returns the clause that follows the client's name.
     fn of_operation(&self, event: &Event, problem: impl Fn(&str) -> String) -> Option<Violation> {
         let HistoryEvent { client, operation, request, at, .. } =
             self.invoked.get(&event.fact.client()?)?;
@@ -48,7 +52,8 @@ impl Forbidden {
         Some(Violation::new(event.at, message).because(event).about(*request))
     }
 
-    /// The kind of an event's notice, and the violation that it is if that kind is forbidden.
+    /// If the event is a notice, returns its kind and the violation for it. The caller decides
+    /// whether that kind is forbidden.
     fn violation_of(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
         let incident = self.damaged.observe(event);
         if let Some(incident) = incident
@@ -59,7 +64,8 @@ impl Forbidden {
         }
 
         let (mut kind, reason) = self.notices.read(event)?;
-        // The kill itself comes only with the next operation, and there may be none.
+        // A timeout already counts as a killed client. The kill itself comes only with the next
+        // operation, and there may be none.
         if matches!(&event.fact, Fact::History(history) if history.ended_by == EndedBy::Timeout)
             && self.kinds.contains(&NoticeKind::KilledClient)
         {
@@ -75,6 +81,8 @@ impl Forbidden {
                 .of_operation(event, |noun| format!("gives its {noun} up as unknown ({reason})"))?
                 .with_signature(masked(reason, &[])),
             (NoticeKind::IgnoredSignal, node) => {
+                // Only an incident shows that the grace period was over. An earlier kill proves
+                // nothing.
                 let Fact::Incident(overdue) = &event.fact else {
                     self.killed_early = node;
                     return None;

@@ -84,6 +84,7 @@ impl Installer {
         }
     }
 
+    /// Records that this disk is not ready. `reason` is `None` while `init` is still running.
     fn report(&self, reason: Option<String>) {
         let standard_error = self.guest.output.last_errors();
         self.unready.borrow_mut().insert(self.id, (standard_error, reason));
@@ -123,6 +124,7 @@ impl Node for Installer {
     }
 }
 
+/// Writes a new file, and creates its missing parent directories.
 fn write_file(path: &str, text: &str, ctx: &mut GuestContext<'_>) -> DiskResult {
     let mut disk = ctx.disk();
     for (end, _) in path.match_indices('/') {

@@ -68,7 +68,8 @@ impl Log {
     }
 
     /// Reads the lines of one step, and makes their claims and coverage points. Returns the first
-    /// line that shows a bug.
+    /// line that shows a bug, unless the scenario ignores it. `groups` has the names of the replica
+    /// groups by id, and gains new ones.
     pub fn read(
         &mut self,
         lines: &[String],
@@ -95,10 +96,13 @@ impl Log {
         }
 
         let text = first_bug?;
+        // The signature must be the same in all runs with this bug: a panic's source location, or
+        // else the text without numbers and host names.
         let signature = bugs::place(&text).map_or_else(|| masked(&text, host_names), str::to_owned);
         Some(Incident::new(IncidentKind::Log, excerpt(&text), excerpt(&signature)))
     }
 
+    /// Whether the line matches one of the scenario's patterns for this meaning.
     pub fn means(&self, meaning: &LogMeaning, line: &str) -> bool {
         self.patterns.iter().any(|(other, pattern)| other == meaning && pattern.is_match(line))
     }
@@ -148,6 +152,8 @@ impl Log {
     }
 
     /// The line that is most likely to explain an end `now`, and whether it has the form of a bug.
+    /// `is_deliberate` says that the server has exited or aborted by itself, which may take longer
+    /// than a crash.
     pub fn last_error(&self, now: LocalTime, is_deliberate: bool) -> Option<(String, bool)> {
         let error = self.error.as_ref()?;
         let is_bug = error.severity == LogSeverity::Bug;

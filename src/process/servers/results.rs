@@ -24,7 +24,7 @@ const ERRORS: [(&str, ErrorReply); 3] =
 pub(super) fn decode(operation: &Operation, line: &str) -> Option<Result<Reply, String>> {
     let mut fields: Map<String, Json> = serde_json::from_str(line).ok()?;
 
-    // If a result has several of these keys, the one that promises least is safe.
+    // If a result has several of these keys, take the last in `ERRORS`: `unknown` is always safe.
     for (key, reply) in ERRORS.into_iter().rev() {
         if let Some(reason) = fields.get(key).filter(|reason| !reason.is_null()) {
             let reason = reason.as_str().map_or_else(|| reason.to_string(), str::to_owned);
@@ -33,6 +33,7 @@ pub(super) fn decode(operation: &Operation, line: &str) -> Option<Result<Reply, 
         }
     }
 
+    // Complete the result to a Maelstrom reply, so that the same code can decode it.
     let kind = messages::request_type(operation);
     fields.insert("type".into(), format!("{kind}_ok").into());
     let body = Json::Object(fields);

@@ -95,7 +95,9 @@ impl Server {
         self.end = Some(ProgramEnd::Aborted(reason));
     }
 
+    /// Runs the server further, reads its log, and handles its end or its becoming ready.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
+        // Publish this server's clock, by which the restarts of the others are dated.
         self.cluster.state.borrow_mut().restarts.entry(self.id).or_default().now = ctx.now();
 
         let Some(step) = self.guest.step_command(ctx) else { return };
@@ -104,6 +106,7 @@ impl Server {
         log.extend(lines);
         self.read_log(&log, ctx);
 
+        // A failed disk excuses an exception, and so does the scenario's pattern to ignore it.
         for exception in exceptions {
             if !self.guest.has_disk_error() && !self.log.means(&LogMeaning::Ignore, &exception.text)
             {
@@ -182,8 +185,9 @@ impl Server {
         }
     }
 
-    /// A server may exit on purpose, for its supervisor to start it again. Only a crash is a
-    /// violation by itself, unless the log has announced it: then the line is the violation, or the
+    /// Reports the end of the server, and stops its node. A crash is a violation. An exit is not,
+    /// because a server may exit for its supervisor to start it again. A crash that the log has
+    /// announced also counts as an exit: the line of the log is already the violation, or the
     /// scenario ignores it.
     fn on_end(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
         let is_deliberate = end.crash_signal().is_none_or(|signal| signal == "SIGABRT");
@@ -194,6 +198,7 @@ impl Server {
 
         let mut state = self.cluster.state.borrow_mut();
         state.ready.remove(&self.id);
+        // An exit code can stand for a signal too, if a shell has passed it on.
         let is_orderly = matches!(end, ProgramEnd::Exit(_)) && end.crash_signal().is_none();
         let is_crash = !is_orderly && (!is_announced || self.has_early_bug);
         let kind = if is_crash { IncidentKind::Crash } else { IncidentKind::Exit };
@@ -208,6 +213,7 @@ impl Server {
         self.end = Some(end.clone());
     }
 
+    /// The things that the server's threads wait for, in words; empty if it is busy or has ended.
     pub fn waits_for(&self) -> String {
         let Some(kernel) = self.guest.kernel() else { return String::new() };
         let awaited = kernel.waits_for(&self.cluster.state.borrow().restarts[&self.id].by_peer);
@@ -222,6 +228,7 @@ impl Server {
         format!("It has logged nothing for {duration}{waits}{awaited}.")
     }
 
+    /// Describes a server that has ended, is not ready, or runs in an unfinished set-up.
     pub fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
         let is_set_up = self.cluster.state.borrow().is_set_up;
         let ever_ready = self.cluster.state.borrow().ever_ready.clone();

@@ -35,10 +35,12 @@ struct Stage {
 pub(super) struct Setup(VecDeque<Stage>);
 
 impl Setup {
+    /// Plans a stage for each kind of server, and then the last stage.
     pub fn new(cluster: &ServerCluster) -> Self {
         let deployment = &cluster.deployment;
         let mut stages = VecDeque::new();
 
+        // Servers are numbered from 1 within their kind, so this visits each kind once.
         let first_servers = deployment.nodes().filter(|(.., number)| *number == 1);
         for (first, kind, _) in first_servers {
             let on_server = |command: &str, server| (cluster.fill(command, server, server), server);
@@ -72,11 +74,13 @@ impl Setup {
     pub fn advance(&mut self, cluster: &ServerCluster) -> Option<(String, NodeId)> {
         loop {
             let due = self.0.iter().position(|stage| self.is_due(stage, cluster))?;
+            // Move that stage to the front, where `on_end` expects the running command.
             self.0.rotate_left(due);
             if let Some(command) = self.0[0].commands.front() {
                 return Some(command.clone());
             }
 
+            // This stage is done. Only the last stage has no kind, and nothing follows it.
             let kind = self.0.pop_front()?.kind?;
             cluster.state.borrow_mut().kinds_set_up.insert(kind.name);
         }
@@ -87,6 +91,7 @@ impl Setup {
         let stage = &mut self.0[0];
         let failures = stage.failure.take().map_or(0, |(count, _)| count);
 
+        // After a success, go on to the next command. Its server counts as having been ready.
         let Err(why) = end else {
             let server = stage.commands.pop_front().map(|(_, server)| server);
             cluster.state.borrow_mut().ever_ready.extend(server);

@@ -18,8 +18,8 @@ pub(super) struct Symbol {
     pub line: Option<String>,
 }
 
-/// For each frame its function, after those that were inlined into it. Without binutils there are
-/// none.
+/// The functions at each frame's address: the inlined ones, innermost first, and then the function
+/// that contains them. Without binutils there are none.
 pub(super) fn look_up(frames: &[&StackFrame]) -> Vec<Vec<Symbol>> {
     let mut symbols = vec![Vec::new(); frames.len()];
 
@@ -43,6 +43,7 @@ pub(super) fn look_up(frames: &[&StackFrame]) -> Vec<Vec<Symbol>> {
 /// Parses the output of `addr2line`: a line for each address, and then two for each function.
 fn parse(text: &str) -> Vec<Vec<Symbol>> {
     let symbol = |[function, line]: &[&str; 2]| {
+        // `addr2line` prints question marks for an unknown function, file or line.
         if *function == "??" {
             return None;
         }

@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-/// Each pattern has a text that is part of every match: to look for that is far quicker.
+/// Pairs of a plain text and a pattern. Every match contains the text, which is far quicker to look
+/// for.
 const SIGNS: &[(&str, &str)] = &[
     // Go
     ("panic: ", r"^panic: "),
@@ -62,8 +63,8 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         .collect()
 });
 
-/// If the line shows a bug: its text from the pattern's group on, or else from the match on. `next`
-/// is the following line.
+/// The part of a line that shows a bug, if it does. It begins at the pattern's capture group, or
+/// else at the match. `next` is the following line.
 pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
     let mut candidates = SIGNS.iter().enumerate().filter(|(_, (text, _))| line.contains(text));
     let found = candidates.find_map(|(index, _)| PATTERNS[index].captures(line))?;
@@ -78,8 +79,8 @@ pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
     })
 }
 
-/// The start of a panic in Rust, up to its place. That tells bugs apart better than the message,
-/// which has the values of one run.
+/// The part `panicked at FILE:LINE:COLUMN` of a Rust panic; `None` for any other text. It tells
+/// bugs apart better than the message, which has the values of one run.
 pub(super) fn place(text: &str) -> Option<&str> {
     let place = text.split(": ").next()?.trim_end_matches(':');
     text.starts_with(RUST_PANIC).then_some(place)
