@@ -1,5 +1,8 @@
 //! The report of paired runs as text: a row for each pattern that was switched off, with its naive
 //! replacement and the command that shows the violation.
+//!
+//! Each row *pairs* runs of one scenario: those with the pattern must pass, and one without it must
+//! fail.
 
 use elara_explore::ablate::{AblationReport, AblationRow};
 
@@ -71,6 +74,8 @@ fn paint_result(text: &str, is_good: bool, colors: ColorMode) -> String {
     colors.paint(if is_good { TextColor::Green } else { TextColor::Red }, text)
 }
 
+/// The result of the runs with all patterns. A problem without a violation or an unknown verdict
+/// can only be that two runs differed.
 fn result_with_pattern(row: &AblationRow) -> String {
     let on = &row.on;
     let runs = with_thousands_separators(on.runs);

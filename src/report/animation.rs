@@ -10,6 +10,10 @@
 //!
 //! A [`Lesson`] chooses the views itself, adds the panels `messages` and `memory`, and has its own
 //! captions.
+//!
+//! Some terms recur in the panels. A *lesson* is a scenario's hand-written commentary on its run.
+//! An *action* is a click in the playground, such as a fault or a request. A *lane* is the index of
+//! a node or a client in the `Scene`, nodes first.
 
 mod answers;
 mod beliefs;
@@ -218,6 +222,7 @@ impl Script<'_> {
         views
     }
 
+    /// New painters for all panels, in their order on the page. Each has seen no event yet.
     fn painters(&self, views: &[StateView]) -> Vec<Box<dyn Painter + '_>> {
         let mut painters: Vec<Box<dyn Painter>> = vec![Box::new(Cluster::new(self, views))];
         if let Some(lesson) = self.lesson() {
@@ -269,6 +274,7 @@ impl Animation {
             script.labels = messages::labels(&script, lesson, &traffic);
         }
 
+        // Painters pass over the trace twice: here to choose the frames, and below to draw them.
         let (frames, mut captions) =
             pace::plan(&script, script.painters(&views), &traffic, narration);
         captions[0].sets_scene = has_steps;
@@ -324,6 +330,7 @@ fn dead_links(run: &RunReport) -> Vec<[usize; 2]> {
     links.iter().map(|(from, to)| [from.0 as usize, to.0 as usize]).collect()
 }
 
+/// The periods in which links between the drawn nodes are cut.
 fn cut_links(run: &RunReport) -> Vec<CutLinks> {
     let cuts = run.overview.health.cuts().map(|(period, severed)| {
         let shown = run.overview.cluster.size().min(cluster::NODES_MAX);

@@ -1,5 +1,8 @@
 //! The part of the text report about random faults: those that a swarm drew, those that were held
 //! back, and the nodes that were healed.
+//!
+//! A *swarm* is the random mix of faults and settings that a seed chooses. A fault is *held back*
+//! if it was due but not injected.
 
 use elara_run::report::RunReport;
 

@@ -62,6 +62,7 @@ fn last_frame(run: &RunReport, scene: &Scene) -> Picture {
         let column = usize::from(!["cluster", "answers"].contains(&panel.name));
         let x = 10 + (Animation::WIDTH + EDGE) * column as i32;
         let y = bottoms[column];
+        // A frame number beyond the end gives the panel's final state.
         let shapes: Vec<&str> = panel.at(animation.frames.len()).collect();
         canvas.push(format_args!(
             "<g transform=\"translate({x} {y})\">\n{}\n</g>",

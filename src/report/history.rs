@@ -101,7 +101,7 @@ pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
     text
 }
 
-/// The value of an event, with its key if there are several objects.
+/// The value of an event; `[key, value]` if its operation has a key.
 fn keyed_value(event: &HistoryEvent) -> Value {
     let operation = &event.operation;
     match &operation.key {

@@ -158,6 +158,7 @@ fn sweep_problem(sweep: &SweepReport) -> Option<Problem> {
     Some(Problem::new(Outcome::Error, "sweep", &message, &message))
 }
 
+/// The suite of one sweep, with the cases that the header of this file lists.
 fn sweep_suite(sweep: &SweepReport) -> Suite {
     let title = title(&sweep.title(), &sweep.without);
     let case = |name: &str, problem| Case::new(&sweep.system, format!("{title} {name}"), problem);
@@ -166,6 +167,7 @@ fn sweep_suite(sweep: &SweepReport) -> Suite {
     let mut cases = vec![Case { wall_ns, ..all_seeds }];
 
     for group in &sweep.causes {
+        // Names must be unique, so groups with the same cause get their longer names.
         let is_split = sweep.causes.iter().filter(|other| other.cause == group.cause).count() > 1;
         let name = if is_split { group.name() } else { group.cause.clone() };
         cases.push(case(&name, Some(cause_problem(group))));

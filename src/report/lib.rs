@@ -108,6 +108,7 @@ impl Exit {
             _ if row.as_expected => Self::AsExpected,
             (on, _) if !on.not_deterministic.is_empty() => Self::NotDeterministic,
             (_, Some(off)) if off.difference.is_some() => Self::NotDeterministic,
+            // The expected violation was found, but some runs with the pattern are unknown.
             (on, Some(_)) if on.violations == 0 => Self::Unknown,
             _ => Self::Unexpected,
         };

@@ -23,6 +23,7 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
     let mut spans = run.overview.faults.iter();
 
     for event in &run.recording.trace {
+        // A fault's line goes to the logs of all nodes that it concerns.
         let fault = match event.fact {
             Fact::FaultBegan { .. } => {
                 let span = spans.next().expect("each fault that begins has a span");
@@ -37,6 +38,7 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
             _ => None,
         };
 
+        // Appends one line to the logs of these machines, and to the merged log.
         let mut add = |machines: &[Endpoint], (writer, text): (String, String)| {
             let seconds = event.at.as_nanos() / BILLION;
             let nanos = event.at.as_nanos() % BILLION;

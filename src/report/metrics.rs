@@ -7,6 +7,7 @@ use crate::text::{Page, span, with_thousands_separators};
 
 /// A value with its unit. A share is never rounded up. A lower bound begins with `>`.
 pub fn value_text(Measurement { unit, value, is_lower_bound }: Measurement) -> String {
+    // Shares and numbers are stored in millionths. From 100 on, a number has no decimals.
     let text = match unit {
         MetricUnit::Nanoseconds => time_text(value),
         MetricUnit::Share => decimal(value / 100, 2) + "%",
@@ -25,15 +26,16 @@ pub fn time_text(nanos: u64) -> String {
     }
 }
 
-/// A number whose last digits are decimals, without zeros at the end.
+/// Formats `digits` with its last `decimals` digits after the point, without zeros at the end: 1250
+/// with 3 decimals is `1.25`.
 pub(crate) fn decimal(digits: u64, decimals: usize) -> String {
     let scale = 10_u64.pow(decimals as u32);
     let text = format!("{}.{:0decimals$}", digits / scale, digits % scale);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// The label of a metric. That of a percentile says if it leaves operations out. `scope` is `None`
-/// if only some of the runs do.
+/// The label of a metric. A percentile's label says if it covers only successful operations.
+/// `scope` is `None` if that differs between runs.
 pub fn label(metric: &Metric, scope: Option<LatencyScope>) -> String {
     let note = match scope {
         _ if !metric.is_percentile() => "",
@@ -41,11 +43,13 @@ pub fn label(metric: &Metric, scope: Option<LatencyScope>) -> String {
         Some(LatencyScope::Successes) => " of successes",
         None => " partly of successes",
     };
+    // The note goes after the percentile's name, which is as long as that of `P50`.
     let (name, stage) = metric.label.split_at(named::P50.label.len());
     format!("{name}{note}{stage}")
 }
 
-/// Whether an outage of some operations is worth showing besides that of all.
+/// Whether an outage of some operations is worth showing besides that of all: it must be more than
+/// twice as long.
 pub const fn stands_out(partial_ns: u64, total_ns: u64) -> bool {
     partial_ns / 2 > total_ns
 }
@@ -141,6 +145,7 @@ pub fn cells(metrics: &Metrics) -> Vec<Vec<String>> {
         rows.push(row);
     }
 
+    // The rows of each kind of operation, such as `read`. Their columns for groups stay empty.
     for (part, service) in metrics.parts() {
         let Some(function) = part.strip_prefix(named::FUNCTIONS) else { continue };
         for metric in METRICS {

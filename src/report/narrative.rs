@@ -104,6 +104,8 @@ pub(crate) fn events_with_trace(
     events
 }
 
+/// A sentence for each fault, and for each power failure that a fault repeats. `end` is the end of
+/// the run.
 fn fault_events(overview: &Overview, end: Instant, durations: Durations) -> Vec<NotableEvent> {
     // A sentence has no duration if its fault lasts beyond the time that the reader knows.
     let known_until = |at| if durations == Durations::Shown { end } else { at };
@@ -128,6 +130,7 @@ fn fault_events(overview: &Overview, end: Instant, durations: Durations) -> Vec<
     events
 }
 
+/// A sentence for each time that a node has stopped itself, with whether it came back.
 fn exits(overview: &Overview, words: &Words<'_>, end: Instant) -> Vec<NotableEvent> {
     let mut events = Vec::new();
     for downtime in overview.health.downtimes() {

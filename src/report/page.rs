@@ -136,7 +136,8 @@ fn violation_record(scene: &Scene) -> Record {
     ])
 }
 
-/// The violation comes right after its mistake and its evidence, but not before its time.
+/// The index in `scene.events` at which the violation is inserted: right after its mistake and its
+/// evidence, but not before its time.
 fn violation_position(scene: &Scene) -> usize {
     let last = scene.causes.iter().copied().chain(scene.evidence_events()).max();
     match last.and_then(|last| scene.event(last)) {
@@ -217,6 +218,7 @@ impl<'a> CheckPage<'a> {
             ended || evidence.contains(&operation.index)
         };
 
+        // Three quarters of the window are before the last piece of evidence.
         let last = operations.iter().rposition(is_evidence).unwrap_or(0);
         let from = (last + OPERATIONS_MAX / 4).min(operations.len()).saturating_sub(OPERATIONS_MAX);
         let around = from..(from + OPERATIONS_MAX).min(operations.len());
@@ -262,6 +264,7 @@ pub(crate) fn style() -> String {
     format!("{STYLE}.elara .panel svg {{\n{}}}\n", diagram::style::STYLE)
 }
 
+/// Joins JavaScript modules into one script.
 pub(crate) fn script(modules: &[&str]) -> String {
     modules.iter().flat_map(|module| module.lines()).filter_map(strip_module_syntax).collect()
 }

@@ -14,6 +14,7 @@ const ETHERNET: u32 = 1;
 /// The start of a file.
 #[must_use]
 pub fn header() -> Vec<u8> {
+    // The two zeros are the time zone and the accuracy of timestamps, which are unused.
     [MAGIC_FOR_NANOSECONDS, VERSION_2_4, 0, 0, FRAME_MAX, ETHERNET].map(u32::to_le_bytes).concat()
 }
 
@@ -24,6 +25,7 @@ pub fn record(at: Instant, frame: &[u8]) -> Vec<u8> {
     let length = frame.len() as u32;
     assert!(length <= FRAME_MAX, "a packet of IP has at most 64 KB");
 
+    // The captured length and the original length are equal.
     let header = [time.as_secs() as u32, time.subsec_nanos(), length, length];
     [header.map(u32::to_le_bytes).as_flattened(), frame].concat()
 }

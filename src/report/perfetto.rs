@@ -8,6 +8,10 @@
 //! Viewers only attach an arrow to a slice if its end is strictly inside, and they drop overlapping
 //! slices on a thread. So a slice is at least three nanoseconds long, and the next one begins after
 //! its end.
+//!
+//! The key `ph` is the type of a trace event: `M` names a process or a thread, `X` is a slice, `b`
+//! and `e` begin and end an asynchronous slice, `i` is an instant, and `s` and `f` start and finish
+//! an arrow.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
@@ -106,7 +110,7 @@ struct TraceWriter<'a> {
 }
 
 impl TraceWriter<'_> {
-    /// The thread of a node's handlers, or of a client's operations.
+    /// The thread of a node's handlers, or of a client's operations. Thread ids begin at 1.
     fn thread(&self, Endpoint(index): Endpoint) -> ViewerThread {
         let nodes = self.run.overview.cluster.size() as u32;
         let pid = if index < nodes { FIRST_NODE_PID + index } else { CLIENTS_PID };
@@ -123,6 +127,7 @@ impl TraceWriter<'_> {
         self.add_name("process_name", ViewerThread::of_process(CLIENTS_PID), "clients");
 
         let overview = &self.run.overview;
+        // One more for the administrator, which follows the clients.
         let count = (overview.cluster.size() + overview.clients.len()) as u32 + 1;
         for endpoint in (0..count).map(Endpoint) {
             let thread = self.thread(endpoint);
@@ -208,12 +213,14 @@ impl TraceWriter<'_> {
             let Some(node) = event.node else { continue };
             let lane = lanes.entry(Endpoint(node.0)).or_default();
             let at = event.at.as_nanos();
+            // The slice of the handler that has caused this event, and whether it is the latest.
             let parent = lane.by_trigger.get(&event.cause).copied();
             let is_current = parent.is_some_and(|index| index + 1 == lane.slices.len());
 
             if let Some(name) = triggered_slice(event, self.run, causes.contains(&event.number)) {
                 let index = lane.begin(at, name, json!({ "event": event.number }));
                 lane.by_trigger.insert(event.number, index);
+                // A background sync lasts from the handler that began it until now.
                 if matches!(event.fact, Fact::Disk { .. })
                     && let Some(parent) = parent
                 {
@@ -223,6 +230,7 @@ impl TraceWriter<'_> {
                     self.add_async(FIRST_NODE_PID + node.0, "disk", &slice);
                 }
             } else if is_current && !matches!(event.fact, Fact::Stopped(_)) {
+                // An effect of the current handler extends its slice.
                 let slice = lane.slices.last_mut().expect("it is the last one");
                 slice.to = slice.to.max(at + SLICE_NS_MIN);
             }
@@ -238,6 +246,7 @@ impl TraceWriter<'_> {
             if *phase == Phase::Invoke {
                 let args = json!({ "operation": operation.to_string() });
                 let index = lane.begin(event.at.as_nanos(), operation.function.to_string(), args);
+                // It lasts to the end of the run, unless its end follows.
                 lane.slices[index].to = lane.slices[index].to.max(end);
                 continue;
             }
@@ -257,6 +266,7 @@ impl TraceWriter<'_> {
     /// has its own thread.
     fn add_roles(&mut self) {
         let overview = &self.run.overview;
+        // The ids of these threads follow those of all nodes and clients.
         let mut last_thread_id = (overview.cluster.size() + overview.clients.len()) as u32 + 2;
         let mut threads: SortedMap<(u32, u32), RoleThread> = SortedMap::new();
 
@@ -336,6 +346,7 @@ impl TraceWriter<'_> {
                     "pid": thread.pid, "tid": thread.tid, "ts": timestamp_us(at),
                 });
                 if phase == "f" {
+                    // Bind the arrow's end to the enclosing slice, not to the next one.
                     arrow["bp"] = json!("e");
                 }
                 self.events.push(arrow);
@@ -345,6 +356,7 @@ impl TraceWriter<'_> {
 }
 
 /// The name of the slice that an event triggers; `None` if the event is an action of the node.
+/// `is_cause` says that the event has caused another one.
 fn triggered_slice(event: &Event, run: &RunReport, is_cause: bool) -> Option<String> {
     match &event.fact {
         Fact::Started { .. } => Some("start".into()),

@@ -33,6 +33,7 @@ fn round_numbers() -> impl Iterator<Item = u64> {
 /// The binary logarithm with 16 fractional bits, by repeated squaring.
 fn log2(value: u64) -> u64 {
     let mut log = u64::from(value.ilog2());
+    // A number from 1 to 2, with 31 fractional bits. If its square reaches 2, the next bit is 1.
     let mut mantissa = (value << value.leading_zeros()) >> 32;
     for _ in 0..16 {
         let square = (mantissa * mantissa) >> 31;
@@ -53,6 +54,7 @@ impl Axis {
 
     /// Between the round numbers around `min` and `max`.
     fn logarithmic(min: u64, max: u64, text: fn(u64) -> String) -> Self {
+        // A wide axis has ticks only at the powers of ten: every third round number.
         let is_wide = max / min.max(1) > 1_000;
         let numbers = || round_numbers().step_by(if is_wide { 3 } else { 1 });
         let min = numbers().take_while(|number| *number < min).last().unwrap_or(1);

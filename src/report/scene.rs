@@ -78,7 +78,7 @@ pub struct Scene {
     /// Whether a node can be up without a role, as a server whose log shows only that it leads.
     #[serde(skip)]
     pub has_partial_roles: bool,
-    /// The operations of clients. If there are too many, those around the focus.
+    /// The operations of clients. If there are too many, those around `focus_ns`.
     pub operations: Vec<SceneOperation>,
     /// The time around which all events are shown.
     pub around_ns: u64,
@@ -176,6 +176,7 @@ impl Scene {
         Self::outline_with(run, &run.words(), explanation)
     }
 
+    /// Builds everything except the events, the states, the step table and the plot.
     fn outline_with(run: &RunReport, words: &Words<'_>, explanation: Option<&Explanation>) -> Self {
         let overview = &run.overview;
         let nodes = overview

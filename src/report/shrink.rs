@@ -1,5 +1,8 @@
 //! The report of a shrunk failure: its size before and after, its explanation, and how to replay
 //! it.
+//!
+//! *Shrinking* removes faults, operations and nodes from a failing run for as long as it still
+//! fails.
 
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};

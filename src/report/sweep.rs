@@ -1,6 +1,10 @@
 //! The report of a sweep as text. The first line is the verdict. After a failure comes one example
 //! with the command that replays it, and otherwise what the runs have been through. A verbose
 //! report has all counts, and every group of failures.
+//!
+//! A *sweep* runs one scenario with many seeds. Its failures are grouped by *cause*, and each group
+//! has one example. *Remembered* seeds are run first, even if they are outside the range. A
+//! *setting* is one combination of the values of `--vary`.
 
 mod brief;
 pub(crate) mod distributions;
@@ -150,6 +154,8 @@ fn title(name: &str, sweep: &SweepReport, page: &mut Page) {
     page.text += &format!("{name}  {}\n", parts.join(" · "));
 }
 
+/// Adds the field `Runs`: the counts by verdict, and any known failures, remembered seeds, runs
+/// that did not repeat, and early stop.
 fn runs(sweep: &SweepReport, page: &mut Page) {
     let [runs, ok, unknown] = [sweep.runs, sweep.ok, sweep.unknown].map(with_thousands_separators);
     let violations = count_of(sweep.violations, "violation");
@@ -225,6 +231,8 @@ fn checkers(sweep: &SweepReport, page: &mut Page) {
     }
 }
 
+/// Adds the field `Failures`: for each cause its explanation, its replay commands and its other
+/// seeds.
 fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
     for (index, group) in sweep.causes.iter().take(LISTED_MAX).enumerate() {
         let CauseReport { runs, example, first_broken, .. } = group;
@@ -253,6 +261,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         if let Some(shrunk) = &group.shrunk {
             page.line(&format!("  {}", style.colors.paint(TextColor::Bold, shrunk)));
         }
+        // The lines above describe a shrunk run, so say that the next command replays the original.
         if group.shrunk.is_some() || example.needs.is_some() && !example.faults.is_empty() {
             indented("The original run:", page);
         }
@@ -272,6 +281,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
 
 /// Counts the failures that were grouped without being shrunk, and names one that fits no group.
 fn unshrunk(sweep: &SweepReport, page: &mut Page) {
+    // Only a shrunk failure has `needs`: the classes of faults that remained.
     let mut others = sweep
         .failures
         .iter()
@@ -323,6 +333,7 @@ fn indented(text: &str, page: &mut Page) {
     }
 }
 
+/// The verdict of a sweep in one coloured sentence. The most severe result wins.
 fn outcome(sweep: &SweepReport, style: Style) -> String {
     let total = with_thousands_separators(sweep.runs + sweep.remembered.runs);
     let (color, text) = if !sweep.not_deterministic.is_empty() {

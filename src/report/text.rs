@@ -128,6 +128,7 @@ pub fn render(
     next: Option<&str>,
     style: Style,
 ) -> String {
+    // A replay may also have tried variations of its record. Their result comes first.
     let Some(variations) = &run.variations else { return of_run(run, explanation, next, style) };
 
     let mut lines = variations.lines();
@@ -139,6 +140,7 @@ pub fn render(
     text + &of_run(run, explanation, next, style)
 }
 
+/// The report of the run itself: the head, the explanation or the events, and the tail.
 fn of_run(
     run: &RunReport,
     explanation: Option<&Explanation>,
@@ -185,6 +187,7 @@ pub(crate) fn state_text(
 #[must_use]
 pub fn rows(text: &str, width: usize) -> usize {
     let columns = |line: &str| -> usize {
+        // A colour is an escape sequence from `\x1b` to the next `m`.
         let mut parts = line.split('\x1b');
         let first = parts.next().into_iter();
         let others = parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text));
@@ -193,6 +196,7 @@ pub fn rows(text: &str, width: usize) -> usize {
     text.lines().map(|line| columns(line).div_ceil(width).max(1)).sum()
 }
 
+/// The report in one line, and the replay command if the verdict is not as expected.
 fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) -> String {
     let expected = expectation(run);
     let outcome = match (run.verdict, violation(run, explanation)) {
@@ -355,7 +359,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
 
     if run.verdict == RunVerdict::Ok && !run.exposure.faults.is_empty() {
         page.wrapped_field("Survived", &run.exposure.injected());
-        // The course of the run shows who has led.
+        // The events above show who has led, so do not mention a missing change of leader.
         let exposure = Exposure { leader_changes: None, ..run.exposure.clone() };
         page.wrapped_line(&exposure.untested());
     }

@@ -179,6 +179,8 @@ impl Chart<'_> {
         format!("{}\n", line.trim_end())
     }
 
+    /// A row with its name. `cell` gets the time that a column covers, and returns its character.
+    /// Neighbours of one colour are painted together.
     fn row(&self, name: &str, cell: impl Fn(Range<u64>) -> Cell) -> String {
         let mut line = format!("  {:<1$} ", elide_middle(name, self.name_width), self.name_width);
         let mut segment = String::new();
@@ -213,6 +215,7 @@ impl Chart<'_> {
         if lasting { ('═', Some(TextColor::Yellow)) } else { (' ', None) }
     }
 
+    /// The cell of a node: down or paused, or else cut off, leading or up.
     fn node(&self, node: NodeId, cell: Range<u64>) -> Cell {
         let overview = self.overview;
         let downtimes = overview.health.downtimes_of(node);
@@ -233,8 +236,9 @@ impl Chart<'_> {
         }
     }
 
-    /// The symbol of a node that leads. For several groups it is `+`, unless one of them has a
-    /// second leader: that matters more.
+    /// The symbol of a node that leads in this cell. If there are several groups, it is the group's
+    /// number. A node that leads several groups gets `+`, unless one of them has a second leader:
+    /// then it gets that group's number.
     fn leadership(&self, node: NodeId, cell: &Range<u64>) -> Option<char> {
         let leaders =
             self.overview.leaders.iter().filter(|leader| overlaps(leader.from, leader.to, cell));
@@ -258,6 +262,8 @@ impl Chart<'_> {
         Some(own.into_iter().find(has_rival).map_or('+', |leader| digit(leader.group)))
     }
 
+    /// The cell of a group of clients: a bar for its successes, which is full at `count_max`; `×`
+    /// if none succeeded; blank if the clients were idle.
     fn activity(&self, group: usize, cell: Range<u64>, count_max: u64) -> Cell {
         const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
         let TimelineStep { ended, has_waited, .. } = self.busiest_step(group, &cell);
@@ -271,6 +277,8 @@ impl Chart<'_> {
         (BARS[height as usize - 1], None)
     }
 
+    /// The step with the most successes, among the steps of the group's timeline that overlap the
+    /// cell.
     fn busiest_step(&self, group: usize, cell: &Range<u64>) -> TimelineStep {
         let step = elara_base::primitives::time::nanos(self.overview.step).max(1);
         let first = (cell.start / step) as usize;

@@ -1,5 +1,8 @@
 //! The panel of the clients: each operation with its answer, or the counts of each group if there
 //! are many. Harm is red.
+//!
+//! Shapes have the CSS classes of `diagram/style.css`: `ok` is green, `lost` and `bad` are red,
+//! `info` is dashed amber, `fail` is dashed grey, and `box` is neutral.
 
 use elara_base::primitives::time::nanos;
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
@@ -52,6 +55,7 @@ impl<'a> Answers<'a> {
         (!all.is_empty() && !is_charted).then_some(Self { script, all, last_event: 0 })
     }
 
+    /// The operations that have been invoked up to the latest event.
     fn invoked(&self) -> &[(usize, &'a TracedOperation<'a>)] {
         &self.all[..self.all.partition_point(|(_, call)| call.begin.number <= self.last_event)]
     }
@@ -61,6 +65,7 @@ impl<'a> Answers<'a> {
         operation.end.filter(|(end, _)| end.number <= self.last_event).map(|(_, ended)| ended.phase)
     }
 
+    /// Draws one row: the request on the left, and its answer or its harm in a box on the right.
     fn draw_operation(&self, canvas: &mut Canvas, call: &TracedOperation<'_>, y: i32, now: u64) {
         let outcome = self.outcome(call);
         let ended = if outcome.is_some() { call.ended() } else { None };
@@ -83,6 +88,7 @@ impl<'a> Answers<'a> {
             (None, _) => ("info", result),
         };
 
+        // With a latency limit, a bar grows while the client waits. It is full at three limits.
         if let Some(limit) = self.script.run.overview.answer_within {
             let waited =
                 ended.map_or(now, |end| end.at.as_nanos()).saturating_sub(call.begin.at.as_nanos());
@@ -140,8 +146,9 @@ impl<'a> Answers<'a> {
         }
     }
 
-    /// Whether a read has returned the value of an unacknowledged write that each node which
-    /// applied it has since cut from its log. The history alone cannot show that.
+    /// Whether a read has returned the value of a write that was undone: the write was never
+    /// acknowledged, and each node that applied it has since truncated it from its log. The history
+    /// alone cannot show that.
     fn is_dirty_read(&self, read: &TracedOperation<'_>) -> bool {
         let Some(ended) = read.ended() else { return false };
         if !read.invoked.operation.is_read() {

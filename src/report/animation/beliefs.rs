@@ -1,5 +1,8 @@
 //! The view of beliefs: the news that each node has heard, the leader that it names, the nodes that
 //! it suspects, and the latest change that it was notified of.
+//!
+//! *News* is a change of a node's own state, which spreads by gossip. Nodes report what they know
+//! of each other in notes (`NoteKind::Knows`).
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
@@ -30,6 +33,7 @@ pub(super) struct Beliefs<'a> {
 }
 
 impl<'a> Beliefs<'a> {
+    /// The view, with a row for each node that ever has a belief; `None` if none has.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut view = Self { script, nodes: SortedMap::new(), initial: SortedMap::new() };
         for event in script.trace() {
@@ -67,7 +71,8 @@ impl<'a> Beliefs<'a> {
         })
     }
 
-    /// The CSS class of a belief that event number `event` reported.
+    /// The CSS class of a belief that event number `event` reported: red (`lost`) if it is the
+    /// first mistake or evidence, amber (`info`) for a false suspicion, and green (`ok`) for news.
     fn class(&self, topic: Topic, event: u64, now: u64) -> &'static str {
         let scene = self.script.scene;
         let is_absent = |node: NodeId| {
@@ -113,6 +118,7 @@ impl Painter for Beliefs<'_> {
                 true
             }
             Some((topic, None)) => beliefs.remove(&topic).is_some(),
+            // A node that stops forgets all its beliefs.
             None if matches!(event.fact, Fact::Stopped(_)) => !std::mem::take(beliefs).is_empty(),
             _ => false,
         }

@@ -74,6 +74,7 @@ pub(super) struct Clocks<'a> {
 }
 
 impl<'a> Clocks<'a> {
+    /// The view of at most `STAMPS_MAX` timestamps of the run; `None` if no node has issued any.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let index = script.words.index();
         let issued = |event: &'a Event| {
@@ -88,6 +89,7 @@ impl<'a> Clocks<'a> {
                     Fact::Requested(request) => Some(request),
                     _ => None,
                 });
+            // A note right after the claim has the clock's uncertainty interval.
             let interval = match index.after(event.number).first().and_then(shown_state) {
                 Some((_, ShownState::Uncertainty { earliest, latest })) => Some((
                     earliest.as_nanos().max(0).unsigned_abs(),
@@ -145,8 +147,9 @@ impl<'a> Clocks<'a> {
         early.filter_map(|issued| Some((issued, issued.interval?)))
     }
 
-    /// The upper bound of each stamping node's wall clock, for a lesson that draws no intervals. It
-    /// is extrapolated from the node's latest timestamp, or else from its first.
+    /// The upper bound of the wall clock of each node that issues timestamps. It is extrapolated
+    /// from the node's latest timestamp, or else from its first. Empty unless this is a lesson that
+    /// draws no intervals.
     fn wall_clocks(&self, now: u64) -> SortedMap<NodeId, u64> {
         let mut clocks = SortedMap::new();
         if self.script.lesson().is_none() || self.intervals().next().is_some() {
@@ -184,6 +187,7 @@ impl<'a> Clocks<'a> {
         canvas.label((218, TITLE_HEIGHT + 8), "small dim", "by timestamp");
 
         for (row, issued) in shown.iter().enumerate() {
+            // Its row on the right. Equal timestamps keep their real-time order.
             let rank = shown
                 .iter()
                 .enumerate()
@@ -215,6 +219,8 @@ impl<'a> Clocks<'a> {
         }
     }
 
+    /// Draws a row for each timestamp, on a common time axis: its operation as a bar, its clock's
+    /// uncertainty as a line, and the timestamp as a diamond.
     fn draw_intervals(&self, canvas: &mut Canvas, now: u64) {
         // The scale covers all intervals and all operations.
         let times = self.intervals().flat_map(|(issued, (earliest, latest))| {

@@ -1,5 +1,8 @@
 //! The panel of the cluster: its nodes in their regions, its links, its leaders, its faults, and
 //! its clients.
+//!
+//! A *lane* is the index of a node or a client in the scene, nodes first. A *strip* is the low form
+//! of this panel.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
@@ -88,6 +91,7 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
                 let is_middle = nodes.len() == 3 && row == 1;
                 let outwards = if column == 0 { -36 } else { 36 };
                 let aside = if is_middle { outwards } else { 0 };
+                // A single node outside all regions is drawn higher than the middle.
                 let lift = if region.is_none() && nodes.len() == 1 { -48 } else { 0 };
                 let y = MIDDLE + 12 + lift + 26 * (2 * row + 1 - nodes.len() as i32);
                 places.push(place(node.index(), *region, (124 + 152 * column / last + aside, y)));
@@ -122,6 +126,7 @@ fn on_ring(number: i32, count: i32) -> (i32, i32) {
         sign * 4_000 * angle * (180 - angle) / (40_500 - angle * (180 - angle))
     };
 
+    // Clockwise from the top. An even number of nodes is turned back by half a step.
     let angle = 360 * number / count + if count % 2 == 0 { 360 - 180 / count } else { 0 };
     let (radius_x, radius_y) = match count {
         1 => (0, 0),
@@ -208,6 +213,8 @@ impl<'a> Cluster<'a> {
         from <= now && (now < to || to == self.script.run.virtual_ns)
     }
 
+    /// Draws a node as a box: with a crown if it leads, with the reason below it if it is down or
+    /// paused, and with a badge once it has made the first mistake.
     fn draw_node(&self, canvas: &mut Canvas, place: &Place, now: u64) {
         let scene = self.script.scene;
         let Place { lane, name, x, y, .. } = place;
@@ -260,6 +267,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
+    /// Draws a client as a circle in the colour of its latest operation, or red after any harm.
     fn draw_client(&self, canvas: &mut Canvas, Place { lane, name, x, y, .. }: &Place, now: u64) {
         let is_of_client = |request| {
             let call = self.script.words.index().operation(request);

@@ -1,4 +1,7 @@
 //! The end of an action in the playground: what it means for the clients, and why.
+//!
+//! An *action* is a click of the user, such as a fault or a request. `Overview::branches` has the
+//! period of each action, and only the last one is described.
 
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedSet;
@@ -36,6 +39,7 @@ pub(super) fn sentences(script: &Script<'_>) -> Vec<String> {
     sentences
 }
 
+/// A sentence that says whether the request has succeeded by `at`.
 fn outcome(script: &Script<'_>, request: &TracedOperation<'_>, at: Instant) -> String {
     let has_succeeded = request.succeeded().is_some_and(|end| end.at <= at);
     let client = script.words.client(request.invoked.client);
@@ -81,11 +85,14 @@ impl Connectivity<'_> {
         })
     }
 
-    /// The most replicas that a leader among these nodes would have, with itself.
+    /// The most running nodes that any of `candidates` reaches, itself included: the best quorum
+    /// that a leader among them could have.
     fn replicas(&self, candidates: impl Iterator<Item = NodeId>) -> usize {
         candidates.map(|leader| self.reached_by(leader.into()).count()).max().unwrap_or(0)
     }
 
+    /// A sentence that says whether writes can commit: nowhere, not on some client's side, or
+    /// everywhere.
     fn majority(&self, script: &Script<'_>) -> String {
         let cluster = &self.overview.cluster;
         let size = cluster.size();
@@ -97,6 +104,7 @@ impl Connectivity<'_> {
         }
 
         for client in 0..self.overview.clients.len() as u32 {
+            // Among the endpoints, the clients follow the nodes.
             let own = self.replicas(self.reached_by(Endpoint(size as u32 + client)));
             if own <= size / 2 {
                 let client = script.words.client(ClientId(client));

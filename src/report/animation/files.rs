@@ -84,7 +84,8 @@ impl Files {
     }
 }
 
-/// A path without the leading zeros of its numbers; of a long one, the end.
+/// Shortens a path: an ellipsis replaces its longest run of four or more zeros, and then its start
+/// if it is still too long.
 fn short_name(path: &str) -> String {
     let zeros = (4..=20).rev().map(|count| "0".repeat(count)).find(|zeros| path.contains(zeros));
     let name = zeros.map_or_else(|| path.to_owned(), |zeros| path.replace(&zeros, "\u{2026}"));
@@ -127,6 +128,7 @@ impl Painter for Files {
                         written.lose_unsynced();
                     }
                 }
+                // Only the first of these errors changes the picture.
                 (.., Some(DiskError::Full)) => return !std::mem::replace(&mut self.is_full, true),
                 _ => return false,
             },
@@ -159,6 +161,7 @@ impl Painter for Files {
         true
     }
 
+    /// Draws a summary with the disk's usage, and then a bar for the size of each file.
     fn draw(&self, canvas: &mut Canvas, _: u64) {
         let total: u64 = self.written.values().map(|file| file.bytes).sum();
         let files = count_of(self.written.len() as u64, "file");

@@ -53,6 +53,7 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
+    /// Finds the message types to hide, and in a short run the events that follow from requests.
     pub fn new(script: &Script<'_>, views: &[StateView]) -> Self {
         let index = script.words.index();
         let nodes = script.run.overview.cluster.names.len() as u32;
@@ -80,6 +81,7 @@ impl Traffic {
 
             let follows_request = match &event.fact {
                 Fact::History(history) => history.phase == Phase::Invoke,
+                // The sender is a client: their endpoints follow those of the nodes.
                 Fact::Sent { from, .. } if from.0 >= nodes => true,
                 Fact::TimerFired { .. } => false,
                 _ => of_requests.contains(&event.cause),
@@ -106,6 +108,8 @@ impl Traffic {
         ) && self.of_requests.contains(&event.number)
     }
 
+    /// The dots, in the order of their departures. Each comes from an event that delivers or loses
+    /// a message; the cause of that event is the sending.
     pub fn flights(
         &self,
         script: &Script<'_>,
@@ -126,7 +130,8 @@ impl Traffic {
 
             // A message may be held before it arrives, or arrive twice.
             let first_end: &Event = first_ends.entry(end.cause).or_insert(end);
-            // Sampling never drops a loss that was aimed, or that explains a violation.
+            // Sampling never drops a loss that a fault aimed at this message, or that explains a
+            // violation.
             let (is_lost, is_essential) = match end.fact {
                 Fact::Delivered { .. } => (false, false),
                 Fact::Lost { reason, .. } => {
@@ -189,6 +194,7 @@ impl Traffic {
     }
 }
 
+/// The names and values of the fields of a sent message.
 fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
     let content = script.run.recording.texts.get(&sent.number).map_or("", String::as_str);
     let protocol =
@@ -196,8 +202,8 @@ fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
     message_fields(content, protocol, &script.words)
 }
 
-/// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut
-/// link drops at once gets the shortest flight instead.
+/// The `ms` and `ns` of a [`Flight`] that lasts exactly from the first event to the second. A
+/// message that a cut link drops at once gets the shortest flight instead.
 fn true_times(
     script: &Script<'_>,
     frames: &[AnimationFrame],

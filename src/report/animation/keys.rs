@@ -44,6 +44,8 @@ fn is_one_number(key: &StoredKey) -> bool {
 }
 
 impl<'a> Keys<'a> {
+    /// The view, with a row for each holder whose nodes show their keys in notes; `None` without
+    /// any. An empty `share` means that the node stores all keys.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let holder = |event: &&Event| match shown_state(event)? {
             (node, ShownState::Stores { share, .. }) if share.is_empty() => {
@@ -93,6 +95,8 @@ impl<'a> Keys<'a> {
         self.representatives(holder, now).into_iter().find_map(replica)
     }
 
+    /// Draws the keys of the holder `name` side by side, each followed by a box for each version.
+    /// An ellipsis stands for those that do not fit.
     fn draw_keys(&self, canvas: &mut Canvas, name: &str, y: i32, keys: &[StoredKey]) {
         let room = WIDTH - 8 - LEFT - KEY_WIDTH * keys.len() as i32;
         let count = keys.iter().map(|key| key.versions.len() as i32).sum::<i32>().max(1);
@@ -138,7 +142,8 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// Whether a read at this time is part of an answer that has turned out wrong by now.
+    /// Whether a replica's read at the time `at` belongs to a wrong answer: the operation began
+    /// before the read, and turned out wrong between the read and `now`.
     fn is_wrong(&self, at: u64, now: u64) -> bool {
         let wrong = self
             .script
@@ -175,6 +180,8 @@ impl Painter for Keys<'_> {
         is_change && self.holders.iter().any(|holder| self.replica(*holder, now) == Some(replica))
     }
 
+    /// Draws a row for each holder: its name, the keys of its replica, and that replica's last
+    /// read.
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         for (row, &holder) in (0..).zip(&self.holders) {
             let y = TITLE_HEIGHT + ROW * row;

@@ -36,6 +36,8 @@ pub(super) struct Latency {
 }
 
 impl Latency {
+    /// Divides the time from the first success to the last into `COLUMNS` steps, and takes the
+    /// median latency of each. `None` if no operation has succeeded.
     pub fn new(script: &Script<'_>) -> Option<Self> {
         // The end and the latency of each successful operation.
         let mut samples: Vec<(u64, u64)> = Vec::new();
@@ -86,6 +88,7 @@ impl Painter for Latency {
             Fact::Sent { .. } => self.messages += 1,
             _ => {}
         }
+        // The chart changes all the time, so it asks for no frames of its own.
         false
     }
 

@@ -1,4 +1,7 @@
 //! Ties a [`Lesson`] to a run: each caption to its events, and each label to what it names.
+//!
+//! A lesson is a scenario's hand-written commentary on its run. Each of its *steps* has a caption,
+//! and patterns for the events that the caption is about.
 
 use std::cell::RefCell;
 
@@ -35,6 +38,7 @@ impl Labels {
         self.apply_first_rule(text).filter(|label| !label.is_empty())
     }
 
+    /// The label that the first matching rule gives to the text. An empty label hides the text.
     fn apply_first_rule(&self, text: &str) -> Option<String> {
         if let Some(known) = self.cache.borrow().get(text) {
             return known.clone();
@@ -56,6 +60,7 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
     let action = script.first_action().unwrap_or(Instant::MAX);
     let trace = &script.trace()[..script.trace().partition_point(|event| event.at < action)];
 
+    // The number of events that the search has passed: the steps must match in order.
     let mut consumed = 0;
     let mut captions: Vec<TimedCaption> = Vec::new();
     for (number, step) in (1..).zip(steps) {
@@ -77,7 +82,7 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
             consumed += offset + 1;
         }
 
-        // Two steps may be about one handler.
+        // Two steps may be about one handler. The earlier one must not show this step's event yet.
         if let Some(previous) = captions.last_mut() {
             let (events, _) = &mut previous.moment;
             *events = (*events).min(consumed - 1);
@@ -95,6 +100,7 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
 /// The moment after `consumed` events and the immediate effects of the last one's handler.
 fn after_effects(trace: &[Event], consumed: usize) -> Moment {
     let last = &trace[consumed - 1];
+    // The effects of a handler share their cause: the event that has started the handler.
     let first = if last.cause == 0 { last.number } else { last.cause };
     let is_effect = |event: &&Event| {
         let is_input = matches!(event.fact, Fact::Delivered { .. } | Fact::TimerFired { .. });

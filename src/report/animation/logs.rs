@@ -4,6 +4,8 @@
 //! Red are the entries that are applied in contradiction to another node or to an earlier entry,
 //! those that a reader has seen too early, and in a row of their own the acknowledged writes that
 //! are lost.
+//!
+//! A *generation* is Raft's term. An entry is identified by its *digest*, a hash of its content.
 
 mod claimed;
 
@@ -104,13 +106,15 @@ pub(super) fn dated_harms(
     harms
 }
 
-/// The number of no-ops and openings of sessions with which the logs start before a lesson does.
-/// A lesson about latency leaves out its whole warm-up.
+/// The number of entries at the start of the logs that a lesson does not draw: the no-ops and the
+/// openings of sessions that are applied before it begins. A lesson about latency leaves out its
+/// whole warm-up.
 fn preamble_length(script: &Script<'_>) -> u64 {
     let Some(lesson) = script.lesson() else { return 0 };
     let trace_index = script.words.index();
     let is_routine = |digest| match trace_index.origin_of(digest) {
         _ if script.run.overview.answer_within.is_some() => true,
+        // A request that is no operation opens a session.
         Some(EntryOrigin::Request(request)) => trace_index.operation(request).is_none(),
         origin => origin.is_some(),
     };
@@ -141,6 +145,8 @@ pub(super) struct Logs<'a> {
 }
 
 impl<'a> Logs<'a> {
+    /// The view of the main group's logs; `None` if they stay empty and the scene does not ask for
+    /// them.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut logs = SortedMap::new();
         let mut length = 0;
@@ -191,7 +197,7 @@ impl<'a> Logs<'a> {
         })
     }
 
-    /// The position of the end of an entry.
+    /// The horizontal position of the right edge of the entry at `index`.
     fn x(&self, index: u64) -> i32 {
         LEFT + scaled(index.saturating_sub(self.skipped), self.length, WIDTH - LEFT - 8)
     }
@@ -244,7 +250,8 @@ impl<'a> Logs<'a> {
         match words.index().operation(request).map(|call| &call.invoked.operation.value) {
             Some(Value::Int(value)) if width(&content, 10) >= room => value.to_string(),
             Some(_) => content,
-            // Sessions differ only in their clients.
+            // The entry opens a session. Such entries differ only in their clients, so name the
+            // client.
             None => {
                 let delivery = words
                     .index()
@@ -263,6 +270,8 @@ impl<'a> Logs<'a> {
         }
     }
 
+    /// Draws the row of a node: its snapshot, its entries, a triangle at its commit index, and its
+    /// remark.
     fn draw_log(&self, canvas: &mut Canvas, node: NodeId, log: &Log, y: i32) {
         let name = self.script.words.node(node);
         canvas.clipped((8, y + 13), "small", &name, LEFT);
@@ -299,6 +308,7 @@ impl<'a> Logs<'a> {
             let rank =
                 self.generations.partition_point(|generation| *generation <= entry.generation);
             let colour = rank % COLOURS;
+            // CSS classes: `info` is dashed, `g0` to `g5` are the colours, and `f` makes them pale.
             let fill = match (entry.is_synced, self.is_labelled()) {
                 (false, _) => "info".to_owned(),
                 (true, true) if log.remark == DOWN => "box".to_owned(),

@@ -51,6 +51,8 @@ pub(super) struct Memory<'a> {
 }
 
 impl<'a> Memory<'a> {
+    /// Collects all changes of the variables and timers that the lesson labels, from the snapshots
+    /// of the nodes. `None` if there are none.
     pub fn new(script: &'a Script<'a>, lesson: &Lesson) -> Option<Self> {
         let labels = [&lesson.variables, &lesson.timers].map(Labels::new);
         let mut memory = Self { script, rows: Vec::new(), last_event: 0 };
@@ -60,6 +62,7 @@ impl<'a> Memory<'a> {
             if matches!(event.fact, Fact::Stopped(_))
                 && let Some(node) = event.node
             {
+                // A node that stops loses all its variables and timers.
                 memory.update(node, event.number, event.at.as_nanos(), &[]);
             }
             while let Some(snapshot) = snapshots.next_if(|snapshot| snapshot.after <= event.number)
@@ -91,7 +94,7 @@ impl<'a> Memory<'a> {
         {
             let own = contents.iter().find(|(name, _)| name == label);
             let content = own.map_or(RowContent::Nothing, |(_, content)| content.clone());
-            // A crash has interrupted the handler that would have made these changes.
+            // Drop changes that are dated later: a crash has interrupted their handler.
             changes.truncate(changes.partition_point(|change| change.ns <= ns));
             if changes.last().is_none_or(|last| last.content != content) {
                 changes.push(RowChange { event, ns, content });
@@ -131,6 +134,7 @@ fn contents(
     variables.chain(timers).collect()
 }
 
+/// Draws the items of a variable as boxes, and the number of those that do not fit.
 fn draw_items(canvas: &mut Canvas, (mut x, y): (i32, i32), items: &[String]) {
     canvas.label((x, y + 13), "small dim", if items.is_empty() { "empty" } else { "" });
     for (index, item) in items.iter().enumerate() {
@@ -149,6 +153,8 @@ fn draw_items(canvas: &mut Canvas, (mut x, y): (i32, i32), items: &[String]) {
     }
 }
 
+/// Draws the sawtooth of a timer, with `now` at its right edge, and the time that is left. `past`
+/// has the timer's changes so far, and the timeout `longest` has the full height.
 fn draw_timer(
     canvas: &mut Canvas,
     (left, y): (i32, i32),

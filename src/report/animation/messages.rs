@@ -46,6 +46,7 @@ pub(super) fn labels(
             return None;
         }
         let text = describe(script, event);
+        // After an action, a notable message is drawn even without a rule, under its type.
         let is_extra = notable.contains(&event.number) && !traffic.hides(kind);
         if is_extra && !labels.has_rule_for(&text) {
             return Some((event.number, name(script, event)));
@@ -54,7 +55,8 @@ pub(super) fn labels(
     };
     let mut labels: SortedMap<u64, String> = script.trace().iter().filter_map(label).collect();
 
-    // The reply to a read that finds nothing looks like that to a write.
+    // The reply to a read that finds nothing has the label `ok`, like that to a write. Add `nil`.
+    // The read's end is caused by the reply's arrival, and that by its sending.
     let index = script.words.index();
     let reads = index.operations().iter().filter(|read| read.invoked.operation.is_read());
     let empty =
@@ -70,8 +72,9 @@ pub(super) fn labels(
     labels
 }
 
-/// The lesson's author chose no messages for the time after an action. There, a message is drawn if
-/// its sender or its receiver makes a claim in the same handler, which a mere heartbeat does not.
+/// The events that send messages worth drawing after an action in the playground, for which the
+/// lesson's author chose none. A message counts if its sender or its receiver makes a claim in the
+/// same handler, which a mere heartbeat does not cause.
 fn notable_messages(script: &Script<'_>) -> SortedSet<u64> {
     let Some(action) = script.first_action() else { return SortedSet::new() };
 
@@ -151,6 +154,7 @@ impl<'a> Messages<'a> {
         (!lanes.is_empty()).then_some(Self { script, lanes, rows: Vec::new() })
     }
 
+    /// The horizontal position of the line of a node or a client; `None` if it has no line.
     fn x(&self, lane: usize) -> Option<i32> {
         let column = self.lanes.iter().position(|other| *other == lane)? as i32;
         Some(WIDTH * (2 * column + 1) / (2 * self.lanes.len() as i32))
@@ -186,6 +190,7 @@ impl<'a> Messages<'a> {
         Some(())
     }
 
+    /// Draws an arrow to each receiver, with a cross if the message is lost, and the label above.
     fn draw_row(&self, canvas: &mut Canvas, ArrowRow { first, from, heads }: &ArrowRow, y: i32) {
         let mut left = *from;
         let mut right = *from;

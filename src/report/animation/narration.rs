@@ -2,6 +2,8 @@
 //! notable events.
 //!
 //! After an action in the playground, the past keeps its captions, and notable events follow them.
+//!
+//! A `Moment` is a pair: the number of events that have happened, and the time in nanoseconds.
 
 use std::ops::Range;
 
@@ -40,7 +42,8 @@ pub(super) struct Narration {
 }
 
 impl Narration {
-    /// `lesson` has the steps of the lesson that fit the run, if there are any.
+    /// Chooses the captions. `lesson` has the steps of the lesson that fit the run, if there are
+    /// any.
     pub fn of(script: &Script<'_>, mut lesson: Vec<TimedCaption>) -> Self {
         if let Some(action) = script.first_action() {
             let mut past = if script.lesson().is_some() { lesson } else { automatic(script) };
@@ -55,7 +58,8 @@ impl Narration {
         Self { end: Some(last.moment), captions: lesson, has_conclusion: true }
     }
 
-    /// Continues the `captions` of the past after the first action in the playground.
+    /// Adds captions for the time from the first action in the playground, `action_ns`, to the
+    /// `captions` before it. A *branch* is the period from one action to the next.
     fn of_branch(script: &Script<'_>, mut captions: Vec<TimedCaption>, action_ns: u64) -> Self {
         let mut end = action_ns;
         for branch in &script.run.overview.branches {
@@ -108,6 +112,8 @@ fn notable(script: &Script<'_>, span: Range<u64>, topics: &[Topic]) -> Vec<Timed
             continue;
         }
 
+        // Some captions must show the state right after their event, without the later events of
+        // the same instant.
         let moment = match event.cut_after {
             Some(number) => (script.words.index().before(number).len() + 1, at_ns),
             None => moment(script.trace(), at_ns),

@@ -63,6 +63,8 @@ pub(super) struct Owners<'a> {
 }
 
 impl<'a> Owners<'a> {
+    /// The view; `None` if no node claims a range, if ranges overlap, or if there are too many
+    /// owners.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut ranges = SortedSet::new();
         let mut owners = SortedSet::new();
@@ -126,6 +128,7 @@ impl<'a> Owners<'a> {
         LEFT + scaled(ns, self.end, RIGHT - LEFT)
     }
 
+    /// Draws each span of time as a bar, unless it begins beyond the scale.
     fn draw_bars(
         &self,
         canvas: &mut Canvas,
@@ -142,6 +145,8 @@ impl<'a> Owners<'a> {
         }
     }
 
+    /// Draws the row of a partition, with a lane for each owner. It marks a long gap in which no
+    /// owner serves the partition, and the times at which two do.
     fn draw_range(&self, canvas: &mut Canvas, range: KeyRange, top: i32, now: u64) {
         let name = match (range.first, range.last) {
             (0, u64::MAX) => "all keys".to_owned(),
@@ -278,6 +283,7 @@ impl Painter for Owners<'_> {
                 let clock = if *holder == node { LeaseClock::Holder } else { LeaseClock::Grantor };
                 let spans = self.leases.entry((*holder, clock)).or_default();
                 let until = now.saturating_add(nanos(*remaining));
+                // A renewal in time prolongs the current span. After a gap, a new span begins.
                 match spans.last_mut() {
                     Some((_, to)) if now <= *to => *to = until.max(*to),
                     _ => spans.push((now, until)),

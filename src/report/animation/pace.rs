@@ -3,6 +3,8 @@
 //! Each change of a panel gets a frame; in a long run, each n-th change. The time between two
 //! frames grows with the fourth root of the virtual time between them: a millisecond plays for a
 //! third of a second, and a wait of ten seconds for three. The animation pauses on each caption.
+//!
+//! An *action* is a click in the playground. The actions divide an animation into *sections*.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
@@ -56,7 +58,8 @@ pub(super) fn moment(trace: &[Event], ns: u64) -> Moment {
     (trace.partition_point(|event| event.at.as_nanos() <= ns), ns)
 }
 
-/// Chooses the frames, and puts the captions on them.
+/// Chooses the frames, and puts the captions on them. The `painters` only report when their panels
+/// change.
 pub(super) fn plan(
     script: &Script<'_>,
     mut painters: Vec<Box<dyn Painter + '_>>,
@@ -97,10 +100,10 @@ pub(super) fn plan(
         .take(CHANGES_MAX)
         .flat_map(|span| [span.from_ns, span.to_ns])
         .filter(|at| (begin..end).contains(at));
-    let parts =
-        changes.chunk_by(|one, next| part_index(&actions, *one) == part_index(&actions, *next));
+    let sections = changes
+        .chunk_by(|one, next| section_index(&actions, *one) == section_index(&actions, *next));
     let sample =
-        parts.flat_map(|times| times.iter().copied().step_by(times.len().div_ceil(CHANGES_MAX)));
+        sections.flat_map(|times| times.iter().copied().step_by(times.len().div_ceil(CHANGES_MAX)));
     let mut pauses: SortedMap<Moment, u64> = sample
         .chain(faults)
         .chain([begin, end])
@@ -169,10 +172,11 @@ fn end_ns(script: &Script<'_>, captions: &[TimedCaption], last_change: Option<u6
 
 /// The number of actions up to a time. The sections between actions have separate limits of frames
 /// and length, so that a later action does not speed up an earlier section.
-fn part_index(actions: &[u64], ns: u64) -> usize {
+fn section_index(actions: &[u64], ns: u64) -> usize {
     actions.partition_point(|action| *action <= ns)
 }
 
+/// The last caption: the verdict, after what the user's last action meant for the clients.
 fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     let verdict = match (script.run.verdict, &*script.scene.violation) {
         (RunVerdict::Ok, _) if script.first_action().is_some() => {
@@ -236,12 +240,14 @@ fn replays(script: &Script<'_>) -> Vec<Moment> {
 /// the last one.
 fn timed_frames(pauses: &SortedMap<Moment, u64>, actions: &[u64]) -> Vec<AnimationFrame> {
     let times: Vec<u64> = pauses.keys().map(|(_, ns)| *ns).collect();
+    // The playing time between two moments, in milliseconds: ten times the fourth root of the
+    // nanoseconds between them.
     let gaps: Vec<u64> =
         times.windows(2).map(|pair| 10 * (pair[1] - pair[0]).isqrt().isqrt()).collect();
 
     let mut lengths = vec![0; actions.len() + 1];
     for (ns, gap) in times.iter().zip(&gaps) {
-        lengths[part_index(actions, *ns)] += gap;
+        lengths[section_index(actions, *ns)] += gap;
     }
 
     let mut frames = Vec::new();
@@ -255,7 +261,7 @@ fn timed_frames(pauses: &SortedMap<Moment, u64>, actions: &[u64]) -> Vec<Animati
         }
 
         // A section that would be longer than `LENGTH_MAX_MS` plays faster.
-        let length = LENGTH_MAX_MS.max(lengths[part_index(actions, ns)]);
+        let length = LENGTH_MAX_MS.max(lengths[section_index(actions, ns)]);
         ms += gap.map_or(0, |gap| (gap * LENGTH_MAX_MS / length).max(1));
     }
 
@@ -264,7 +270,7 @@ fn timed_frames(pauses: &SortedMap<Moment, u64>, actions: &[u64]) -> Vec<Animati
     frames
 }
 
-/// The time of the animation at which the run has reached this time.
+/// The time of the animation at which the run has reached `ns`, interpolated between two frames.
 pub(super) fn to_animation_ms(frames: &[AnimationFrame], ns: u64) -> u32 {
     let next = frames.partition_point(|frame| frame.ns < ns);
     match (next.checked_sub(1).map(|before| frames[before]), frames.get(next)) {

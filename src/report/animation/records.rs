@@ -2,6 +2,8 @@
 //!
 //! Their contents are from [`ShownState::Wrote`] and [`ShownState::WroteSorted`]. If the run has no
 //! such notes, they are the indexes of the entries and snapshots that the node claims.
+//!
+//! A *level* is that of an LSM tree, and holds sorted files.
 
 mod file;
 mod layout;
@@ -93,7 +95,8 @@ impl FileRecords {
 
         match (action, *length) {
             (DiskAction::Write | DiskAction::SetLength, Some(bytes)) => {
-                // The first write to a log is its header.
+                // The first write to a log is its header, so entries come only with a write that
+                // extends a file which was not empty.
                 let has_entries = (1..bytes).contains(&file.bytes);
                 file.resize(bytes);
                 self.is_full = false;
@@ -114,6 +117,7 @@ impl FileRecords {
             _ => {}
         }
 
+        // After a rename, the file is stored under its new path.
         let path = new_path.as_ref().unwrap_or(path);
         file.label = self.labels.of(&format!("{}: {path}", self.name));
         let is_drawn = file.label.is_some();
@@ -203,6 +207,7 @@ impl Painter for FileRecords {
                 self.filled_level = None;
                 self.files.values_mut().for_each(RecordFile::clear_remarks);
             }
+            // Recovery has found a torn tail in the log that it has read.
             Fact::Covered("wal.torn-tail-cut") => {
                 let read = self.files.values_mut().filter(|file| file.is_read);
                 read.for_each(RecordFile::reject_torn);
@@ -215,6 +220,8 @@ impl Painter for FileRecords {
             Fact::Disk { action, error: None, file, .. } => {
                 return file.get().is_some_and(|file| self.apply(*action, file));
             }
+            // Without notes, the claims stand for the records. Appended entries wait for the next
+            // write, but those of a replay are on disk already.
             Fact::Claimed(claim) => {
                 match (claim, &mut self.claimed, self.files.get_mut(&self.written)) {
                     (Claim::Append { index, .. }, Some(claimed), _) => {

@@ -49,6 +49,7 @@ impl Divergence {
         let first = [one, other];
         let events = first.into_iter().flatten();
         let number = events.clone().map(|event| event.number).min()?;
+        // Of two different causes, take the later one. The number 0 stands for no cause.
         let cause = events.clone().map(|event| event.cause).max().unwrap_or(0);
         let mut cause = runs[0].recording.event(cause);
         let words = runs.map(RunReport::words);
@@ -76,6 +77,7 @@ impl Divergence {
         });
 
         if then[0] == then[1] {
+            // The consequences read the same, or there are none: describe the events themselves.
             then = differing_events(runs, first, &words);
             // The cause of only one of the two events does not explain the other one.
             cause = cause.filter(|cause| events.clone().all(|event| event.cause == cause.number));
@@ -138,9 +140,9 @@ fn are_alike(one: &Event, other: &Event) -> bool {
     are_alike && (one.node, one.group) == (other.node, other.group)
 }
 
-/// Whether a later event is the commit or the decision that a step of the other run has made
-/// already. Other steps, such as a message or a sync, come again and again, so a later one need not
-/// be the same.
+/// Whether `later` makes the same commit or decision that `step` has made earlier in the other run.
+/// Only those count: a message or a sync comes again and again, so a later one need not be the
+/// same.
 fn catches_up(later: &Event, step: &Event) -> bool {
     let is_same = match (&later.fact, &step.fact) {
         (Fact::Claimed(Claim::Commit { index }), Fact::Claimed(Claim::Commit { index: first })) => {
@@ -154,7 +156,8 @@ fn catches_up(later: &Event, step: &Event) -> bool {
     is_same && (later.node, later.group) == (step.node, step.group)
 }
 
-/// Decisions are the most important events, coverage points the least.
+/// Ranks the consequences. A node's notes on its decisions are the most important, and coverage
+/// points the least.
 fn importance(fact: &Fact) -> u8 {
     match fact {
         Fact::Covered(_) => 0,
@@ -206,7 +209,8 @@ fn in_words(events: &[&Event], words: &Words<'_>) -> String {
     texts.collect::<Vec<_>>().join("; ")
 }
 
-/// The first events that differ. If they have the same words, their times or their contents differ.
+/// Describes the first differing event of each run so that the two texts differ. It tries their
+/// words, their times, their contents, and at last the events after them.
 fn differing_events(
     runs: [&RunReport; 2],
     events: [Option<&Event>; 2],

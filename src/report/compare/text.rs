@@ -127,6 +127,7 @@ impl Table {
         lines.collect()
     }
 
+    /// The paragraph that says how long the runs are the same, and what each of them does then.
     fn divergence(&self, runs: &[RunSummary<'_>; 2], divergence: &Divergence) -> String {
         let Divergence { at_ns, same_events, cause, then } = divergence;
         let time = span(*at_ns);

@@ -1,4 +1,7 @@
 //! An SVG canvas that knows where its texts are, so that no text covers another one.
+//!
+//! Positions are in pixels from the top left. A `class` is a list of CSS classes from `style.css`,
+//! and a `title` is a tooltip.
 
 use std::fmt::{Arguments, Write};
 
@@ -73,7 +76,8 @@ impl Canvas {
         self.label(position, class, &truncate_to(text, SMALL - 1, width_max));
     }
 
-    /// Like [`clipped`](Self::clipped), but a longer text gets two lines of tiny letters first.
+    /// Like [`clipped`](Self::clipped), but a text that is too wide gets two lines of tiny letters
+    /// before it is cut.
     pub fn two_lines(&mut self, (x, y): (i32, i32), class: &str, text: &str, width_max: i32) {
         if width(text, SMALL - 1) <= width_max {
             return self.label((x, y), class, text);
@@ -212,6 +216,7 @@ pub(crate) fn truncate_to(text: &str, size: i32, width_max: i32) -> String {
 
     // No character is narrower than a pixel.
     let mut shorter: String = text.chars().take(width_max.unsigned_abs() as usize).collect();
+    // Remove characters until the ellipsis fits too, which is `size` wide.
     while shorter.pop().is_some() && width(&shorter, size) + size > width_max {}
     format!("{}\u{2026}", shorter.trim_end())
 }

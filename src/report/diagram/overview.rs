@@ -1,6 +1,10 @@
 //! The overview of a long run: the leaders, the faults, and the successful writes of clients.
 //!
 //! Time runs to the right at a constant scale, because the reader must see how long things took.
+//!
+//! A *lane* is the row of one node. A node has a role in each of its *groups* (replicated logs),
+//! and clients form groups too. The first argument of `Legend::explain` is the symbol's position in
+//! the legend.
 
 use elara_run::report::Role;
 
@@ -64,6 +68,8 @@ impl Overview<'_> {
         self.canvas.text((EDGE + NAME_WIDTH - 10, y), ("name", 14), Anchor::End, &name);
     }
 
+    /// Draws a rectangle at least one pixel wide. `look` has its further SVG attributes, and
+    /// `title` is its tooltip.
     fn rect(&mut self, (from, to): (i32, i32), (top, height): (i32, i32), look: &str, title: &str) {
         let width = (to - from).max(1);
         let title = escaped(title);
@@ -87,7 +93,9 @@ impl Overview<'_> {
         }
     }
 
+    /// Draws the lanes of the nodes with the partitions between them, and the other faults below.
     fn draw_lanes(&mut self) {
+        // The nodes come first in `lanes`. Only clients have a group there.
         let nodes = self.scene.lanes.iter().take_while(|lane| lane.group.is_empty()).count();
         let mut nodes: Vec<usize> = (0..nodes.min(LANES_MAX)).collect();
         // The nodes of each side of the first partition are next to each other.
@@ -184,6 +192,7 @@ impl Overview<'_> {
         self.y += height + LANE_GAP;
     }
 
+    /// Draws over a lane: hatched for a pause, and a dotted line for a node that is down.
     fn draw_absence(&mut self, absence: &SceneAbsence, height: i32) {
         let from = self.x(absence.from_ns);
         let to = self.x(absence.to_ns).max(from + 2);
@@ -204,6 +213,8 @@ impl Overview<'_> {
         self.legend.explain(4, "<path d=\"M-16 0H16\" class=\"down\"/>", "is down");
     }
 
+    /// Draws a role in the row of its group: a full band for a leader, and otherwise a thin, pale
+    /// one. A leader's label must end before `label_end_ns`.
     fn draw_role(&mut self, role: &SceneRole, lane_height: i32, label_end_ns: u64) {
         let from = self.x(role.from_ns);
         let to = self.x(role.to_ns);

@@ -10,7 +10,8 @@ use crate::text::with_thousands_separators;
 
 /// An outage is worth a sentence if it is this many times as long as the usual latency.
 const OUTAGE_LATENCIES_MIN: u64 = 20;
-/// An outage is listed at its fault if it begins earlier by at most its length, divided by this.
+/// An outage that begins just before its fault is listed at the fault. The gap must be less than
+/// the outage's length divided by this.
 const JUST_BEFORE_DIVISOR: u32 = 50;
 /// The maximal number of nodes that a sentence names.
 const NAMED_MAX: usize = 5;
@@ -64,7 +65,7 @@ fn outage(clients: &str, service: &ServiceMetrics, overview: &Overview) -> Optio
         ),
     };
 
-    // It counts from the last success, but must not seem to come before its cause.
+    // An outage counts from the last success, but must not seem to come before its cause.
     let mut faults = overview.faults.iter();
     let cause = faults.find(|fault| fault.from < shown.end() && shown.start() <= fault.to)?;
     let is_just_before = cause.from.since(shown.start()) < shown.length() / JUST_BEFORE_DIVISOR;
@@ -72,7 +73,8 @@ fn outage(clients: &str, service: &ServiceMetrics, overview: &Overview) -> Optio
     Some(NotableEvent::new(at, Topic::Effects, text))
 }
 
-/// The end of a detection, if only one node stopped at its start.
+/// A sentence at the moment when a stopped node is detected: `who`, and then the node's name.
+/// `None` unless exactly one node stopped at the start of `span`.
 fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<NotableEvent> {
     let span = span.filter(|span| !span.is_unfinished)?;
     let mut stops =

@@ -25,12 +25,13 @@ pub(super) fn of(run: &RunReport, words: &Words<'_>, shows_owners: bool) -> Vec<
     events
 }
 
+/// The topic of an event; `None` if it is not notable.
 fn topic(event: &Event, words: &Words<'_>, shows_owners: bool) -> Option<Topic> {
     Some(match &event.fact {
         Fact::Severed(_) | Fact::Started { incarnation: 2.. } | Fact::Resumed => {
             Topic::FaultResults
         }
-        // Only a scenario loses a message in the middle of its flight.
+        // A random loss happens when a message is sent. Only a later loss is notable.
         Fact::Lost { reason: LossReason::Loss, .. }
             if words.index().event(event.cause)?.at < event.at =>
         {

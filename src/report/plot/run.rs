@@ -68,6 +68,7 @@ fn time_axis(run: &RunReport) -> Axis {
     Axis::linear(run.virtual_ns, 10, span)
 }
 
+/// Adds a panel with a dot for each operation, coloured by its outcome.
 fn latency(run: &RunReport, points: &[Point], plot: &mut Plot) {
     let latencies = || points.iter().map(Point::latency_ns).filter(|latency| *latency > 0);
     let axis =
@@ -80,7 +81,8 @@ fn latency(run: &RunReport, points: &[Point], plot: &mut Plot) {
     shade_faults(run, &panel, plot);
 
     for (index, (phase, name)) in OUTCOMES.into_iter().enumerate() {
-        // Dots that cover each other are drawn once, so a long run makes no larger file.
+        // Dots that cover each other are drawn once, so a long run makes no larger file. `& !1`
+        // rounds down to an even pixel.
         let pixel =
             |point: &Point| (panel.x(point.due.as_nanos()) & !1, panel.y(point.latency_ns()) & !1);
         let pixels: SortedSet<(i32, i32)> =
@@ -90,6 +92,7 @@ fn latency(run: &RunReport, points: &[Point], plot: &mut Plot) {
     }
 }
 
+/// Adds a panel with a curve for each outcome: the operations that end per second.
 fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
     let interval = round_numbers()
         .find(|interval| run.virtual_ns / interval <= INTERVALS_MAX)
@@ -132,6 +135,7 @@ fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
     }
 }
 
+/// Shades the period of each fault, and writes its kind where there is room.
 fn shade_faults(run: &RunReport, panel: &Panel, plot: &mut Plot) {
     let mut bands = SortedSet::new();
     for fault in run.overview.health.fault_periods() {

@@ -35,6 +35,7 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
 
     let empty_height = plot.bottom;
     let mut has_lower_bounds = false;
+    // One panel for each main metric that is a time, with a curve for each sweep.
     for swept @ SweptMetric { key, label, .. } in &main_metrics(sweeps) {
         let curves = sweeps
             .iter()
@@ -75,7 +76,8 @@ pub fn of_sweeps(sweeps: &[SweepReport]) -> String {
     plot.into_svg("The cumulative distributions of the metrics over all seeds.")
 }
 
-/// The staircase of a distribution: its certain part, and that from the first lower bound on.
+/// The staircase of a cumulative distribution, as two SVG paths: one for the exact values, and one
+/// for those that are only lower bounds.
 fn staircase_paths(all: &MetricDistribution, panel: &Panel) -> [String; 2] {
     let mut paths = [String::new(), String::new()];
     let mut last_x = panel.x(all.percentile_measurement(0).value);

@@ -117,8 +117,8 @@ struct Transit {
     arrival: usize,
 }
 
-/// Marks the messages that took much longer than others on the same link, and says at each sending
-/// what became of the message.
+/// Marks the messages that took much longer than others on the same link. It also adds to the
+/// sentence of each sent message whether it was lost, late or duplicated.
 fn follow_messages(events: &mut [SceneEvent]) {
     let mut losses = vec![None; events.len()];
     let mut arrivals = vec![0; events.len()];

@@ -83,6 +83,7 @@ pub(crate) fn harms(run: &RunReport, index: &TraceIndex<'_>) -> SortedMap<Reques
                     (Harm::Lost, violation.at_ns)
                 }
                 (Severity::DataLoss, Some(end)) => (Harm::Wrong, end),
+                // Only the first request of the violation has the wrong answer.
                 (Severity::WrongAnswer, Some(end)) if position == 0 => (Harm::Wrong, end),
                 (Severity::NoAnswer, None) => (Harm::Unanswered, violation.at_ns),
                 _ => continue,

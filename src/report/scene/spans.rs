@@ -148,6 +148,7 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
                 generation,
                 group,
                 part: (own.range(..event.group).count(), own.len()),
+                // Successive generations (terms) of the run take the colours in turn.
                 colour: generations.partition_point(|other| *other <= generation) % COLOURS,
                 text: pictures::role(&words, role, generation, group),
                 leader_labels: pictures::leader_labels(&words, generation, group),
@@ -157,7 +158,8 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
         }
     }
 
-    // The log of a server need not show that it steps down.
+    // The log of a server need not show that it steps down, so take the end of each leadership from
+    // the overview, which lists the same leaders in the same order.
     if run.overview.host().is_black_box() {
         let leaders = roles.iter_mut().filter(|role| role.role == Role::Leader);
         for (role, span) in leaders.zip(&run.overview.leaders) {

@@ -34,7 +34,8 @@ struct Sample {
     ns: u64,
 }
 
-/// The changes until each of these events. Each has the `id` that comes with its event.
+/// The changes of the nodes' states from each of these events to the next. Each item is the id for
+/// its `StateChange`, and the number of an event.
 pub(super) fn until_events(
     run: &RunReport,
     words: &Words<'_>,
@@ -48,6 +49,7 @@ pub(super) fn until_events(
     changes(run, words, ids_and_events.map(sample).collect())
 }
 
+/// The changes of the nodes' states from frame to frame, with the frame's index as their id.
 pub(crate) fn of_frames(
     run: &RunReport,
     words: &Words<'_>,
@@ -58,6 +60,7 @@ pub(crate) fn of_frames(
     changes(run, words, samples.collect())
 }
 
+/// Goes through the trace, and at each sample lists the fields that differ from the sample before.
 fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<StateChange> {
     let mut snapshots = run.recording.snapshots.iter().peekable();
     // For each node, its states since the last sample. `None`: it has stopped.
@@ -80,6 +83,7 @@ fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<Stat
         seen = sample.events;
 
         for (&node, states) in &mut pending {
+            // Take the latest state whose handler has ended by now. Later ones stay pending.
             let reached = states.partition_point(|state| {
                 state.is_none_or(|state| state.at.as_nanos() <= sample.ns)
             });
@@ -105,6 +109,7 @@ fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<Stat
     changes
 }
 
+/// The paths and values of a node's state, and then its variables that have other names.
 fn fields_of(snapshot: &NodeSnapshot, words: &Words<'_>) -> Vec<(String, String)> {
     let mut all =
         snapshot.state.as_deref().map(|state| fields(&readable(state, words))).unwrap_or_default();

@@ -1,4 +1,6 @@
 //! The steps of an explanation as the rows of a sequence diagram, with the states of all nodes.
+//!
+//! A *folded* step of an explanation stands for several routine steps.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::words::Words;
@@ -65,6 +67,7 @@ impl StepTable {
             }
         }
 
+        // The states are sampled just before the first step, and at the end of each row.
         let first_event = explanation.steps.iter().find_map(|step| step.events.first());
         let start = run.overview.played.steps.iter().flatten().next().map(|step| step.first_event);
         let start = start.or(first_event.copied()).map_or(0, |event| event - 1);
@@ -93,6 +96,7 @@ fn row(
     // A step without events describes the state at its time.
     let trace = &run.recording.trace;
     let until_then = || trace[..trace.partition_point(|event| event.at <= step.at)].last();
+    // `last_event` is 0 unless the run is a list of steps.
     let own_end = match step.folded.last().unwrap_or(step).last_event {
         0 => events.first().copied().or_else(until_then).map_or(0, |event| event.number),
         last => last,
@@ -121,7 +125,8 @@ fn arrow(end: &Event, earlier: &[StepRow], run: &RunReport, words: &Words<'_>) -
     let sent = words.index().event(end.cause)?;
     let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
 
-    // A timed row ends with its input, and a row of a list with all that follows from its input.
+    // Find the row that sent the message. In a timed run, a row ends with its input, which is the
+    // cause of the sending. In a list of steps, a row also covers the effects of its input.
     let next = earlier.partition_point(|row| row.end < sent.number);
     let is_sender = |row: &StepRow| row.lane == Some(from.0 as usize);
     let is_next_sender =

@@ -46,6 +46,8 @@ const fn is_landmark(event: &Event) -> bool {
 }
 
 impl Window {
+    /// The complete parts: one around the time `focus`, in nanoseconds, and one around each of the
+    /// explanation's last events.
     pub fn around(index: &TraceIndex<'_>, focus: u64, explanation: Option<&Explanation>) -> Self {
         let trace = index.events();
         // Most of the events are before the focus.
@@ -95,6 +97,7 @@ impl Window {
                 missing.push((trace[start].number, (start - shown) as u64));
             }
             if is_complete {
+                // The claims that still hold, from the gap since the last complete part.
                 events.extend(latest_claims(&trace[complete.min(start)..start]));
                 complete = complete.max(end);
             }

@@ -77,6 +77,7 @@ fn main_metrics(sweep: &SweepReport, page: &mut Page) {
 
 /// Explains the worst failure, and names those with other causes. The worst one's command is last.
 fn failures(sweep: &SweepReport, page: &mut Page) {
+    // Skip each group that a worse one covers, because it is probably the same bug.
     let mut distinct: Vec<&CauseReport> = Vec::new();
     for group in &sweep.causes {
         if distinct.iter().all(|known| !known.covers(group)) {

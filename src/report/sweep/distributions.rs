@@ -50,8 +50,10 @@ impl SweptMetric {
 /// All metrics of some sweeps: those of all clients, and then those of each group.
 pub fn all_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     let keys: SortedSet<&String> = sweeps.iter().flat_map(|sweep| sweep.metrics.keys()).collect();
+    // A key is `METRIC` or `GROUP.METRIC`.
     let groups: SortedSet<Option<&str>> =
         keys.iter().map(|key| key.rsplit_once('.').map(|(group, _)| group)).collect();
+    // The operations that latencies cover; `None` if the sweeps differ in that.
     let first = sweeps.first().map(|sweep| sweep.latency_of);
     let scope = first.filter(|scope| sweeps.iter().all(|sweep| sweep.latency_of == *scope));
 
@@ -69,7 +71,8 @@ pub fn all_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     all
 }
 
-/// Whether clients did more than a few answered operations, such as those that prepare a fault.
+/// Whether the clients put real load on the system: ten operations in some run, or failures in the
+/// median run. A few successful operations may only prepare a fault.
 fn has_load(sweep: &SweepReport) -> bool {
     let runs = |metric: Metric| sweep.metrics.get(metric.name);
     runs(named::OPERATIONS).is_some_and(|counts| counts.percentile(100) >= 10.0)
@@ -114,6 +117,7 @@ fn differing_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     });
 
     for swept in all_metrics(sweeps) {
+        // Compare the setting with the highest count to the one with the lowest.
         let least = sweeps.chunks(1).map(|one| swept.max(one)).min().unwrap_or(0);
         let is_count = COUNTS.iter().any(|count| count.name == swept.key);
         if is_count && stands_out(swept.max(sweeps), least) {
@@ -247,6 +251,7 @@ fn side_by_side(names: &[String], blocks: Vec<Vec<String>>, width: usize) -> Str
 /// Some columns under one title, as lines of equal length.
 fn block(title: &str, heading: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Vec<String> {
     let heading = heading.iter().map(ToString::to_string).collect();
+    // `aligned` puts its first column to the left, so each row begins with an empty cell.
     let rows = [heading].into_iter().chain(rows).map(|row| [vec![String::new()], row].concat());
     let lines = [vec![format!("  {title}")], aligned(&rows.collect::<Vec<_>>())].concat();
 

@@ -12,6 +12,7 @@ const FIELD: &str = "Noticed";
 /// explanation.
 const REASONS_MAX: usize = 3;
 
+/// Adds the commonest reasons of each kind of notice, and counts the others.
 pub(super) fn of_run(run: &RunReport, is_verbose: bool, page: &mut Page) {
     let reasons_max = match run.verdict {
         _ if is_verbose => usize::MAX,

@@ -20,7 +20,7 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
         nodes.retain(|node| !node.symptoms.standard_error.is_empty());
     }
 
-    // A node that has ended may be the reason why the others are silent.
+    // A node that has ended comes first, because it may be the reason why the others are silent.
     let last_exit = |node: &str| {
         let mut exits =
             run.overview.health.downtimes().iter().filter(|downtime| downtime.is_exit());

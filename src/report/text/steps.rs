@@ -21,6 +21,7 @@ pub(super) fn render(explanation: &Explanation, rows_max: usize, width: usize) -
             more => text += &format!("-v shows {}.\n\n", count_of(more, "more step")),
         }
 
+        // A greater `Relevance` means a less relevant step. Essential steps always stay.
         let steps = shown
             .steps
             .iter()

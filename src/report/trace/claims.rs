@@ -73,7 +73,7 @@ pub(super) fn fields(claim: Claim, overview: &Overview) -> Fields {
     fields
 }
 
-/// The protocol of the claims that report the steps of one.
+/// The name of the protocol that a claim belongs to; `None` for a claim that stands alone.
 const fn protocol(claim: Claim) -> Option<&'static str> {
     Some(match claim {
         Claim::LeaseHeld { .. } | Claim::LeaseEnded { .. } | Claim::TokenAccepted { .. } => "lease",

@@ -68,6 +68,7 @@ impl Log {
                     Entry { generation: generation.0, digest, ..Entry::default() },
                 );
             }
+            // In Paxos, the instance is the index.
             Claim::Agreement(Agreement::Accepted { instance, generation, value }) => {
                 let entry = Entry {
                     generation: generation.0,
@@ -89,10 +90,12 @@ impl Log {
                     dropped.push(std::mem::replace(entry, fresh).digest);
                 }
                 entry.is_applied = true;
+                // The entry is wrong if its request was first executed at another index.
                 entry.is_wrong |= request.is_some_and(|request| {
                     *self.executed.entry(request).or_insert(index.0) != index.0
                 });
             }
+            // A reader has seen the entry.
             Claim::Shown { index, .. } => {
                 self.entries.get_mut(&index.0)?.is_wrong |= index.0 > self.commit;
             }
@@ -115,6 +118,8 @@ impl Log {
                 self.snapshot = index.0;
                 self.entries.retain(|at, _| *at > index.0);
             }
+            // A replay appends the entries again. The old ones are kept aside, even across a second
+            // restart, so that `Recovered` can tell which are gone.
             Claim::Recovering => {
                 let entries_before_restart = self
                     .entries_before_restart

@@ -71,7 +71,8 @@ impl RecordFile {
         self.records.extend(texts.iter().cloned().map(record));
     }
 
-    /// Follows a write or a truncation that leaves the file with this length.
+    /// Follows a write or a truncation that leaves the file with this length. Rejected records stay
+    /// visible as truncated; lost ones, and others beyond the end, disappear.
     pub fn resize(&mut self, bytes: u64) {
         if self.is_deleted() {
             *self = Self::default();
@@ -109,6 +110,7 @@ impl RecordFile {
 
     /// Follows one loss of a power failure.
     pub fn lose(&mut self, part: &LostPart) {
+        // If its creation is lost, the whole file is gone.
         if *part == LostPart::Change(ChangeKind::Create) && !self.is_deleted() {
             self.records.iter_mut().for_each(|record| record.state = RecordState::Lost);
             self.delete();

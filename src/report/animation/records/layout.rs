@@ -22,6 +22,7 @@ const CARD_LINE: i32 = 17;
 /// A level has room for this many records in a card, so that it seldom changes its height.
 const CARD_RECORDS_MIN: usize = 2;
 
+/// Draws a file as its label and a line of records, which wraps if it is too long.
 pub(super) fn draw_row(canvas: &mut Canvas, file: &RecordFile, mut y: i32) -> i32 {
     draw_label(canvas, file, (8, y + 14), LEFT);
 
@@ -39,6 +40,7 @@ pub(super) fn draw_row(canvas: &mut Canvas, file: &RecordFile, mut y: i32) -> i3
     y + ROW
 }
 
+/// Draws a file as a frame with a grid of large records, each with its state below it.
 pub(super) fn draw_close_up(canvas: &mut Canvas, file: &RecordFile, y: i32) -> i32 {
     let height = ROW + CELL_HEIGHT * file.records.len().div_ceil(COLUMNS).max(1) as i32;
     canvas.rect([8, y, WIDTH - 16, height], "region", "");
@@ -69,6 +71,7 @@ pub(super) fn draw_close_up(canvas: &mut Canvas, file: &RecordFile, y: i32) -> i
     y + height
 }
 
+/// Draws a level as a frame with a grid of cards, one for each file.
 pub(super) fn draw_level(canvas: &mut Canvas, label: &str, files: &[&RecordFile], y: i32) -> i32 {
     let records = files.iter().map(|file| file.records.len()).fold(CARD_RECORDS_MIN, usize::max);
     // A card has a line for its label, and one below it for a remark.
