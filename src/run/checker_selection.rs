@@ -58,6 +58,7 @@ pub(super) fn select(
     for Check { property, .. } in &mut checks {
         property.is_required |= scenario.checks.lists(property) && property.when != When::Sometimes;
     }
+    // Drop the checkers that `checks` removes, and the liveness checkers that cannot apply.
     checks.retain(|Check { property, .. }| {
         let is_skipped_liveness = property.is_liveness() && !checks_liveness_of(scenario, property);
         !scenario.checks.removes(property) && !is_skipped_liveness
@@ -97,6 +98,7 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
     let rules = registry::checkers().filter(may_be_broken);
     let checks = rules.filter_map(|entry| built_in_check(entry, scenario, options).ok().flatten());
     let mut checkers = checks.fold(Checkers::new(options.clone()), Checkers::with);
+    // Tolerate every violation, so that the checkers go on after it.
     checkers.triage = Box::new(|_, _| Novelty::Tolerated);
 
     for event in &run.recording.trace {
@@ -120,6 +122,7 @@ fn is_known_or_switched_off(scenario: &Scenario, name: &str) -> bool {
 
 /// Whether a scenario accepts reads that are not linearizable.
 fn allows_stale_reads(scenario: &Scenario) -> bool {
+    // A level is a consistency level of the workload.
     let is_strict = |level: &Level| matches!(level.method, Method::Linearizable);
     let has_weaker_level =
         || scenario.workload.kind.is_some() && !scenario.levels().iter().any(is_strict);
@@ -258,7 +261,7 @@ pub(super) fn options(
         .any(|scheduled| scheduled.fault.traits().role == FaultRole::MembershipChange);
     let may_reconfigure = has_scheduled_change || steps.is_some_and(Steps::may_reconfigure);
 
-    // The time of the steps counts twice, because it is added to the limit `recovery`.
+    // The longest time of the steps counts twice, because it also extends the limit `recovery`.
     let duration = if steps.is_some() { 2 * SCHEDULED_TIME_MAX } else { scenario.duration };
 
     CheckerOptions {
@@ -271,6 +274,7 @@ pub(super) fn options(
         staleness_bound: staleness(scenario, config),
         service_level: scenario.service_level,
         availability: scenario.availability,
+        // The key `watch` names a minority and a period, for `quiet-minority` and `stability`.
         watch: scenario.watch.as_ref().map(|watch| {
             let nodes = nodes_of(&watch.minority, cluster);
             PartitionedMinority {

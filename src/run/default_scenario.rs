@@ -60,6 +60,8 @@ pub fn default_scenario(
     let survives_loss = system.description().survives.contains(&FaultKind::Link.name());
     let loss = if survives_loss { LOSS } else { 0.0 };
 
+    // The network and the disks are much faster than any timer. The clients' times and the phases
+    // of the run are multiples of the timeout.
     let timeout = timeout_of(times);
     let delay = (rounded(times.shortest_timer) / 8).min(timeout / 80).max(Duration::from_micros(1));
     let between = |low, high| json!({ "uniform": [duration_text(low), duration_text(high)] });
@@ -88,7 +90,8 @@ enum Load {
     Usual,
 }
 
-/// Runs the nodes briefly, on a network and disks that are faster than any timer.
+/// Runs the nodes briefly, on a network and disks that are faster than any timer. Returns the times
+/// of the timers that they set, if they set any.
 fn measure(
     system: &dyn System,
     changes: &[String],

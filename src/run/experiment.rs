@@ -8,6 +8,10 @@
 //!
 //! Each stage reads only the earlier ones. The simulation then follows the plan. After the run,
 //! [`expand`] turns all choices into an explicit scenario.
+//!
+//! A *swarm* is a random mix of faults that each seed chooses anew. In a *timed* run, faults begin
+//! and end at random times. In a *stepped* run, a scheduler picks each next message, timer or fault
+//! by a `StepStrategy`. That is a random *walk*, or else it aims at frequent changes of leader.
 
 mod size;
 mod environment;
@@ -69,6 +73,8 @@ impl Experiment {
         let mut scenario = stated.clone();
         let nemesis = std::mem::take(&mut scenario.nemesis);
         if !nemesis.is_none() {
+            // Pin the random stream of each stated fault, so that it stays the same if the list
+            // changes.
             nemesis::assign_stream_ids(&mut scenario.faults);
         }
 
@@ -86,6 +92,7 @@ impl Experiment {
             Nemesis::Swarm(kinds) => experiment.draw_swarm(&kinds, seed)?,
         }
 
+        // All choices are made, so forget which keys a seed may choose and which it may not.
         let scenario = &mut experiment.scenario;
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
@@ -131,6 +138,7 @@ impl Experiment {
         let mut changes = draw_settings(scenario, entries, strategy.as_ref(), seed);
         changes.extend(draw_choices(scenario, seed));
 
+        // The new settings, such as fewer nodes, may allow other faults.
         let allowed = allowed_faults(scenario, entries)?;
         self.possible_kinds = allowed.kinds().collect();
         let options = swarm_options(scenario, seed);
@@ -162,6 +170,8 @@ impl Experiment {
         Ok(())
     }
 
+    /// Makes this a stepped run, and records its kinds of search for the report. A random walk
+    /// counts both as `Stepped` and as `Walk`.
     fn use_steps(&mut self, strategy: &StepStrategy) {
         prepare_for_steps(&mut self.scenario, strategy);
         self.lines = vec![strategy.to_string()];
@@ -173,6 +183,8 @@ impl Experiment {
         }
     }
 
+    /// Makes this a timed run, and records its kinds of search for the report. The swarm's faults
+    /// with known times join the scenario; it adds the others during the run.
     fn use_swarm(&mut self, swarm: Swarm) {
         self.scenario.faults.extend(swarm.fixed_faults());
         self.lines = swarm.describe();
@@ -230,8 +242,8 @@ fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
     }
 }
 
-/// Draws a word for each of the system's choices that the scenario does not state. Returns a phrase
-/// for each.
+/// Picks a random value for each of the system's multiple-choice options that the scenario does not
+/// state. Returns a phrase for each.
 fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
     let mut phrases = Vec::new();
     for &OptionSchema { name, kind, .. } in scenario.system.description.options {
@@ -250,6 +262,7 @@ fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
 /// that a run may dictate that order step by step.
 #[must_use]
 pub fn survives_steps(scenario: &Scenario) -> bool {
+    // Without entries, the faults are the default kinds.
     allowed_faults(scenario, &[])
         .is_ok_and(|allowed| search::step_faults(scenario, &allowed).is_ok())
 }

@@ -117,6 +117,7 @@ impl Exposure {
         let can_fail_over = !overview.leaders.is_empty() && overview.cluster.size() > 1;
 
         let mut searches: BTreeMap<_, _> = searches.iter().map(|search| (*search, 1)).collect();
+        // There is a core if the recovery phase has healed only some nodes.
         if !searches.is_empty() && overview.health.core().is_some() {
             searches.insert(Search::LostNodes, 1);
         }
@@ -129,6 +130,7 @@ impl Exposure {
         let mut actions = BTreeMap::new();
         for span in &overview.faults {
             if let Fault::Action { action: Some(text), .. } = span.fault {
+                // An action is counted under the name of its enum variant.
                 let kind = variant_of(&format_args!("{text}")).unwrap_or("action");
                 *actions.entry(kind.to_owned()).or_default() += 1;
             }

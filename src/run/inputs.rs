@@ -27,12 +27,14 @@ pub fn changed_inputs(replay: &RunReport) -> Option<String> {
     describe_changes(replay.inputs.as_ref()?)
 }
 
+/// Lists the files that differ from the recording; `None` if none does.
 pub(crate) fn describe_changes(inputs: &RunInputs) -> Option<String> {
     let mut lines = inputs.changes();
     if lines.is_empty() {
         return None;
     }
 
+    // A single further file is named too, because counting it would save no line.
     if lines.len() > NAMED_MAX + 1 {
         let rest = lines.split_off(NAMED_MAX).len();
         lines.push(format!("and {rest} more"));

@@ -217,6 +217,7 @@ fn run_once(
             overview::report(context, outcome)
         })?;
 
+    // A listed step that could not be taken is a mistake in the scenario.
     if let Some(problem) = &report.overview.played.first_skipped
         && !scenario.skips_impossible_steps
     {
@@ -348,6 +349,7 @@ fn simulate<T>(
     let commands = scenario.commands_of_faults();
     let Experiment { scenario, swarm, steps, lines, possible_kinds, searches } =
         Experiment::draw(scenario, seed)?;
+    // Adapt the clients to the checkers, where those need unique writes or forbid timeouts.
     let scenario = notices::with_unlimited_timeout(workload::with_unique_writes(scenario));
 
     let without = scenario.patterns_off_with(&options.without);
@@ -366,6 +368,7 @@ fn simulate<T>(
         system.check_command(command).map_err(RunError::of_machine)?;
     }
 
+    // Real servers begin with the disks that their `files` and `init` have prepared.
     let first_disks = match &scenario.system.deployment {
         Some(deployment) => programs::first_disks(deployment).map_err(RunError::new)?,
         None => [].into(),
@@ -374,6 +377,7 @@ fn simulate<T>(
     let checker_options = checker_selection::options(scenario, &config, steps.as_ref());
     let mut checkers =
         checker_selection::select(scenario, &config, system, checker_options.clone())?;
+    // The triage tells new violations from known or excused ones during the run.
     checkers.triage = Box::new(verdict::triage(scenario));
 
     if let Some(name) = &options.stop_at
@@ -459,6 +463,7 @@ fn simulation_options(
     let is_lesson = options.keep_trace && scenario.lesson.is_some();
     // The explanation of a stepped run shows what each step has changed.
     let explains_steps = (options.keep_trace || options.keep_events) && scenario.steps.is_some();
+    // The time from which the states of the nodes are kept. Most programs have none to show.
     let states_from = if is_lesson || explains_steps {
         Some(Instant::ZERO)
     } else if scenario.host().has_processes && system.state_format().is_empty() {

@@ -43,6 +43,7 @@ pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
 fn remove_pieces(kept: &mut Vec<usize>, size: usize, find_first: FindFirst<'_>) {
     let mut end = kept.len();
     while end > 0 {
+        // The pieces that are left to try, numbered backwards from `end`.
         let piece = |index: usize| {
             let end = end - index * size;
             end.saturating_sub(size)..end

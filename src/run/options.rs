@@ -68,7 +68,8 @@ impl RunOptions {
         Self { keep_events: true, states_from: Some(Instant::ZERO), ..self }
     }
 
-    /// The options for repeating a run, to explain its violations.
+    /// The options for repeating a run, to explain its violations. The states of the nodes are kept
+    /// only from the earliest time that a violation needs.
     #[must_use]
     pub fn explaining(self, run: &RunReport) -> Self {
         // The states that violate an `eventually` may be much older than its deadline.
@@ -95,6 +96,7 @@ impl RunOptions {
     /// sorted.
     #[must_use]
     pub fn showing(self, run: &RunReport, moments: &[Instant]) -> Self {
+        // The time that `EVENTS_AROUND_MOMENT` events take, on average.
         let margin_ns = (run.virtual_ns / run.events.max(1)).saturating_mul(EVENTS_AROUND_MOMENT);
         let before = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_sub(margin_ns));
         let after = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_add(margin_ns));

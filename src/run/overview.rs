@@ -48,6 +48,8 @@ pub(super) struct RunContext<'a> {
 /// Judges a finished simulation, and gathers all its data in a report.
 pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
+    // Only now is the length of a stepped run known, and so whether its clocks may have drifted
+    // beyond their stated bound.
     if scenario.steps.is_some() {
         let length = outcome.end.since(Instant::ZERO);
         context.assumptions.clocks_understate = scenario.clock.may_exceed_bound(length);
@@ -114,7 +116,8 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
     }
 }
 
-/// The first assumption that was broken: by the faults, or by a disk that lost synced data.
+/// The first assumption that was broken: by the faults, by a disk that lost synced data, or because
+/// too many nodes were down.
 fn broken_assumption(
     assumptions: &Assumptions,
     overview: &Overview,

@@ -4,6 +4,9 @@
 //! No single setting shows all bugs. With even latencies no replica lags, and a distant client is
 //! too late to notice one that does. With few keys the next write hides a lost one, and with many
 //! nothing conflicts.
+//!
+//! Each `draw_` function returns a phrase for the report if it has one. A value that it lists twice
+//! is twice as likely. A client's *think time* is its pause between two operations.
 
 use std::time::Duration;
 
@@ -162,6 +165,7 @@ fn draw_request_rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<Str
         &[8, 32, 64, 125]
     };
     let gap = Duration::from_millis(stream.one_of(gaps)).min(scenario.duration / OPERATIONS_MIN);
+    // `groups` has one item for each client.
     let think = gap * scenario.workload.groups().count() as u32;
     if think.is_zero() {
         return None;
@@ -236,6 +240,7 @@ fn draw_longer_timeout(scenario: &mut Scenario, stream: &mut Stream) -> Option<S
 /// Lengthens a run with a low request rate, to get more faults out of one start of the servers. It
 /// returns no phrase for the report, because `draw_swarm` reports the final duration.
 fn draw_longer_duration(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    // `groups` has one item for each client.
     let clients = scenario.workload.groups().count() as u32;
     let has_low_rate = scenario.workload.think.typical() >= clients * LOW_RATE_GAP;
     if has_low_rate {

@@ -2,6 +2,10 @@
 //!
 //! Some bugs show in only one kind of search. A sweep or a test that lacks it passes like any
 //! other, so it must say what it has left out.
+//!
+//! A run is *timed* if its faults come at random times, and *stepped* if a scheduler picks each
+//! next message or timer. That scheduler either aims at frequent changes of leader (*leader
+//! churn*), or takes a random *walk*.
 
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
@@ -88,8 +92,9 @@ pub(super) fn has_fixed_links(scenario: &Scenario) -> bool {
     LINK_KEYS.iter().any(|key| scenario.is_fixed(key))
 }
 
-/// A sentence for each setting that keeps the swarm from a kind of search, such as `stepped runs
-/// are off, because the cluster has more than 9 nodes`. Empty if the scenario has no swarm.
+/// A sentence for each setting that keeps the swarm from a kind of search, such as
+/// `stepped runs are off, because the cluster has more than 9 nodes`. Empty if the scenario has no
+/// swarm.
 #[must_use]
 pub fn searches_off(scenario: &Scenario) -> Vec<String> {
     let Nemesis::Swarm(entries) = &scenario.nemesis else { return Vec::new() };
@@ -124,6 +129,8 @@ fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str,
             let is_restart = |kind| matches!(kind, FaultKind::Crash | FaultKind::PowerFailure);
             let has_restarts = obstacle.is_none() && allowed.kinds().any(is_restart);
 
+            // A restart can interrupt only a disk operation that takes time. A stepped run gives it
+            // some, unless the key is fixed.
             if has_restarts && scenario.disk.access.upper_bound().is_zero() {
                 let reason = fixed_key_reason(scenario, &["disk.access"]);
                 searches.push(("restarts between two writes", reason));
@@ -154,8 +161,8 @@ fn fixed_key_reason(scenario: &Scenario, keys: &[&str]) -> Option<String> {
     ))
 }
 
-/// A sentence for each common kind of fault that the swarm of a user's cluster lacks because the
-/// cluster does not claim to survive it, with the call that adds it.
+/// Sentences that name the common faults which a user's cluster is not tested with, because it does
+/// not claim to survive them. Each sentence has the call that adds them.
 #[must_use]
 pub fn faults_off(scenario: &Scenario) -> Vec<String> {
     // Each kind's name in a swarm, its noun, and its variant of `Fault`.

@@ -4,6 +4,9 @@
 //! small run tries the same faults in much less time. It also reaches more edge cases: with
 //! few nodes a majority depends on a single node, with few keys operations conflict, and with low
 //! limits snapshots and merges happen all the time.
+//!
+//! A *swarm* is the random mix of faults that each seed chooses. A run is *stepped* if a scheduler
+//! picks each message and timer; a random *walk* is one strategy of that scheduler.
 
 use std::time::Duration;
 
@@ -102,6 +105,7 @@ pub(super) fn draw(
         }
     }
 
+    // The scenario's required coverage points may be out of reach for a changed run.
     let is_changed = strategy.is_some() || !changes.is_empty();
     if is_changed && !scenario.coverage.is_empty() {
         scenario.coverage.clear();
@@ -148,6 +152,7 @@ fn surplus_factor(scenario: &Scenario) -> u64 {
     let workload = &scenario.workload;
     let think = workload.think.typical().max(Duration::from_millis(1));
     let per_client = (scenario.duration.as_nanos() / think.as_nanos()) as u64;
+    // `groups` has one item for each client.
     let total = per_client.saturating_mul(workload.groups().count() as u64);
     (total / OPERATIONS_MIN).max(1)
 }
@@ -170,6 +175,7 @@ fn fewer_nodes_for_steps(scenario: &mut Scenario, stream: &mut Stream) -> Option
 
 /// Keeps the minimum number of nodes of each kind, plus `choose(spare)` of the `spare` others.
 fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Option<String> {
+    // A cluster keeps its size if other hosts, regions or options depend on its nodes.
     let names_nodes =
         |(_, value): &(_, _)| matches!(value, OptionValue::Node(_) | OptionValue::Nodes(_));
     if scenario.cluster.other_hosts > 0
