@@ -11,6 +11,8 @@
 //!
 //! While faults happen, a client gives up an operation after a timeout. In the recovery phase it
 //! keeps trying, so that a leader change only delays the answer.
+//!
+//! An *administrator* is an extra client, which sends membership changes instead of the workload.
 
 mod operation;
 pub(crate) mod pace;
@@ -282,7 +284,7 @@ impl Client {
     }
 
     /// Puts the nodes of the region first. Near and far nodes are shuffled, so that clients start
-    /// with different nodes.
+    /// with different nodes. Only the nodes that serve clients are listed.
     fn order_nodes(&mut self, cluster: &Cluster, region: Option<usize>) {
         let (mut near, mut far): (Vec<_>, Vec<_>) = cluster
             .served()
@@ -355,6 +357,7 @@ impl Client {
     pub fn wake(&mut self, now: Instant, actions: &mut Vec<Action>) {
         match &self.state {
             State::Done => {}
+            // The client has made no progress for the whole recovery limit, so it gives up.
             _ if self.recovery.as_ref().is_some_and(RecoveryWork::is_overdue) => {
                 self.retire(now, actions);
             }
@@ -368,6 +371,8 @@ impl Client {
         }
     }
 
+    /// Handles a node's reply to an attempt. The reply that opens a session does not end the
+    /// operation: the client only sends the operation then.
     pub fn on_reply(
         &mut self,
         token: ReplyToken,

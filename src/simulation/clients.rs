@@ -1,5 +1,8 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes
 //! replies to them.
+//!
+//! With real servers, each client has a machine of its own, where a *client program* carries out
+//! its requests. A `cause` is the number of the trace event that led to something.
 
 use std::ops::{Deref, DerefMut, Range};
 
@@ -111,7 +114,7 @@ impl Simulation {
         }
     }
 
-    /// Makes eager clients skip their think time.
+    /// Makes the clients skip their think time, if the workload is `eager` and the load is running.
     pub(super) fn wake_eager_clients(&mut self, wake_reason: WakeReason) {
         let is_load_running = !self.lifecycle.is_setting_up() && !self.lifecycle.is_in_recovery();
         if self.options.workload.eager && is_load_running {
@@ -132,6 +135,7 @@ impl Simulation {
 
         self.with_client(client as usize, slot.cause, Client::wake);
         if self.lifecycle.is_in_recovery() && self.clients[client as usize].client.is_done() {
+            // The recovery phase may have been waiting for this client.
             self.on_client_done();
         }
     }

@@ -1,4 +1,8 @@
 //! Moves messages between endpoints, as the network decides.
+//!
+//! An *endpoint* is a node or a client. The *kind* of a message is the name of its type. A `cause`
+//! is the number of the trace event that led to something. `run_node_code` blames a node for any
+//! panic in the closure that it runs.
 
 use std::fmt::{self, Write};
 
@@ -50,19 +54,20 @@ impl Simulation {
         }
 
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
-        let sent = self.observer.trace.last_number() + 1;
+        // The number of the `Sent` event that `transmit` is about to record.
+        let sent_event = self.observer.trace.last_number() + 1;
         if self.node_of(from.into()).is_some() && self.node_of(to.into()).is_some() {
             self.observer.outcome.node_messages += 1;
         }
         self.transmit(envelope, digest, PacketContent::Message(message), cause);
 
-        self.check_send_triggers(from, sent, kind);
+        self.check_send_triggers(from, sent_event, kind);
         // elara does not know the protocols of servers, so all their data for a client is a reply.
         if kind == TCP_DATA
             && let Some(client) = to.index().checked_sub(self.options.cluster.size())
             && self.clients.of_workload().contains(&client)
         {
-            self.check_event_triggers(from, sent, NodeEvent::Message("reply"));
+            self.check_event_triggers(from, sent_event, NodeEvent::Message("reply"));
         }
     }
 
@@ -83,6 +88,8 @@ impl Simulation {
         self.transmit(envelope, digest, PacketContent::Message(message), cause);
     }
 
+    /// Sends a node's reply to the client that `token` names, and begins the faults that the reply
+    /// triggers.
     pub(super) fn send_reply(&mut self, from: NodeId, token: ReplyToken, reply: Reply, cause: u64) {
         let to = Endpoint(token.client);
         let nodes = self.options.cluster.size();
@@ -140,6 +147,7 @@ impl Simulation {
             return;
         }
 
+        // A `drop-message` fault may be waiting for this packet, and ends when it has dropped it.
         let may_be_dropped = self.network.has_pending_drops();
         let sent = self.network.send(self.now, envelope);
         let number = sent.number;
@@ -206,7 +214,8 @@ impl Simulation {
         }
     }
 
-    /// Handles a message that reaches the end of its link.
+    /// Handles a packet that reaches the end of its link. It is delivered unless it must wait for
+    /// an earlier packet, a fault holds or loses it, or its receiver cannot take it.
     pub(super) fn on_arrival(&mut self, key: usize) {
         let Packet { from, to, epoch, .. } = self.packets[key];
         if from != to {
@@ -226,6 +235,8 @@ impl Simulation {
             Frame::Lost => return self.drop_at_receiver(key, LossReason::Loss),
         }
 
+        // An orphan is a TCP connection whose process has ended. The machine still serves it, even
+        // while the node is down.
         let is_for_orphan = match self.packets[key].content {
             PacketContent::Message(message) => self.deliver_to_orphan(NodeId(to.0), message),
             _ => false,

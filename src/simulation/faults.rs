@@ -1,4 +1,7 @@
 //! Executes the fault schedule: resolves the targets when a fault begins, and applies the fault.
+//!
+//! The *span* of a fault records when it was active, and on which nodes. Only random faults have
+//! `can_be_held_back` set. A *script* is test code that injects faults during the run.
 
 mod administration;
 mod aim;
@@ -177,6 +180,8 @@ impl Simulation {
     /// because nothing would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
         let ScheduledFault { at, trigger, can_be_held_back, .. } = *self.options.fault(index);
+        // Random faults wait for the end of the set-up, unless their trigger counts a node's
+        // actions.
         let counts_actions = matches!(trigger, Some(Trigger::Action { .. }));
         if self.lifecycle.is_setting_up() && can_be_held_back && !counts_actions {
             return self.lifecycle.defer_fault(index);
@@ -190,12 +195,14 @@ impl Simulation {
             return;
         }
 
+        // Clients should be busy when the fault begins. A retry does not wake them again.
         if at == self.now {
             self.wake_eager_clients(WakeReason::of_fault(self.options.seed, self.stream_id(index)));
         }
         if let Some(trigger) = trigger {
             return self.arm(index, trigger);
         }
+        // A power failure may wait until its nodes have something to lose.
         if self.wait_for_unsynced_data(index) {
             return;
         }
@@ -251,6 +258,7 @@ impl Simulation {
 
     /// Carries out a fault whose targets have been resolved to `nodes`.
     fn apply_fault(&mut self, fault_id: FaultId, fault: &Fault, nodes: &[NodeId]) {
+        // A fault that may miss is marked later, when it really has an effect.
         if !fault.traits().may_miss {
             self.faults.mark_effective(fault_id);
         }
@@ -282,6 +290,8 @@ impl Simulation {
                         self.faults.mark_unaffected(fault_id, node);
                     }
                 }
+                // First end the faults that end now, so that the nodes start on healthy disks. A
+                // restart from the schedule does not start the nodes that a script keeps down.
                 self.end_due_faults();
                 self.start_nodes_unless_held(nodes, &self.spared_by(fault_id));
             }

@@ -1,4 +1,9 @@
 //! Runs node code, and performs its effects at their times.
+//!
+//! An *effect* is an output of a handler, such as a message, with the time at which it happens. A
+//! `cause` is the number of the trace event that led to something. An *incarnation* is one process
+//! of a node, from its start to its stop. With real servers, clients have machines too; `node_of`
+//! is `None` for those. `run_node_code` blames a node for any panic in the closure that it runs.
 
 use std::time::Duration;
 
@@ -37,6 +42,7 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         if machine.is_busy(self.now) || !machine.mailbox.is_empty() {
             if let Input::Timer(timer) = input {
+                // An earlier input may still cancel the timer, so `drain_mailbox` checks it again.
                 machine.timers.wait(timer);
             }
             machine.mailbox.push_back(QueuedInput { cause, input });
@@ -47,6 +53,7 @@ impl Simulation {
 
     /// Runs one handler now. Its effects start after the handler's processor time.
     fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
+        // Around a watched handler, the node's state is saved for the report.
         let is_watched = self.states.is_recording(self.now);
         if is_watched {
             self.before_watched_handler(node);
@@ -82,7 +89,8 @@ impl Simulation {
 
         self.queue_timers(node);
         self.perform_effects(node, cause);
-        // The machine of a client never stops, but its programs end.
+        // The machine of a client never stops, but its programs end. It takes over their
+        // connections.
         if self.node_of(node.into()).is_none() {
             self.adopt_orphans(node);
         }
@@ -119,9 +127,10 @@ impl Simulation {
         }
     }
 
-    /// Chooses when deferred work runs. Its usual delay is a fraction of a message's. While faults
-    /// happen, the delay is doubled with probability 1/2, again and again, so some work is
-    /// overtaken by a whole election. In a stepped run, only steps delay it.
+    /// Chooses when deferred work runs: work that a node has postponed with `defer`, as if to
+    /// another thread. Its usual delay is a fraction of a message's. While faults happen, the delay
+    /// is doubled with probability 1/2, again and again, so some work is overtaken by a whole
+    /// election. In a stepped run, only steps delay it.
     fn schedule_work(&mut self, node: NodeId, work: TimerKey, earliest: Instant) -> Instant {
         let is_stepped =
             self.options.steps.is_some() || self.observer.outcome.played.steps.is_some();
@@ -175,6 +184,7 @@ impl Simulation {
                 break; // an effect stopped the node
             }
 
+            // Once one effect must wait, all later ones do, so that they keep their order.
             must_defer |= at > self.now || machine.paused_since.is_some();
             if must_defer {
                 let message = matches!(effect, Effect::Send(_)).then(&mut next_message);
@@ -198,7 +208,8 @@ impl Simulation {
         self.schedule_wake(node);
     }
 
-    /// Queues a wake-up for the machine's next pending effect, or for the end of its handler.
+    /// Queues a wake-up for the machine's next pending effect, or for the end of its handler. If
+    /// there is neither, `on_start` has ended too, so the node counts as initialized.
     fn schedule_wake(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {
@@ -282,6 +293,7 @@ impl Simulation {
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
             Effect::Claim(group, claim) => {
                 self.track_claim(node, group, claim);
+                // Checkers judge only honest nodes.
                 if !self.options.cluster.is_byzantine(node) {
                     self.record_in_group(cause, node, group, Fact::Claimed(claim));
                 }
@@ -320,6 +332,7 @@ impl Simulation {
                 machine.disk_has_failed |= error.is_some() && !self.lifecycle.is_in_recovery();
                 self.end_disk_operation(node, cause, Fact::Disk { action, bytes, error, file });
             }
+            // A background sync has begun, and will end at `end`.
             Effect::Background(ticket, end, file) => {
                 let machine = &mut self.machines[node.index()];
                 machine.disk_calls += 1;
@@ -418,6 +431,7 @@ impl Simulation {
         }
     }
 
+    /// Records that a timer fires, and passes it to the node.
     pub(super) fn fire_timer(&mut self, node: NodeId, timer: TimerKey) {
         let timers = &self.machines[node.index()].timers;
         let (digest, set_by) = timers.digest_and_cause(timer);
@@ -429,6 +443,7 @@ impl Simulation {
         let is_work = Traced::when(self.effects.tracing, || timers.was_deferred(timer));
         let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest, is_work });
         self.describe(node, |host, text| host.describe_timer(node, timer, text));
+        // A run that is near a limit counts its timers, to report what kept it busy.
         if self.observer.tally.is_some() {
             self.count_timer(node, timer);
         }
@@ -481,7 +496,9 @@ impl Simulation {
         let stopped_by = machine.stopped_by.take();
         let needs_boot = std::mem::take(&mut machine.needs_boot);
         let version = machine.installed_version;
-        let is_upgraded = std::mem::replace(&mut machine.version, version) != version;
+        let is_upgraded = machine.version != version;
+        machine.version = version;
+        // The fault that stopped this node is over, unless it keeps another node down.
         self.end_span_if_all_up(stopped_by);
         self.clocks.start(node, needs_boot, self.now);
 
@@ -491,7 +508,7 @@ impl Simulation {
         }
         let cause = self.record(start_cause, Some(node), Fact::Started { incarnation });
 
-        // The hello must be the first message on a connection, before those of `on_start`.
+        // The handshake must be the first message on a connection, before those of `on_start`.
         self.connect(node, cause);
         self.deliver_input(node, cause, Input::Start);
     }

@@ -38,7 +38,8 @@ const MEASURED_EVENTS_MAX: u32 = 5_000;
 const MEASURED_MESSAGES_MAX: u64 = 100;
 
 impl Simulation {
-    /// Watches the beginning of the run. `None` if no node sets a timer in it.
+    /// Runs the first events, to measure the nodes' timers and their first reaction. `None` if no
+    /// node sets a timer in them.
     #[must_use]
     pub fn measure_times(mut self) -> Option<NodeTimes> {
         let mut delays = SortedSet::new();
@@ -51,6 +52,7 @@ impl Simulation {
             for _ in 0..MEASURED_EVENTS_MAX {
                 for machine in &self.machines {
                     for (timer, deadline) in machine.timers.deadlines() {
+                        // A deadline that is seen for the first time was set just now.
                         if deadline > self.now && seen.insert((machine.id, timer, deadline)) {
                             delays.insert(deadline.since(self.now));
                         }

@@ -1,7 +1,10 @@
 //! The course of a run: its start, the set-up of its nodes, the times of its phases, and its end.
 //!
-//! With real servers, the times of a scenario count from the end of the set-up. That is known only
-//! when it comes. The options are then moved to the time of the run, which all other code uses.
+//! The phases are `Calm` (before the first fault), `Chaos` (the faults) and `Recovery`.
+//!
+//! With real servers, the times of a scenario count from the end of the set-up, which is not known
+//! in advance. When the set-up ends, all times in the options are shifted by its length, so that
+//! other code can use the run's clock.
 
 use std::time::Duration;
 
@@ -96,10 +99,12 @@ impl Simulation {
             }
         }
 
+        // With real servers, `end_setup` plans the schedule.
         match &self.options.deployment {
             Some(deployment) => {
                 self.queue.push(self.now + deployment.setup_timeout, QueuedEvent::SetupTimeout);
             }
+            // Steps take the place of the schedule.
             None if self.options.steps.is_some() => {}
             None => self.plan_schedule(),
         }
@@ -140,7 +145,8 @@ impl Simulation {
         self.lifecycle.phase < phase && !is_postponed
     }
 
-    /// When the recovery phase begins. It would heal the faults of a script, so it waits for one.
+    /// When the recovery phase begins. It would heal the faults of a test script, so it waits for a
+    /// running script, but no longer than the limit `recovery`.
     pub(super) fn recovery_due(&self) -> Instant {
         let start = self.options.recovery_start();
         if self.faults.running_scripts.is_empty() { start } else { start + self.options.recovery }
@@ -151,6 +157,8 @@ impl Simulation {
         self.queue.push(at, QueuedEvent::Phase(Stage::Recovery));
     }
 
+    /// Queues the events of one scheduled fault: the time at which it is due and, for a `restore`,
+    /// the earlier backup.
     pub(super) fn plan_fault(&mut self, index: ScheduleIndex) {
         self.plan_backup(index);
         let fault = self.options.fault(index);
@@ -223,6 +231,7 @@ impl Simulation {
             self.assert_packets_accounted_for();
         }
 
+        // Ask each running node what it is waiting for, so that a report can explain a hang.
         let mut waiting = Vec::new();
         let running = self.machines.iter().filter(|machine| machine.is_up);
         for node in running.map(|machine| machine.id).collect::<Vec<_>>() {
@@ -242,6 +251,7 @@ impl Simulation {
             self.clients.iter().map(|slot| slot.client.unfinished_reads() as u64).sum();
         let message_counts = self.host.message_counts();
         self.drop_nodes();
+        // Clients with a fixed rate report the operations that were due but never invoked.
         self.end_schedules();
 
         let (observed, meter) = self.observer.into_outcome(self.now, self.network.statistics());

@@ -38,6 +38,7 @@ impl Simulation {
         }
 
         for peer in self.options.cluster.nodes().filter(|&peer| peer != node) {
+            // Messages on the old connection must not reach the new process.
             self.network.lose_in_flight(peer.into(), node.into());
             if self.is_connected(node, peer) {
                 self.send_hello(node, peer, cause);

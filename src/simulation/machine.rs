@@ -250,7 +250,8 @@ impl SimulatedMachine {
             || self.paused_by.iter().any(|pause| pause.fault == fault)
     }
 
-    /// A snapshot of the disk. The machine does not notice it.
+    /// A snapshot of the disk. The machine does not notice it. If the machine is paused, the
+    /// snapshot lacks the operations that the pause holds up.
     pub fn copy_disk(&self, now: Instant) -> DiskCopy {
         let mut disk = self.disk.clone();
         if let Some(since) = self.paused_since {
@@ -263,7 +264,8 @@ impl SimulatedMachine {
         self.paused_since.is_some() || !self.pending.is_empty() || self.busy_until > now
     }
 
-    /// The disk changes before and after the current point, if the handler is between two of them.
+    /// The descriptions of the handler's last disk change and of its next one, if it is between two
+    /// changes. A report says with them where a crash has interrupted the handler.
     pub fn crash_point(&self) -> Option<(&'static str, &'static str)> {
         let (cause, last) = self.last_disk_change?;
         if cause != self.pending_cause {

@@ -26,7 +26,9 @@ fn is_endless(scheduled: &ScheduledFault) -> bool {
     scheduled.lasts.is_none() && scheduled.fault.traits().ends == FaultEnd::WhenUndone
 }
 
-/// The nodes among which this leader needs a majority.
+/// The nodes among which this leader needs a majority: those of its kind, if the cluster lists
+/// kinds. Otherwise they are the leader and the followers of its group, or all members if no node
+/// has claimed to follow.
 fn group_members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId> {
     if let Some(kind) = cluster.kinds.iter().find(|kind| kind.nodes.contains(&span.node)) {
         return kind.nodes.clone();
@@ -77,7 +79,8 @@ pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotal
 }
 
 impl Simulation {
-    /// Ends the fixed rate, and counts the operations with which clients are still behind.
+    /// Ends the fixed rate of each client that has one, and tells the meter which operations were
+    /// due but have not been invoked.
     pub(super) fn end_schedules(&mut self) {
         let meter = &mut self.observer.checkers.meter().service;
         for slot in self.clients.iter_mut() {

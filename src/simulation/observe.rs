@@ -1,5 +1,8 @@
 //! Passes each fact to the trace, to the checkers that subscribe to it, and to the summary for
 //! reports.
+//!
+//! A *fact* is something that has happened. With its time, number, node and cause, it is an
+//! *event*. An `Interest` is a set of classes of facts, and `and` is the union of two such sets.
 
 use std::time::Duration;
 
@@ -48,6 +51,7 @@ pub(super) fn early_stop_until(options: &SimulationOptions) -> Instant {
     Instant::ZERO + options.duration.saturating_sub(saving)
 }
 
+/// The initial length of one step of the timeline, which counts operations over time.
 pub(super) fn timeline_step(options: &SimulationOptions) -> Duration {
     if options.steps.is_some() {
         return FIRST_TIMELINE_STEP;
@@ -150,7 +154,8 @@ impl Observer {
         self.interest.intersects(Interest::SENT.and(Interest::ARRIVALS))
     }
 
-    /// Records one fact; returns its number.
+    /// Records one fact, and returns its number. The fact always updates the run's digest, unless
+    /// it is a note, but an event is built only if something is interested in it.
     #[inline]
     fn add(
         &mut self,
@@ -180,6 +185,7 @@ impl Observer {
 
         let Self { checkers, outcome, stop_at, early_stop_until, .. } = self;
         checkers.observe(event, class, |property, violation, novelty| {
+            // The lower a severity, the worse. An early wrong answer ends the run, to save time.
             let is_wrong_answer = property.severity <= Severity::WrongAnswer
                 && violation.kind == ViolationKind::Safety;
             if is_wrong_answer && novelty == Novelty::New && event.at < *early_stop_until {
@@ -285,7 +291,8 @@ impl Observer {
             steps.resize(last + 1, TimelineStep::default());
         }
         steps[last].ended.add(event.phase);
-        // A client that runs a command is working, not waiting.
+        // The client has waited during the whole of each step between the first and the last. But
+        // a client that runs a command is working, not waiting.
         if event.operation.function != functions::RUN {
             for step in &mut steps[last.min(first + 1)..last] {
                 step.has_waited = true;
@@ -400,7 +407,8 @@ impl Outcome {
 }
 
 impl Simulation {
-    /// Shows the memory of the honest nodes to the invariants, after a node has handled `input`.
+    /// Shows the memory of the honest nodes to the invariants, after the node `handled_by` has
+    /// handled `input`. `handled_by` is `None` for a check that follows no handler.
     pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, input: Moment) {
         let mut nodes = Vec::with_capacity(self.machines.len());
         let mut unfinished = Vec::new();

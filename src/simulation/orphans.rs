@@ -1,4 +1,4 @@
-//! The TCP connections of processes that have ended.
+//! *Orphans*: the TCP connections of processes that have ended.
 //!
 //! They belong to the machine. It retransmits their data and their FIN whether its next process is
 //! down, running or paused. It does not while it is frozen, and forgets them when power fails. The
@@ -46,6 +46,7 @@ impl Simulation {
     /// Sends what the orphans of a machine have to send now.
     pub(crate) fn poll_orphans(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
+        // The event is stale, or the machine is frozen; `resume_orphans` then polls again.
         if machine.orphan_poll != Some(self.now) || machine.paused_since.is_some() {
             return;
         }

@@ -37,8 +37,9 @@ pub(super) struct NodePanic {
 }
 
 impl Simulation {
-    /// Resumes the panic that `enter_or_exit` has caught in the node's latest handler, unless a
-    /// fault of its disk may be the cause.
+    /// Resumes the panic that `enter_or_exit` has caught in the node's latest handler, which makes
+    /// it a violation. If a disk fault may be the cause, the panic only stops the node: a node may
+    /// give up on a broken disk.
     #[cold]
     pub(super) fn resume_panic_unless_disk_fault(&mut self, node: NodeId) {
         let message = self.effects.caught_panic.take().expect("the handler has caught a panic");

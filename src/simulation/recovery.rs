@@ -12,9 +12,11 @@
 //! ```
 //!
 //! Before and after each round of reads, the nodes must [converge](convergence) by themselves.
-//! The first reads come before the probes, which would overwrite a lost write. To *settle* is to
-//! wait until no checker has [awaited](Awaited) anything for a while. A healthy system is through
-//! in about a second.
+//! *Probes* are test updates that must succeed. The first reads come before the probes, which would
+//! overwrite a lost write. To *settle* is to wait until no checker has [awaited](Awaited) anything
+//! for a while. A healthy system is through in about a second.
+//!
+//! A scenario may heal only a *core* of the nodes. The cuts that then remain are *lasting cuts*.
 //!
 //! Sources: the liveness mode of `TigerBeetle`'s VOPR, and the quiescence check of `FoundationDB`.
 
@@ -203,7 +205,8 @@ impl Simulation {
                 return;
             }
 
-            // The other clients may still show that data is lost.
+            // The other clients may still show that data is lost. But stop searching for the kind
+            // of traffic that would make the replicas converge.
             self.end_diagnosis();
             self.continue_with(vec![
                 RecoveryStep::Converge(Repair::Background),
@@ -222,6 +225,7 @@ impl Simulation {
     fn advance_recovery(&mut self) {
         let Some(&step) = self.recovery.steps.front() else { return };
         let mut awaited = self.observer.checkers.awaited(self.now);
+        // Under lasting cuts the nodes need not converge. Only note that they have not.
         if self.recovery.steps.back() == Some(&RecoveryStep::HealCuts) {
             self.note_lag();
             awaited = awaited.filter(|awaited| *awaited != Awaited::Convergence);
@@ -445,6 +449,7 @@ impl Simulation {
                 let count = if covered.insert(function) { keys.min(PROBED_KEYS_MAX) } else { 1 };
                 is_sample |= keys > PROBED_KEYS_MAX;
                 for position in 0..count {
+                    // The keys are spread evenly.
                     probes.push_back((index, Probe::OfKey(function, position * keys / count)));
                 }
             }
@@ -472,8 +477,8 @@ impl Simulation {
         }
     }
 
-    /// A read of each key that the clients may have used, on any node or on every one that should
-    /// be up.
+    /// A read of each key that the clients may have used. If the workload reads every node, each
+    /// read is listed once for each node that should be up. Otherwise any node may answer.
     fn all_final_reads(&mut self) -> Vec<ListedOperation> {
         let workload = &self.options.workload;
         let clients = &mut self.clients[..workload.groups().count()];
@@ -497,8 +502,10 @@ impl Simulation {
 
         let core = self.observer.outcome.health.core();
         let must_answer = |node: &NodeId| {
-            let returns = self.machines[node.index()].is_up || self.options.host.is_supervised;
-            returns && core.is_none_or(|core| core.contains(node))
+            // A supervisor restarts a server that is down.
+            let is_or_will_be_up =
+                self.machines[node.index()].is_up || self.options.host.is_supervised;
+            is_or_will_be_up && core.is_none_or(|core| core.contains(node))
         };
         let nodes = if reads_every_node {
             self.options.cluster.served().filter(must_answer).map(Some).collect()
@@ -509,10 +516,12 @@ impl Simulation {
     }
 }
 
-/// The final operations of the client with this index. `fixed_nodes` has the node to which each
-/// client is bound, if any. The clients of each node share all reads among them, because a replica
-/// that has diverged shows that only to its own clients. Other operations are shared by all. Each
-/// client gets at least one read, because its own session or connection may be stuck.
+/// The share of the final operations that the client with this index gets. `fixed_nodes` has the
+/// node to which each client is bound, if any.
+///
+/// The clients of each node together make every read, because a replica that has diverged shows
+/// that only to its own clients. Other operations are divided among all clients. Each client gets
+/// at least one read, because its own session or connection may be stuck.
 fn share_of(
     operations: &[ListedOperation],
     client: usize,

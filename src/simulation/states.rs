@@ -134,7 +134,8 @@ impl Simulation {
         self.states.text(node, self.host.memory(node)?)
     }
 
-    /// Saves the state of a node, in case its next handler panics or breaks an invariant.
+    /// Saves the state of a node, in case its next handler panics or breaks an invariant. If
+    /// snapshots begin now, or resume after a gap, it also takes one of each running node.
     #[cold]
     pub(super) fn before_watched_handler(&mut self, node: NodeId) {
         let mut needs_all_snapshots = self.states.kept_bytes == 0 && self.now > Instant::ZERO;

@@ -42,6 +42,7 @@ impl Simulation {
         if let Steps::Listed(steps) = &steps
             && steps.iter().any(|step| step.operation().is_some())
         {
+            // Checkers may identify a write by its value, so no client may draw a listed value.
             self.skip_values_of(steps.iter().filter_map(Step::operation));
         }
 

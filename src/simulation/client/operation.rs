@@ -1,4 +1,9 @@
 //! One operation of a client: its attempts, and its outcome.
+//!
+//! An *attempt* is one request to one node. It is *in doubt* if it may still take effect. *Near*
+//! nodes are those in the client's region, and come first in `nodes`. An operation with a *pinned*
+//! node goes only to that node. To *reinvoke* is to repeat an operation as a new one in the
+//! history. A *follow-up* is an operation that the generator derives from an answer.
 
 use std::time::Duration;
 
@@ -39,6 +44,7 @@ impl Client {
         *request_state = RequestState::Sent;
         self.session_open = true;
         self.backing_off = false;
+        // From now on, late replies to the request for the session are ignored.
         self.first_attempt = self.attempt + 1;
         self.send_attempt(now, actions);
     }
@@ -77,7 +83,8 @@ impl Client {
                     actions,
                 );
             }
-            // A hint to a node outside the cluster counts as a refusal.
+            // A hint counts as a refusal if it names a node outside the cluster, or if the client
+            // has been redirected too often.
             Reply::NotLeader(Some(leader))
                 if self.pinned_node.is_none()
                     && leader.index() < self.nodes.len()
@@ -109,6 +116,7 @@ impl Client {
         if self.retries_forever {
             self.refusals = 0;
             self.round_robin_index = (self.round_robin_index + 1) % self.nodes.len();
+            // `back_off` rotates only the near nodes, so a far one is tried as presumed leader.
             if self.round_robin_index >= self.near_count {
                 self.leader = Some(self.nodes[self.round_robin_index]);
                 self.backing_off = true;
@@ -127,7 +135,8 @@ impl Client {
         self.complete(Completion::GivenUp(self.last_refusal, EndedBy::Refusal), now, actions);
     }
 
-    /// The pause after an attempt that has failed.
+    /// The pause after an attempt that has failed. In the recovery phase, it grows with the time
+    /// without progress.
     pub(super) fn backoff(&self, now: Instant) -> Duration {
         self.stretch_wait(self.options.backoff, now)
     }
@@ -186,6 +195,7 @@ impl Client {
 
         let has_timed_out = !self.retries_forever && now >= *invoked_at + self.options.timeout;
 
+        // Unless this wake-up ends a back-off, it is the timeout of the last attempt.
         let unanswered = !std::mem::take(&mut self.backing_off);
         if unanswered {
             request_state.mark_in_doubt();
@@ -220,6 +230,7 @@ impl Client {
             self.reinvoked_attempt = self.attempt + 1;
         }
 
+        // At a fixed rate, each new operation has an intended start, which gives its lateness.
         let is_new = self.to_reinvoke.is_none() && self.follow_up.is_none();
         let due = match &mut self.schedule {
             Some(schedule) if is_new => schedule.advance(),
@@ -230,6 +241,7 @@ impl Client {
             return;
         };
 
+        // The generator adds the arguments that come from earlier answers.
         self.generator.complete(&mut operation);
         self.invocations += 1;
         let request_state = self.begin_request(&operation);
@@ -296,7 +308,8 @@ impl Client {
         RequestState::Sent
     }
 
-    /// Sends the current request, with the same id in each attempt.
+    /// Sends the current request, with the same id in each attempt, and sets the attempt's timeout.
+    /// A request that cannot be retried gets the whole timeout of the operation.
     pub(super) fn send_attempt(&mut self, now: Instant, actions: &mut Vec<Action>) {
         self.attempt += 1;
         if let Some(work) = &mut self.recovery {
@@ -350,6 +363,8 @@ impl Client {
             None
         };
 
+        // Later attempts start from the scripted node too: it becomes the first near node, or else
+        // the presumed leader.
         if let Some(node) = self.scripted_node.take() {
             let near = &mut self.nodes[..self.near_count];
             match near.iter().position(|&other| other == node) {
@@ -421,6 +436,8 @@ impl Client {
             self.end_warm_up(now);
         }
 
+        // With `once`, an update is never invoked twice, because checkers need unique values. A
+        // task of the recovery phase repeats its own operations.
         let is_final = is_definite || (self.options.once && !operation.is_read());
         if self.retries_forever && !is_final && !self.is_repeated_by_task() {
             self.to_reinvoke = Some(operation.clone());
@@ -441,6 +458,7 @@ impl Client {
             HistoryEvent { reason, ended_by, ..self.history_event(phase, operation, now) };
         if let Completion::Ok { value, version } = completion {
             event.version = version;
+            // If the result only acknowledges, the history repeats the argument instead.
             if event.operation.function.definition().result != ValueShape::Argument {
                 event.operation.value = value;
             }
@@ -451,7 +469,8 @@ impl Client {
             self.session_open &= event.operation.is_read();
         }
 
-        // A reinvocation comes between an operation and its follow-up.
+        // The generator may derive a follow-up from this answer. If there is none, an earlier
+        // follow-up stays, because it may have been waiting behind this reinvocation.
         if let Some(next) = self.generator.learn(&argument, &event) {
             self.follow_up = Some(next);
         }

@@ -95,6 +95,7 @@ impl ClientPace {
 
         // The attempts of a long outage would be most of a run's cost, and of its history.
         if self.has_outage_backoff {
+            // This is zero until the outage has lasted for `LONG_OUTAGE`.
             let beyond = invoked_at.since(since + LONG_OUTAGE);
             self.backs_off_until = invoked_at + (beyond / OUTAGE_DIVISOR).min(LONG_OUTAGE);
         }

@@ -1,5 +1,5 @@
 //! A client in the recovery phase. It draws no more operations, finishes what it has begun, and
-//! then does the final reads and the probes that it is given.
+//! then does its *tasks*: the final reads, and *probes*, which are updates that must succeed.
 //!
 //! It repeats each of them until it succeeds. The longer it has been waiting, the longer are its
 //! timeouts and its pauses, so that no retry storm can outlast the faults. It gives up only after
@@ -202,6 +202,8 @@ impl Client {
         let Some(work) = &mut self.recovery else { return };
         work.has_just_failed = !ended.is_served();
 
+        // A final read is done when it is served. A probe is done when its attempt and all
+        // follow-ups have been served.
         match (&work.purpose, &mut work.task) {
             (OperationPurpose::FinalRead, Some(Task::Reads(reads))) if ended.is_served() => {
                 reads.pop_front();
@@ -234,7 +236,8 @@ impl Client {
         }
     }
 
-    /// Gives up for good. An operation that hangs stays open in the history.
+    /// Gives up for good. A refused operation is ended, but an unanswered one stays open in the
+    /// history.
     pub(super) fn retire(&mut self, now: Instant, actions: &mut Vec<Action>) {
         if matches!(self.state, State::Waiting { .. }) && self.backing_off {
             self.end_with_refusal(now, actions);

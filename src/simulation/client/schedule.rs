@@ -50,7 +50,8 @@ impl Client {
         }
     }
 
-    /// Ends the client's fixed rate, and passes each operation that is overdue to `missed`.
+    /// Ends the client's fixed rate. Calls `missed` with the intended start of each operation that
+    /// was due before `now`, but has not been invoked.
     pub fn end_schedule(&mut self, now: Instant, mut missed: impl FnMut(ClientId, Instant)) {
         let Some(mut schedule) = self.schedule.take() else { return };
         if self.is_done() {

@@ -51,6 +51,7 @@ impl Client {
         let is_follow_up = self.follow_up.is_some();
         if !is_follow_up {
             self.pinned_node = self.fixed_node();
+            // `invoke_next` takes this operation before any other.
             self.to_reinvoke = stated;
         }
         self.scripted_node = Some(to);

@@ -1,5 +1,8 @@
 //! The strategy of a stepped run: the probabilities with which its scheduler makes each choice.
 //!
+//! A run uses one of two searches. *Leader churn* runs one short term after another: only the nodes
+//! of one *group* hear each other, and a *cut* draws a new group. A *walk* makes random moves.
+//!
 //! A run with few kinds of faults finds more than a run with a little of everything: a restart
 //! removes the stale state that one bug needs, and an old message repairs the log that another
 //! needs. So each seed adds few kinds, and draws its own chances (Groce et al. 2012, *Swarm
@@ -67,7 +70,8 @@ pub(crate) enum Disturbance {
 pub(crate) struct MoveWeights([(Move, u64); 12]);
 
 impl MoveWeights {
-    /// The moves that keep a cluster going are in each walk. Any other is missing from a third.
+    /// Draws the weights of one walk. Each walk has the moves that keep a cluster going. Each other
+    /// move is missing from a third of the walks.
     fn of_seed(allowed: StepFaults, random: &mut Stream) -> Self {
         let mut required = |weight: u64| weight * random.one_of(&[1, 2, 4]);
         let burst = required(4);
@@ -272,6 +276,7 @@ impl StepStrategy {
             strategy.few_members = random.one_of(&[0, 0, 60]);
         }
 
+        // Delays and stalls are listed twice, which makes them twice as likely as the others.
         let mut disturbances = [Disturbance::Delay, Disturbance::Stall].repeat(2);
         disturbances.push(Disturbance::Cut);
         if allowed.has_restarts() {

@@ -136,7 +136,8 @@ impl WorkloadOptions {
         self.interval().map_or(self.think, Distribution::Constant)
     }
 
-    /// The nodes to which clients with the routing `fixed` are bound, in a cluster of this size.
+    /// The nodes to which clients with the routing `fixed` are bound, in a cluster of this size,
+    /// and the nodes that their scripts name. A node may be listed twice.
     #[must_use]
     pub fn fixed_nodes(&self, size: usize) -> Vec<NodeId> {
         let mut nodes = Vec::new();

@@ -1,8 +1,10 @@
 //! The faults that administrators carry out: `reconfigure` and `administer`.
 //!
-//! Each takes an idle administrator, so several may overlap. One with a duration is given up when
-//! it ends: the request stays in doubt and is not repeated, and a command is killed. A command is
-//! no operation of the history, so no checker judges it.
+//! An *administrator* is an extra client that sends membership changes and runs commands.
+//!
+//! Each of these faults takes an idle administrator, so several may overlap. One with a duration is
+//! given up when it ends: the request stays in doubt and is not repeated, and a command is killed.
+//! A command is no operation of the history, so no checker judges it.
 
 use std::time::Duration;
 

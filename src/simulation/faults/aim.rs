@@ -20,7 +20,7 @@ impl Simulation {
     /// Delays a power failure until one of its nodes has unsynced data to lose, if it should wait
     /// for that. Returns false if the caller must begin the fault now.
     ///
-    /// When its wait is over, the fault is due a second time. It must begin then, unless it has
+    /// The fault is due a second time when its wait is over. It must begin then, unless it has
     /// begun meanwhile.
     pub(super) fn wait_for_unsynced_data(&mut self, index: ScheduleIndex) -> bool {
         let has_waited = self.faults.aimed.remove(&index).is_some();
@@ -33,6 +33,7 @@ impl Simulation {
         }
 
         let Fault::PowerFailure(failure) = &self.options.fault(index).fault else { return false };
+        // No fault begins in the recovery phase, so the wait ends just before it.
         let last_chance =
             Instant::from_nanos(self.options.recovery_start().as_nanos().saturating_sub(1));
         let until = (self.now + failure.aim).min(last_chance);

@@ -1,4 +1,7 @@
 //! Holds back random faults that would violate the assumptions of the system.
+//!
+//! `options.budget` has these assumptions. `options.tolerance` says for each kind of node how many
+//! may be down or recovering at once (`may_stop`).
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
@@ -55,8 +58,8 @@ impl Simulation {
         }
     }
 
-    /// Whether each kind stays within its limit `may_stop` if these nodes are down, besides those
-    /// that are down or recovering now.
+    /// Whether each kind of node stays within its limit `may_stop` if the nodes that `is_stopped`
+    /// selects are down, besides those that are down or recovering now.
     pub(super) fn tolerates_stop_of(&self, is_stopped: impl Fn(NodeId) -> bool) -> bool {
         let is_unavailable = |node: &&NodeId| {
             self.machines[node.index()].is_down_or_recovering() || is_stopped(**node)

@@ -54,6 +54,7 @@ impl Simulation {
             machine.disk_has_failed |= machine.pending.iter().any(|pending| fails(&pending.effect));
         }
 
+        // Real servers run under an operator, whose NTP corrects their clocks.
         if self.options.host.is_supervised {
             self.correct_clocks();
         }
@@ -81,8 +82,9 @@ impl Simulation {
         }
     }
 
-    /// Informs the meter of the scenario's own faults that the recovery phase has just ended
-    /// before their time. An outage that ends with them would have gone on.
+    /// Tells the metrics which faults the recovery phase has just ended earlier than the scenario
+    /// had planned. An outage that ends with such a fault would have gone on. Random faults are
+    /// left out.
     pub(crate) fn note_shortened_faults(&mut self) {
         for span in self.faults.spans.iter().filter(|span| span.to == self.now) {
             let scheduled = self.options.fault(span.index);
@@ -109,8 +111,9 @@ impl Simulation {
         self.note_slowed_work();
     }
 
-    /// Makes the messages due now that a fault may have delayed, if they are more than [`STEADY`]
-    /// away: after that time, pending work may be taken for stuck.
+    /// Delivers at once each message that a fault may have delayed by more than [`STEADY`] from
+    /// now. Otherwise a checker could mistake the work that waits for such a message for stuck
+    /// work.
     fn deliver_delayed_messages(&mut self) {
         let effects = self.faults.injected.iter().filter_map(|fault| fault.effect.as_ref());
         let link_delays = effects.filter(|effect| {
@@ -190,8 +193,9 @@ impl Simulation {
         self.tolerates_stop_of(|node| !core.contains(&node)).then_some(core)
     }
 
-    /// Chooses the nodes of one kind without which the system need not make progress. A node with a
-    /// twin is faulty already, so it is the first to be lost.
+    /// Chooses as few nodes of one kind as the system needs to make progress. A Byzantine node (one
+    /// that shares its identity with a twin) is chosen only if the honest nodes are too few. If
+    /// cuts will outlast the healing, it prefers nodes that reach each other.
     fn pick_needed(&self, kind: &KindTolerance, stream: &mut Stream) -> Vec<NodeId> {
         let needed = kind.nodes.len() - kind.may_lose.of(kind.nodes.len());
         let mut nodes = kind.nodes.clone();
@@ -224,6 +228,7 @@ impl Simulation {
             }
 
             let traits = self.options.fault(fault.index).fault.traits();
+            // The core's nodes are started below, so the fault goes on only for its other nodes.
             if traits.process == ProcessEffect::Stopped {
                 fault.nodes.retain(|node| !core.contains(node));
             }
@@ -231,6 +236,8 @@ impl Simulation {
             let makes_unavailable = traits.halts_nodes() || traits.links == LinkHarm::Isolated;
             let is_outside = !affects_core && !fault.nodes.is_empty() && makes_unavailable;
 
+            // With `"recovery-heals": "core"`, a cut stays if the core and the clients can still
+            // reach each other.
             let is_lasting_cut = self.options.heal_scope == HealScope::Core
                 && fault.state == FaultState::On
                 && fault.effect.as_ref().is_some_and(|effect| {

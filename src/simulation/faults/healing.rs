@@ -13,8 +13,9 @@ impl Simulation {
         self.heal_all_but(&[]);
     }
 
-    /// The faults that the repair `repair_id` leaves in place. A script relies on its own faults,
-    /// so a swarm does not end them.
+    /// The faults that the `heal` or `restart` with the id `repair_id` leaves in place. A test
+    /// script relies on the faults that it has injected, so a repair from the schedule does not end
+    /// them.
     pub(super) fn spared_by(&self, repair_id: FaultId) -> Vec<FaultId> {
         if self.faults.spans[repair_id as usize].origin != FaultOrigin::Schedule {
             return Vec::new();

@@ -1,4 +1,7 @@
 //! Passes faults to the kernels of nodes, and takes their results.
+//!
+//! An *intervention* is a fault that only the simulated kernel of a node can carry out, such as
+//! killing one process, resetting connections or running a command.
 
 use elara_base::node::host::Input;
 use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
@@ -33,7 +36,7 @@ impl Simulation {
     }
 
     /// Notes that a kernel has begun to carry out an order. A command counts as effective from its
-    /// start until it fails, because it may end with its machine.
+    /// start, unless it fails: its machine may stop before it can report a result.
     pub(crate) fn on_intervention_started(&mut self, fault_id: FaultId, order: &InterventionOrder) {
         if matches!(order, InterventionOrder::Begin(Intervention::Execute(_), _))
             && self.faults.injected[fault_id as usize].handled_nodes.is_empty()
@@ -69,6 +72,7 @@ impl Simulation {
         }
 
         self.record(cause, Some(node), Fact::Intervened(result));
+        // A pause lasts until the fault ends. Any other result means that the fault is over here.
         if !result.is_pause() {
             self.end_intervention_on(node, fault_id);
         }

@@ -51,6 +51,7 @@ impl Simulation {
                 MachineFault::Disk(effect) => {
                     machine.disk.begin_fault(fault_id, stream_id, *effect, stalls_until);
                     if effect.breaks_durability() {
+                        // Tells the checkers that this disk may not keep what it has synced.
                         self.record(self.cause, Some(node), Fact::DiskSuspect);
                     }
                 }
@@ -66,11 +67,13 @@ impl Simulation {
             }
         }
 
+        // A pause that has found no running node is over at once.
         if matches!(effect, MachineFault::Pause | MachineFault::Freeze) {
             self.end_span_if_all_up(Some(fault_id));
         }
     }
 
+    /// Undoes this fault on each of these nodes. Other faults of the same kind stay active.
     pub(super) fn end_machine_fault(
         &mut self,
         fault_id: FaultId,
@@ -146,7 +149,7 @@ impl Simulation {
     }
 
     /// Changes a clock at the end of the running handler. Timers keep their remaining time, as that
-    /// clock measures it.
+    /// clock measures it. A clock's *line* is the linear function from true time to its readings.
     fn change_clock(&mut self, node: NodeId, change: impl FnOnce(&mut Clocks, Instant)) {
         let machine = &mut self.machines[node.index()];
         let at = machine.busy_until.max(self.now);

@@ -36,6 +36,7 @@ impl Simulation {
             self.faults.mark_effective(fault_id);
         }
 
+        // Where links are connections, as in TCP, a one-way cut breaks both directions.
         let effect = self.connection_effect(LinkEffect { links, impairment });
         self.network.begin_fault(fault_id, effect.clone());
         self.record_severed_links();
@@ -55,6 +56,7 @@ impl Simulation {
             return;
         }
 
+        // Equal sets share their memory, because a flapping partition repeats them often.
         let known = self.faults.link_sets.get(&links).cloned();
         let links = known.unwrap_or_else(|| Arc::new(links));
         self.faults.link_sets.insert(Arc::clone(&links));

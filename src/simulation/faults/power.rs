@@ -5,6 +5,9 @@
 //! that was scheduled before the last stop is ignored. A machine without power cannot lose it
 //! again, so of several overlapping outages the longest one applies. A paused process continues
 //! when its last pause has ended.
+//!
+//! The *span* of a fault records when it was active. An *incarnation* is one process of a node,
+//! from its start to its stop. *Orphans* are the TCP connections of processes that have ended.
 
 use std::time::Duration;
 
@@ -60,6 +63,7 @@ impl Simulation {
         let crash_point = if self.observer.trace.is_kept() { machine.crash_point() } else { None };
         let interrupted_stop = machine.stopping.take();
         run_node_code(node, || self.host.kill(node));
+        // The machine keeps serving the connections of the process, unless it has lost power.
         self.adopt_orphans(node);
         if loss.is_some() {
             self.forget_orphans(node);
@@ -112,6 +116,7 @@ impl Simulation {
 
         let awaits_first_start = self.machines[node.index()].awaits_first_start();
         self.keep_down(node, Some(fault_id));
+        // A node that has never started has no earlier stop in the trace, so record one now.
         if awaits_first_start {
             let stopped = self.record(self.cause, Some(node), Fact::Stopped(Stop::PowerFailure));
             self.machines[node.index()].last_stop_event = stopped;
@@ -269,7 +274,8 @@ impl Simulation {
         }
     }
 
-    /// Cuts the power of each node at a random time within the fault's window.
+    /// Cuts the power of each node at a random time within the fault's window. If the fault has
+    /// waited for unsynced data (it is *aimed*), the node that has such data loses power at once.
     pub(crate) fn begin_power_failure(
         &mut self,
         nodes: &[NodeId],
@@ -338,8 +344,8 @@ impl Simulation {
         }
     }
 
-    /// Decides whether power fails again while this node recovers. This happens before the start:
-    /// without disk latency, the whole recovery happens at one instant.
+    /// Decides whether power fails again while this node recovers. Call it before the node starts:
+    /// without disk latency, the whole recovery happens at the instant of the start.
     fn maybe_fail_again(&mut self, node: NodeId, fault_id: FaultId) {
         let machine = &self.machines[node.index()];
         let has_ended = self.faults.injected[fault_id as usize].state == FaultState::Ended;

@@ -1,5 +1,5 @@
-//! Connects a swarm's scheduler to the simulation: polls it with a view of the cluster, and appends
-//! its faults to the schedule.
+//! Connects a *swarm*, a random mix of faults, to the simulation: polls its scheduler with a view
+//! of the cluster, and appends the faults that it chooses to the schedule.
 //!
 //! A poll does not disturb the nodes and is not counted as an event. So a replay that has the whole
 //! schedule from the start is the same run.
@@ -152,6 +152,7 @@ impl Simulation {
         let last_fault =
             self.faults.spans.iter().rfind(|span| Some(span.index) == self.faults.last_swarm_fault);
 
+        // A failover is a leader whose predecessor in its group was another node.
         let follows_another = |&(index, span): &(usize, &LeaderSpan)| {
             let former = outcome.leaders[..index].iter().rfind(|former| former.group == span.group);
             former.is_some_and(|former| former.node != span.node)

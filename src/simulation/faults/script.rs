@@ -1,4 +1,5 @@
-//! The faults of scripts. They are ordinary faults, except that no scenario lists them.
+//! The faults that a *script*, the test code on a node, injects during the run. They are ordinary
+//! faults, except that no scenario lists them.
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ impl Simulation {
 
         match order {
             ScriptOrder::Begin(number, fault) => {
+                // A script's first fault postpones the recovery phase, which would heal it.
                 if self.faults.running_scripts.insert(script) {
                     self.plan_recovery();
                 }
@@ -41,7 +43,8 @@ impl Simulation {
         }
     }
 
-    /// Begins a fault at once that the script of a test has asked for. Returns the id that ends it.
+    /// Begins a script's fault at once, and enters the phase `Chaos` if the run is still calm.
+    /// Returns the id that ends the fault.
     fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
         if self.is_phase_due(Stage::Chaos) {
             self.enter_phase(Stage::Chaos);

@@ -55,8 +55,8 @@ impl Simulation {
         }
     }
 
-    /// Kills a process whose grace period is over. A server is blamed for that, unlike one whose
-    /// grace a heal has cut short.
+    /// Kills a process whose grace period is over. For a real server, that is recorded as an
+    /// incident. A heal that cuts the grace period short records none.
     pub(crate) fn on_grace_over(&mut self, node: NodeId, incarnation: u32) {
         if self.options.host.is_supervised
             && let Some(cause) = self.cause_of_stop(node, incarnation)
@@ -133,8 +133,9 @@ impl Simulation {
         }
     }
 
-    /// The version that an upgrade would give this node; `None` if it is a server without that
-    /// version, or without any other.
+    /// The version that an upgrade would give this node: the one that it names, or else the next of
+    /// the node's versions, in a cycle. `None` for a server that lacks the named version, or has
+    /// only one.
     pub(super) fn new_version(&self, node: NodeId, upgrade: &Upgrade) -> Option<&'static str> {
         let versions = match self.options.server_kind(node) {
             Some(kind) => kind.version_names().map(interned).collect(),

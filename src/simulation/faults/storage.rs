@@ -56,9 +56,9 @@ impl Simulation {
         }
 
         let faults = FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
-        let budget = self.options.budget.as_ref();
+        let assumptions = self.options.budget.as_ref();
         let is_repaired =
-            |past| budget.is_some_and(|budget| budget.is_repaired(past, &faults, self.now));
+            |past| assumptions.is_some_and(|assumed| assumed.is_repaired(past, &faults, self.now));
         faults.iter().any(|past| {
             past.nodes.contains(&node)
                 && past.fault.traits().data != DataEffect::Kept
@@ -86,6 +86,7 @@ impl Simulation {
         self.record(self.cause, Some(node), Fact::DiskSuspect);
     }
 
+    /// Cuts a node's power, and damages one of its files. The fault misses if no file matches.
     pub(super) fn damage(
         &mut self,
         node: NodeId,

@@ -2,6 +2,9 @@
 //!
 //! A random target prefers the nodes that its fault can hit: a crash chooses among the running
 //! nodes. Only if there are none does it choose another node, and the fault misses.
+//!
+//! Random targets leave out the *spared* nodes; the others are *exposed*. A *role* is a target that
+//! depends on the moment, such as `leader`. `Target::Role` is a name from the scenario's `roles`.
 
 use elara_base::claim::Role;
 use elara_base::primitives::ids::{GroupId, NodeId};
@@ -46,7 +49,8 @@ impl Simulation {
         let mut fault = self.options.fault(index).fault.clone();
         let mut stream = self.fault_stream(index, TARGET_STREAM);
         let cluster = &self.options.cluster;
-        // A script that began again could repair what the fault has broken.
+        // The target `all` leaves out the spared hosts, such as that of a test script: a script
+        // that restarted could repair what the fault has broken.
         if cluster.other_hosts > 0 {
             fault.spare(cluster);
         }
@@ -81,6 +85,7 @@ impl Simulation {
                 nodes.retain(|&node| self.can_hit(index, &fault, node));
                 (fault, nodes) = self.draw_action(&fault, &nodes, &mut stream)?;
             }
+            // Only the nodes that serve clients can be members. They come first in the cluster.
             Fault::Reconfigure { members } if cluster.served().count() < cluster.size() => {
                 nodes.retain(|node| node.index() < cluster.served().count());
                 *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
@@ -126,7 +131,8 @@ impl Simulation {
         }
     }
 
-    /// Whether a node has this action, or with `None` any.
+    /// Whether a node has this action, or with `None` any. An *action* is an input that the node
+    /// defines itself, and that a fault can give it.
     pub(crate) fn has_action(&self, node: NodeId, action: Option<&str>) -> bool {
         run_node_code(node, || match action {
             Some(text) => self.host.has_action(node, text),
@@ -200,6 +206,7 @@ impl Simulation {
         let size = members.len();
         let is_exposed = |node: &NodeId| !spared.contains(node);
 
+        // Picks one node of the target `among` that `fits`; the list is empty if there is none.
         let mut one_of = |among: &Target, fits: &dyn Fn(NodeId) -> bool| {
             let Some((_, mut nodes)) = self.resolve_target(among, choice, stream) else {
                 return Vec::new();
@@ -219,6 +226,7 @@ impl Simulation {
             Target::FollowerOf(among) => one_of(among, &|node| is_up(node) && !self.leads(node)),
             Target::Majority => self.random_nodes(size / 2 + 1, choice, stream),
             Target::Minority => self.random_nodes((size - 1) / 2, choice, stream),
+            // A majority, and a random number of the other members.
             Target::Most => {
                 let majority = size / 2 + 1;
                 let spare = size.saturating_sub(majority + choice.taken.len());
@@ -265,7 +273,7 @@ impl Simulation {
         nodes
     }
 
-    /// The running node that last claimed to lead the highest generation of a group.
+    /// The running node that last claimed to lead the highest generation (term in Raft) of a group.
     fn leader_of(&self, group: GroupId) -> Option<NodeId> {
         let leaders = self.machines.iter().filter_map(|machine| match machine.roles.get(&group) {
             Some(&(generation, Role::Leader)) => Some((generation, machine.id)),
@@ -292,8 +300,8 @@ impl Simulation {
         groups.collect::<SortedSet<_>>().iter().find_map(|&group| self.leader_of(group))
     }
 
-    /// Whether the target `follower` can mean this node. Beside servers that elect leaders, one
-    /// that does not, such as an application, is no follower.
+    /// Whether the target `follower` can mean this node. If some kinds of servers elect leaders, a
+    /// server of another kind, such as an application, is not a follower.
     pub(super) fn may_follow(&self, node: NodeId) -> bool {
         let Some(deployment) = &self.options.deployment else { return self.leader() != Some(node) };
         let elects = |kind: &ServerKind| kind.logs_role(Role::Leader);

@@ -106,7 +106,8 @@ impl Simulation {
     }
 
     /// Begins the faults that wait for what this node has just reported about itself: that it is a
-    /// new leader or a candidate, has committed, or is recovering.
+    /// new leader or a candidate, has committed, or is recovering. A leader is new if its
+    /// generation (term in Raft) is higher than that of all earlier leaders.
     #[inline]
     pub(crate) fn check_claim_triggers(&mut self, node: NodeId, claim: Claim) {
         let trigger = match claim {
@@ -168,7 +169,8 @@ impl Simulation {
         });
     }
 
-    /// Whether the latest action of the node `actor` brings an armed fault nearer to its start.
+    /// Whether the latest action of the node `actor` (a disk operation, a message or a reply)
+    /// brings an armed fault nearer to its start.
     fn counts_actions_of(&self, armed: &ArmedFault, actor: NodeId) -> bool {
         match armed.trigger {
             Some(trigger) => matches!(trigger, Trigger::Action { node, .. } if node == actor),
@@ -219,6 +221,7 @@ impl Simulation {
             let begun = self.begin_fault(armed.index);
             self.faults.trigger_node = outer_trigger_node;
             if !begun {
+                // Put it back. The list may have shrunk while it was out.
                 self.faults.armed.insert(next.min(self.faults.armed.len()), armed);
                 next += 1;
             }

@@ -69,8 +69,9 @@ impl Recovery {
 }
 
 impl Simulation {
-    /// Whether a lasting cut can keep a correct system from converging. Invariants see only the
-    /// nodes that reach the core, so a complete isolation is no obstacle. The `check` sees all.
+    /// Whether a cut that the recovery phase has left in place can keep a correct system from
+    /// converging. Invariants see only the nodes that reach the healed nodes (the *core*), so a
+    /// complete isolation is no obstacle to them. The command `check` sees all nodes.
     pub(super) fn does_cut_prevent_convergence(&self) -> bool {
         let health = &self.observer.outcome.health;
         let has_cut = health.core().is_some() && health.severed(self.now).is_some();
@@ -104,6 +105,8 @@ impl Simulation {
     pub(super) fn await_convergence(&mut self, traffic_sent: Repair) {
         let operations = self.observer.outcome.operations.total();
         let wait = &mut self.recovery.convergence;
+        // Skip the step if convergence is not judged, if the system may need traffic that is still
+        // to come, or if no operation has ended since the last failure.
         let repair = match wait.repair {
             Some(repair) if repair <= traffic_sent && wait.failed_after != Some(operations) => {
                 repair
@@ -118,6 +121,7 @@ impl Simulation {
         let is_new_wait = wait.since.is_none();
         let since = *wait.since.get_or_insert(self.now);
         let is_overdue = since + limit <= self.now;
+        // Run the command `check`, unless no operation has ended since its last run.
         if is_new_wait && wait.checked_after != Some(operations) {
             wait.checked_after = Some(operations);
             wait.has_check_failed = false;
@@ -145,7 +149,8 @@ impl Simulation {
         }
     }
 
-    /// Ends a wait in which these properties have not come true.
+    /// Ends a wait for convergence. `unconverged` has the properties that still do not hold. For
+    /// each earlier failure that now holds, it notes which traffic has repaired it.
     fn end_wait(&mut self, unconverged: &[&'static str], traffic_sent: Repair) {
         let wait = &mut self.recovery.convergence;
         wait.since = None;
