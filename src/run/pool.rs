@@ -73,8 +73,9 @@ impl Pool {
                 return (0..count).try_for_each(|item| consume(item, work(item)?));
             }
 
+            // The channel must close when the last worker ends, so drop this sender.
             drop(results);
-            // The threads end when the receiver is dropped.
+            // If the consumer stops early, the workers end because the receiver is gone.
             consume_in_order(receiver, consume)
         })
     }
@@ -105,6 +106,7 @@ impl WorkQueue {
 
             // The receiving thread resumes the panic.
             let result = catch_unwind(AssertUnwindSafe(|| work(item)));
+            // After a break or a panic, no later item is needed.
             if !matches!(result, Ok(ControlFlow::Continue(_))) {
                 self.end.fetch_min(item, Ordering::Relaxed);
             }

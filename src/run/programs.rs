@@ -64,7 +64,8 @@ pub fn programs_with(workloads: &'static [&'static dyn OwnWorkload]) -> Vec<&'st
     [MAELSTROM, SERVERS].map(|base| Box::leak(Box::new(host(base))) as &dyn System).into()
 }
 
-/// Executes `run`. Also returns its real cost, if it has run programs.
+/// Executes `run`, and also returns its real cost. That is `None` if no thread of a program has
+/// stopped for elara, which means that no program has run.
 pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) {
     let (result, usage) = elara_process::measure_usage(run);
     let [starts, clients, servers, elara] = usage.times;

@@ -92,6 +92,7 @@ impl<'a> Repeater<'a> {
             return Ok(Repetition::Different);
         }
 
+        // The repetition was stopped by a limit of events, so it takes the first run's real reason.
         if run.is_partial() {
             second.stopped.clone_from(&run.stopped);
             second.unknown_because.clone_from(&run.unknown_because);
@@ -99,8 +100,8 @@ impl<'a> Repeater<'a> {
         Ok(Repetition::Same(with_annotations_of(run, second)))
     }
 
-    /// Records in `run` that a repetition has differed from it, with the first event that differs
-    /// in some more runs.
+    /// Records in `run` that a repetition has differed from it. It makes more runs to find the
+    /// first event that differs, and lists the possible sources of nondeterminism.
     fn record_difference(self, run: &mut RunReport) -> Result<(), RunError> {
         if run.difference.is_some() {
             return Ok(());
@@ -137,6 +138,7 @@ impl<'a> Repeater<'a> {
             return Ok(None);
         }
 
+        // Rule out nondeterminism first. If a change is known, one repetition is enough for that.
         let change = self.change_since(replay, recorded);
         let repetitions = if change.is_some() { 1 } else { RUNS };
         for _ in 0..repetitions {
@@ -175,6 +177,7 @@ impl<'a> Repeater<'a> {
         (old != new).then(|| format!("it was recorded by elara {old}, and this is {new}"))
     }
 
+    /// Runs the scenario with the seed and the ablations of `run`, and otherwise with `options`.
     fn run_again(self, run: &RunReport, options: &RunOptions) -> Result<RunReport, RunError> {
         let options = RunOptions {
             seed: Some(run.seed),
@@ -188,8 +191,8 @@ impl<'a> Repeater<'a> {
     }
 
     /// Repeats the run several times with a trace, and describes the first difference between the
-    /// repetitions; `None` if they are identical. One with a violation replaces a `run` without
-    /// any.
+    /// repetitions; `None` if they are identical. If `run` has no violation, a repetition that has
+    /// one replaces it.
     fn find_difference(self, run: &mut RunReport) -> Result<Option<String>, RunError> {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
         let first = with_call_notes(|| self.run_again(run, &traced))?;
@@ -260,6 +263,7 @@ fn with_annotations_of(first: &RunReport, repetition: RunReport) -> RunReport {
 fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
     let traces = runs.map(|run| &run.recording.trace[..]);
     let difference = first_difference(traces);
+    // If a trace was cut short, its end is not a real difference.
     let has_both_events = matches!(difference, Some((Some(_), Some(_))));
     if !has_both_events
         && let Some(partial) = runs.iter().find(|run| run.is_partial())

@@ -189,11 +189,12 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// The violations that no broken assumption explains, in the order of time. Known ones are
-    /// left out if there is another.
+    /// The violations that no broken assumption explains, in the order of time. Those that the
+    /// scenario lists as `known` are left out if the run also has a new one.
     pub fn conclusive_violations(&self) -> impl Iterator<Item = &ViolationReport> {
         self.violations.iter().filter(|violation| match violation.status {
             ViolationStatus::Counts => true,
+            // `self.known` is empty if the run has a new violation.
             ViolationStatus::Known(_) => !self.known.is_empty(),
             ViolationStatus::Excused(_) => false,
         })
@@ -355,7 +356,7 @@ pub enum Tolerance {
 }
 
 impl Tolerance {
-    /// Whether it accepts this many `unknown` runs, beside this many that are `decided`.
+    /// Whether it accepts `unknown` runs without a verdict, given `decided` runs with one.
     #[must_use]
     pub const fn accepts(self, unknown: u64, decided: u64) -> bool {
         match self {

@@ -1,4 +1,6 @@
 //! The state of the nodes at a violation, in a few lines. Long states are cut to their differences.
+//!
+//! A *state* is the `Debug` text of a node. A *path*, such as `log[3].term`, names a part of it.
 
 mod message;
 mod readable;
@@ -23,7 +25,8 @@ const ROWS_MAX: usize = 10;
 /// The most rows about the items of one collection.
 const ITEM_ROWS_MAX: usize = 3;
 
-/// Formats a dump as headings, each followed by indented rows.
+/// Formats a dump as headings, each followed by indented rows: the backtrace, the notes and the
+/// changes of the last handler, and the states of the nodes.
 pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
     let mut dump = dump.clone();
     for state in dump.states.iter_mut().map(|(_, state)| state).chain(&mut dump.before) {
@@ -131,7 +134,8 @@ fn states(nodes: &[(NodeId, String)], at: Instant, words: &Words<'_>) -> (String
         return (format!("State of {} at {at}", names.join(", ")), selected(rows.collect()));
     }
 
-    // A replica that lags is normal. Two that disagree are the likelier cause.
+    // A replica that lags is normal. Two that disagree are the likelier cause. So a field comes
+    // last if it is only absent on some nodes, and equal on all others.
     differing
         .sort_by_key(|(_, values)| values.iter().flatten().min() == values.iter().flatten().max());
     let rows = differing.into_iter().map(|difference| by_node(difference, &names));
@@ -153,12 +157,13 @@ fn by_node((path, values): Difference<'_>, names: &[String]) -> (String, String)
     (path, printable_line(&groups.collect::<Vec<_>>().join("; "), 3 * WHOLE_MAX))
 }
 
+/// A value as one printable line of limited length; `None` is shown as "absent".
 fn shown(value: Option<&str>) -> String {
     printable_line(value.unwrap_or("absent"), WHOLE_MAX)
 }
 
-/// Formats the first few pairs of a path and a text. One long collection must not push out the
-/// fields after it.
+/// Formats the first few pairs of a path and a text, and says how many are left out. Each
+/// collection gets only a few rows, so that a long one does not hide the fields after it.
 fn selected(rows: Vec<(String, String)>) -> Vec<String> {
     let total = rows.len();
     let mut collections = Vec::new();

@@ -67,6 +67,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
         add_other_results(&mut report, run);
     }
 
+    // A violation is new if it is neither known nor excused.
     let has_new = report.violations.iter().any(|found| found.status == ViolationStatus::Counts);
     if !has_new {
         let known = report.violations.iter().filter_map(|found| match &found.status {
@@ -121,7 +122,9 @@ fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 }
 
-/// Adds a violation to the report, with its status.
+/// Adds a violation to the report, with its status: it counts, is known, or is excused. If that
+/// leaves a doubt, it also adds a reason for the verdict *unknown*. `is_found_at_end` means that
+/// the checker reported it in its final check, not during the run.
 fn add_violation(
     report: &mut RunReport,
     run: &Circumstances<'_>,
@@ -170,6 +173,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         match verdict {
             _ if report.violations.iter().any(|found| found.property == *property) => {}
             Verdict::Ok => {
+                // A property that need only hold sometimes does not count as a check.
                 has_checked |= property.when != When::Sometimes;
                 report.held.push(name);
             }
@@ -227,7 +231,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
 fn mark_unknown_if_vacuous(report: &mut RunReport, run: &Circumstances<'_>, has_checked: bool) {
     let Circumstances { scenario, outcome, overview, .. } = run;
 
-    // Like a script, a list of steps may be about something else than updates.
+    // A list of steps, like a script, may test something other than updates, so it needs none.
     let has_listed_steps = scenario.steps.is_some() && !run.has_nemesis;
     if !has_listed_steps && let Some(reason) = gaps::why_no_update(scenario, outcome, overview) {
         if report.unknown_because.is_empty() {
@@ -248,7 +252,7 @@ fn mark_unknown_if_vacuous(report: &mut RunReport, run: &Circumstances<'_>, has_
 }
 
 impl Circumstances<'_> {
-    /// Why the run has not reached its end, if it has not.
+    /// The reason why the run ended early, if it did.
     fn early_end(&self) -> Option<String> {
         if let Some(stop) = EarlyStop::of(self.outcome, self.overview) {
             return Some(stop.to_string());

@@ -155,6 +155,7 @@ impl Warnings {
 
         let mut waits =
             vec![("workload.retry", workload.retry), ("workload.backoff", workload.backoff)];
+        // Without sessions, an update is not retried, so its attempt lasts for the whole timeout.
         if scenario.system.description.sessions == SessionSupport::None {
             waits.push(("workload.timeout", workload.timeout));
         }
@@ -278,7 +279,8 @@ impl Warnings {
     fn check_scheduled_faults(&mut self, scenario: &Scenario) {
         let end = scenario.fault_window().to;
         let cluster = &scenario.cluster;
-        // A region includes its clients.
+        // A single node still has links to cut if it has a region, which includes its clients, or
+        // if the clients are programs.
         let is_alone = cluster.size() == 1
             && cluster.regions.is_empty()
             && !scenario.host().has_client_programs;
@@ -329,6 +331,7 @@ impl Warnings {
         };
         for (index, generator) in generators.iter().enumerate() {
             let every = generator.every.tenth_percentile();
+            // With `in-turn`, the first fault begins at once.
             if every > window && !generator.in_turn {
                 let every = rounded_text(every);
                 let window = duration_text(window);

@@ -64,6 +64,7 @@ fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
     }
 }
 
+/// A target as text: the names of its nodes and regions, or a word such as `leader`.
 fn name_of(cluster: &Cluster, target: &Target) -> String {
     let names = |targets: &[Target]| -> Vec<String> {
         targets.iter().map(|target| name_of(cluster, target)).collect()

@@ -38,6 +38,8 @@ pub(crate) fn first_disks(deployment: &Deployment) -> DisksResult {
     // Other threads wait meanwhile, since they most likely need the same disks.
     let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     for (cached, inputs, disks) in &*cache {
+        // `try_reuse` checks that this run sees the real machine as the cached `init` did, and adds
+        // the files that `init` has read to this run's inputs.
         if cached == deployment && inputs.try_reuse() {
             return disks.clone();
         }
@@ -67,6 +69,7 @@ fn run_init(deployment: &Deployment) -> DisksResult {
         ..SimulationOptions::default()
     };
 
+    // `unready` has the servers whose `init` has not succeeded, with their output and the reason.
     let (host, unready) = init::host(deployment);
     let simulation = Simulation::with_host(options, host, Checkers::default());
     let disks = simulation.first_disks_at(Instant::ZERO + TIME_MAX);

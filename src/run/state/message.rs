@@ -18,6 +18,7 @@ pub fn message_fields(
 ) -> Vec<(String, String)> {
     let row = |name: &str, value| (name.to_owned(), shorten_ids(&words.plain_field(name, value)));
 
+    // Unwrap the message layer by layer, until a layer is listed or is a struct.
     let mut inner = content;
     while let Some(composite) = Composite::parse(inner) {
         // A variant may have the name of the struct inside it.

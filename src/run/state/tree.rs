@@ -42,6 +42,7 @@ fn compare<'a>(
         _ => return found.push((shown_path(path), values)),
     };
 
+    // Compare each field or item that any of the values has, once.
     let by_label: Vec<SortedMap<PartLabel<'_>, &str>> =
         parsed.iter().map(|one| one.parts.iter().copied().collect()).collect();
     let mut seen = SortedSet::new();

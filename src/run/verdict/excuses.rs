@@ -50,6 +50,8 @@ impl Circumstances<'_> {
             return Some(Excuse::Dismisses(reason));
         }
 
+        // A node may exit cleanly over a damaged disk. If it has crashed instead, or has had the
+        // time to repair its data, the damage is only a possible cause.
         if let Some(DamagedNode { node, has_crashed }) = found.damaged
             && let Some(Damage { cause, has_recovered }) = self.damage(node, found.at)
         {
@@ -86,6 +88,7 @@ impl Circumstances<'_> {
 
     /// Why even a correct system could have missed this deadline.
     fn excuse_for_missed_deadline(&self, found: &Violation) -> Option<String> {
+        // Only an absent server excuses a failed client.
         if found.kind == ViolationKind::Unserved {
             return self.absent_server(found);
         }

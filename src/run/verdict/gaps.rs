@@ -48,6 +48,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         gaps.push(format!("the {kind} of faults[{index}] never took effect: {reason}"));
     }
 
+    // Missing final reads matter if a checker that relies on them is required, or has passed.
     let needs_reads = |(property, verdict): &(Property, Verdict)| {
         property.needs_final_reads && (property.is_required || *verdict == Verdict::Ok)
     };
@@ -107,6 +108,7 @@ pub fn why_no_update(
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
+        // Only random faults can be held back.
         .find(|(_, scheduled)| scheduled.can_be_held_back && scheduled.fault.is_disturbance());
 
     let Some((index, first)) = first else {

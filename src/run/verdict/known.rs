@@ -30,7 +30,8 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
             return Novelty::New;
         };
 
-        // An invariant may be false after every step. But each crash may explain an outage.
+        // An invariant may be false after every step, so only its first violation is kept. But each
+        // crash of a node may explain an outage, and an entry with `log` is only matched later.
         let matters_once = known[index].log.is_none() && found.failed_node().is_none();
         if matters_once && !seen.insert(index) { Novelty::Repeated } else { Novelty::Tolerated }
     }
