@@ -46,6 +46,8 @@ impl Object for Cluster {
     }
 }
 
+/// The key `nodes`: the names of the nodes or their number, or a number for each kind of node. The
+/// names must not collide with those of the twins and the other hosts that the system adds.
 const NAMES: Codec<Vec<String>> = Codec::new(
     || {
         schema::any_of([
@@ -108,7 +110,7 @@ fn read_kind_sizes(json: &Json, kinds: &[NodeKind]) -> Decoded<Vec<String>> {
     Ok(Cluster::names_of_kinds(kinds, &sizes))
 }
 
-/// Rejects a number of nodes that contradicts the tolerance of their kind.
+/// Rejects a number of nodes with which their kind cannot tolerate the failures that it claims to.
 fn check_size(json: &Json, kind: &NodeKind, size: usize) -> Decoded<()> {
     let hint = || format!("use at least {} nodes", kind.count_min);
     kind.check_count(size).map_err(|problem| Problem::at(json, problem).hint(hint()))

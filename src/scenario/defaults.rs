@@ -39,14 +39,16 @@ fn remove_needless_keys(root: &mut Value, pointer: &str, is_same: &dyn Fn(&Value
         if is_same(&smaller) {
             *root = smaller;
         } else {
+            // A JSON pointer escapes `~` and `/` in a key (RFC 6901).
             let escaped = key.replace('~', "~0").replace('/', "~1");
             remove_needless_keys(root, &format!("{pointer}/{escaped}"), is_same);
         }
     }
 }
 
-/// Whether the JSON means this scenario, both with the keys that its builder adds and without them.
-/// So a record does not rely on a setting of the builder, which its user may change.
+/// Whether the JSON means this scenario, both with and without the default keys that the builder of
+/// a user's cluster adds. So a recorded failure does not rely on a setting of the builder, which
+/// its user may change.
 fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
     let systems = [scenario.system.description];
     let mut ids = IdAllocator::default();

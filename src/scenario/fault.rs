@@ -134,6 +134,7 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
 /// The value of `action` that lets the seed choose.
 const ANY_ACTION: &str = "any";
 
+/// Lists the keys of the fault `action`. An `action` of `None` is written as `any`.
 fn action_keys(target: &mut Target, action: &mut Option<&'static str>, keys: &mut Keys<'_>) {
     let mut text = action.unwrap_or(ANY_ACTION);
     keys.key("action", "the `Debug` text of the action, or `any`")

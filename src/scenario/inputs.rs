@@ -117,6 +117,7 @@ fn format(file: &RecordedFile) -> String {
 /// Reads a line that [`format()`] wrote: a kind, perhaps a mode in parentheses, and the details.
 fn parse(text: &str) -> Option<RecordedFile> {
     let (head, rest) = text.split_once(' ').unwrap_or((text, ""));
+    // A colon after `directory` means that the names of its entries follow.
     let is_listed = head.ends_with(':');
     let head = head.strip_suffix(':').unwrap_or(head);
     let (kind, mode) = match head.strip_suffix(')').and_then(|head| head.split_once('(')) {

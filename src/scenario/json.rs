@@ -300,6 +300,7 @@ impl Parser<'_> {
         Json { id, origin, content }
     }
 
+    /// Reads an object, from its `{` through its `}`.
     fn entries(&mut self) -> Vec<JsonEntry> {
         let mut entries = Vec::new();
         self.offset += 1;
@@ -322,6 +323,7 @@ impl Parser<'_> {
         entries
     }
 
+    /// Reads a list, from its `[` through its `]`.
     fn items(&mut self) -> Vec<Json> {
         let mut items = Vec::new();
         self.offset += 1;
@@ -335,6 +337,7 @@ impl Parser<'_> {
         items
     }
 
+    /// Reads a string. It only finds the closing quote, and lets `serde_json` decode the escapes.
     fn string(&mut self) -> String {
         let bytes = self.text.as_bytes();
         let start = self.offset;

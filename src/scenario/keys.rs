@@ -318,6 +318,7 @@ impl Key<'_, '_> {
         self.bind_nested(Presence::Optional, visit);
     }
 
+    /// Reads, writes or describes a key whose value is an object with the keys that `visit` lists.
     fn bind_nested(self, presence: Presence, visit: impl FnOnce(&mut Keys<'_>)) {
         let Self { keys, name, about, synonyms } = self;
         match keys {

@@ -49,8 +49,9 @@ pub const BRANCHES: Codec<Vec<Instant>> = Codec::new(
     |times, cluster| times.iter().map(|time| (TIME.write)(time, cluster)).collect(),
 );
 
-/// Whether the captions of a lesson stay true after this `--set` option. They describe the run
-/// without a pattern and the run with it, and these two options only select the latter.
+/// Whether the captions of a lesson stay true after this `--set` option. A lesson has captions for
+/// the run without a pattern and for the run with it. These two options only switch to the run with
+/// it; any other may change the events.
 pub fn keeps_captions(change: &str) -> bool {
     ["without=[]", "expect=ok"].contains(&change)
 }

@@ -289,6 +289,7 @@ impl Scenario {
             .map_err(|problem| document.error(&tree, problem))?;
 
         if overrides.is_empty() {
+            // A recorded failure also has the settings of the scenario that found it.
             origin::check(&document, &tree, systems)?;
         } else {
             // With overrides, the run is no longer the recorded one.
@@ -315,8 +316,8 @@ impl Scenario {
         Self::parse_with(&systems, "scenario", text.as_bytes(), &[change.to_owned()])
     }
 
-    /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or
-    /// else the whole scenario.
+    /// Turns the warning `problem` into a message with a location: that of the first of `paths`
+    /// that the file sets, or else the whole scenario. So the `Ok` value is a `ScenarioError` too.
     ///
     /// # Errors
     /// If the bytes are not a scenario.

@@ -39,8 +39,8 @@ impl Scenario {
         commands
     }
 
-    /// Presents damage to the `files` of a server as a command that the user must trust, because it
-    /// can turn an accepted script into another one. `None` for any other fault.
+    /// Presents damage to the `files` of a server as a command that the user must approve: the
+    /// damage could turn an approved script into a different one. `None` for any other fault.
     fn damage_as_command(&self, fault: &Fault) -> Option<ShellCommand> {
         let Fault::Damage(damage) = fault else { return None };
         let files = self.system.deployment.as_ref()?.servers.iter().flat_map(|kind| &kind.files);

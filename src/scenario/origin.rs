@@ -66,6 +66,7 @@ pub(super) fn check(
     let Some(mut merged) = merged_tree(record) else { return Ok(()) };
     let Err(problem) = read(&mut merged, systems, Path::new(document.file)) else { return Ok(()) };
 
+    // The merged values keep their ids, so the path shows where in the record the problem is.
     let error = document.error(record, problem);
     if path_covers("failure.origin", &error.path) { Err(error) } else { Ok(()) }
 }

@@ -12,7 +12,9 @@ use crate::servers::shipped;
 use crate::workload::read_kind;
 use crate::{Scenario, ScenarioError, blank, comment, overrides, read_version, to_value};
 
-/// Parses the file, completes it if it is about a user's cluster, and applies the overrides.
+/// Parses the file into a tree, and applies the `--set` options. It also adds the keys that the
+/// file only implies: the defaults of a cluster that a user has built in Rust, and the keys of
+/// servers that come with elara.
 pub fn parse_tree(
     document: &Document<'_>,
     systems: &[&'static Description],
@@ -48,6 +50,7 @@ fn named_system(json: &Json, systems: &[&'static Description]) -> Option<&'stati
 /// The keys that the builder of the scenario's cluster implies. If a program has only one cluster,
 /// the scenario need not name it.
 fn default_keys(json: &Json, systems: &[&'static Description]) -> Option<Value> {
+    // A `system` with `options` may leave out its `kind`.
     let is_named = json.get("system").is_some_and(|system| system.get("options").is_none());
     let system = match systems {
         [only] if !is_named && json.get("servers").is_none() => only,

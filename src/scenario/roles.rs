@@ -46,6 +46,7 @@ pub const NODE_NAME: Codec<NodeName> = Codec::new(
         Ok(role @ Target::Role(index)) if is_single(&role, context.cluster()) => {
             Ok(NodeName::Role(index))
         }
+        // Any other target that is resolved only during the run, such as `leader`.
         Ok(role) if role.nodes(context.cluster()).is_none() => {
             let hint = "name a node, or one of the `roles` that stands for a single node";
             Err(Problem::expected(json, "one node").hint(hint))

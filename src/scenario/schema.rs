@@ -120,6 +120,7 @@ fn system_definitions(
         })
         .collect();
 
+    // The system of real servers is chosen by the key `servers`, so `system` cannot name it.
     let named = systems.iter().filter(|system| !system.host.has_client_programs);
     let ablations = systems.iter().flat_map(|system| system.ablations);
     let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
@@ -164,6 +165,7 @@ pub(super) fn of_keys(visit: impl FnOnce(&mut Keys<'_>)) -> Value {
     object(Keys::describe(visit))
 }
 
+/// The JSON Schema of an object with these keys and `$comment`. It rejects any other key.
 fn object(object: ObjectSchema) -> Value {
     let required = object.keys.iter().filter(|key| key.presence == Presence::Required);
     let required: Vec<&str> = required.map(|key| key.name).collect();

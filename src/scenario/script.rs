@@ -45,6 +45,8 @@ pub(super) fn operation_keys(
 ) {
     keys.key("do", "the function").required(function, FUNCTION);
 
+    // The same code reads and writes. `given_key` and `given_value` are as in the file, where
+    // `None` means that the key is left out. After reading, the final check stores them.
     let mut given_key = (*key != Value::Nil).then(|| key.clone());
     keys.key(
         "key",

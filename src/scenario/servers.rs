@@ -46,7 +46,8 @@ const COMMAND_TIMEOUT_DEFAULT: Duration = Duration::from_secs(3_600);
 const DEFAULT_CLIENTS_MIN: u32 = 3;
 
 impl Scenario {
-    /// Lists `servers`, and the keys that only go with it.
+    /// Lists `servers`, and the keys that only go with it. After reading them, it sets the system,
+    /// the cluster and the defaults for real servers, which later keys may override.
     pub(super) fn server_keys(&mut self, keys: &mut Keys<'_>) {
         let mut kinds =
             self.system.deployment.as_ref().map(|deployment| deployment.servers.clone());
@@ -224,6 +225,7 @@ pub fn check_command_text(json: &Json, deployment: &Deployment) -> Decoded<()> {
     })?;
 
     // The braces that are left belong to another language, unless they look like a typing error.
+    // The last three placeholders are not plain words in braces, so no typo is compared to them.
     let [plain_names @ .., _each, _peers, _first] = PLACEHOLDERS;
     for (at, _) in filled.match_indices('{') {
         let Some((word, _)) = filled[at + 1..].split_once('}') else { continue };
@@ -313,7 +315,8 @@ const DATE: Codec<Duration> = Codec::new(
 
 /// Parses `2030-01-31` or `2030-01-31T12:00:00Z` into the time since the Unix epoch.
 fn parse_date(text: &str) -> Option<Duration> {
-    // A clock has 63 bits of nanoseconds, and faults move it in both directions.
+    // A clock has 63 bits of nanoseconds, and faults move it in both directions, so the year must
+    // be from 1980 to 2199. Such dates sort as texts.
     if !text.is_ascii() || !("1980".."2200").contains(&text) {
         return None;
     }

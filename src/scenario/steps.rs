@@ -116,6 +116,8 @@ fn read_steps(json: &Json, context: &Context<'_>) -> Decoded<Vec<Step>> {
     Ok(steps.into_iter().map(|(_, step)| step).collect())
 }
 
+/// Reads one step. The keys that it has choose a blank step of the right kind and form, whose
+/// fields `step_keys` then fills.
 fn read_step(json: &Json, context: &Context<'_>) -> Decoded<Step> {
     let Some((_, mut step)) = blank_steps().into_iter().find(|(key, _)| json.get(key).is_some())
     else {
@@ -138,6 +140,7 @@ fn read_step(json: &Json, context: &Context<'_>) -> Decoded<Step> {
     Ok(step)
 }
 
+/// Lists the keys of this kind of step, for reading, writing and the schema.
 fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
     keys.object("the step", "One step of a stepped run.");
     match step {

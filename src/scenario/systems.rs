@@ -264,6 +264,8 @@ impl UnknownPattern {
     }
 }
 
+/// Rejects the name of a pattern that this system cannot switch off. Its `ablations` list those
+/// that it can.
 fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownPattern> {
     let names = system.ablations.iter().map(|ablation| ablation.name);
     if names.clone().any(|known| known == name) {

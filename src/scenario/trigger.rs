@@ -215,8 +215,8 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Trigger> {
     }
 }
 
-/// Rejects the target `there` without a trigger, a trigger that cannot fire, and one for a fault
-/// that cannot wait.
+/// Rejects a trigger that can never fire on real servers, and the target `there` in a fault without
+/// a trigger.
 pub fn check(
     json: &Json,
     fault: &Fault,

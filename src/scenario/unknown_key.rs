@@ -23,7 +23,8 @@ const TOP_LEVEL: &str = "the scenario itself, not in a part of it";
 const COMMENT: KnownName<'_> =
     KnownName { name: comment::KEY, synonyms: &["//", "#", "comment", "comments", "note"] };
 
-/// The error for a key that is not among the `known` keys of its object, with the best hint.
+/// The error for a key that is not among the `known` keys of its object. The hint is the first that
+/// applies: a synonym or a typo, the object in which the key belongs, a looser match, or all keys.
 pub fn unknown_key(
     entry: &JsonEntry,
     object_name: &str,
@@ -151,6 +152,7 @@ fn collect_objects<'s>(
         objects.push(schema);
     }
     if schema["items"].is_object() {
+        // The objects of the item schema are the entries. Lists inside lists are ignored.
         collect_objects(root, &schema["items"], depth_left, entries, &mut Vec::new());
     }
     for schema in schema["anyOf"].as_array().into_iter().flatten() {

@@ -118,7 +118,7 @@ impl Object for WorkloadOptions {
 
         let once =
             keys.key("once", "whether clients never repeat an update whose outcome is unknown");
-        // A kind may have another default.
+        // A kind may have the default `true`, so with a kind even `false` must be written.
         if self.kind.is_some() {
             once.defaulted(&mut self.once, FLAG);
         } else {
@@ -200,7 +200,9 @@ const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
 fn read_argument_range(entry: &JsonEntry, context: &Context<'_>) -> Decoded<(String, (i64, i64))> {
     let function = context.functions.get().read(entry.id, &entry.key)?;
 
-    // The elements of a set are unique, unless they have a range.
+    // With a named workload, only the functions that it lists in `arguments` take a range. A
+    // workload with `reads_every_node`, such as a set, accepts one for other functions too: the
+    // elements of a set are unique, unless they have a range.
     let ignores_range = |kind: Workload| {
         !kind.reads_every_node && kind.arguments.iter().all(|(name, _)| *name != function)
     };
@@ -346,6 +348,7 @@ fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
 /// Whether the system may serve this function: `false` only if it is known to lack it.
 fn is_served(name: &str, context: &Context<'_>) -> bool {
     let system = context.system.get();
+    // Only a standard function, or one of a built-in system, can be known to be missing.
     match &context.workload {
         None => {
             !functions::STANDARD.contains(&name)
@@ -410,6 +413,7 @@ fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()>
         return Ok(());
     }
 
+    // The name may still be that of a function of a built-in workload.
     let (Workload { name: kind, .. }, function) = resolve(None, name);
     if function.is_defined() {
         return reject(&format!(", or set `workload.kind` to \"{kind}\" to use the built-in one"));

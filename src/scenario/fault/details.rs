@@ -44,6 +44,8 @@ const DRIFT: Codec<i64> = Codec::new(
 
 const UP_TO_A_MILLION: Codec<u32> = number32::<1, 1_000_000>();
 
+/// Lists the keys of the fault `link`. The same code reads and writes, so the ends are first copied
+/// into the form of a file, and the final check copies them back after reading.
 pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
     keys.object(
         "the link fault",
@@ -277,6 +279,7 @@ pub const LOSES: Codec<Vec<(NodeId, Vec<Loss>)>> = Codec::new(
     },
 );
 
+/// Reads an object such as `{ "n1": ["rename count.new"] }`.
 fn read_losses(json: &Json, cluster: &Cluster) -> Decoded<Vec<(NodeId, Vec<Loss>)>> {
     if matches!(json.content, JsonContent::List(_) | JsonContent::Text(_)) {
         let hint =

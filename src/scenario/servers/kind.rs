@@ -100,6 +100,7 @@ impl Object for ServerKind {
 
 pub const KINDS: Codec<Vec<ServerKind>> = Codec::new(
     || {
+        // `run` may be left out if `use` provides it.
         let mut kind = schema_of::<ServerKind>();
         kind["required"] = json!([]);
         kind["anyOf"] = json!([{ "required": ["run"] }, { "required": [USE] }]);
@@ -148,6 +149,7 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
         return Err(Problem::at(json, "all kinds of servers are spared").hint(hint));
     }
 
+    // Host names ignore case, and a target may name a kind in the place of a server.
     let mut names = Cluster::of_servers(&deployment).names;
     names.extend(deployment.servers.iter().map(|kind| kind.name.clone()));
     names.sort_by_key(|name| name.to_ascii_lowercase());

@@ -63,6 +63,7 @@ pub fn level_named(workload: &Workload, text: &str) -> Result<Level, String> {
         Some((name, bound)) => (name, Some(bound)),
         None => (text, None),
     };
+    // A workload of transactions also accepts other names of consistency models.
     if data_type(workload).is_some() {
         name = Consistency::of_model(name)?.map_or(name, |level| level.name);
     }
