@@ -78,13 +78,14 @@ fn escaped(text: &str) -> String {
     text.chars().map(escape).collect()
 }
 
-/// Passes a claim to elara, which reads those of a traced program from its standard output.
+/// Passes a claim to elara: directly if the node is simulated on this thread, or on the standard
+/// output if it is a process on elara's kernel. Otherwise `claim` is not even called.
 fn send<'a>(claim: impl FnOnce() -> ServiceClaim<'a>) {
     if let Some(receive) = RECEIVER.get() {
         receive(claim());
     } else if *IS_TRACED {
         let body = fields(claim());
-        // The service may have written a part of a line.
+        // Start a new line, because the service may have written a part of one.
         println!("\n{{\"src\": \"service\", \"dest\": \"elara\", \"body\": {{ {body} }}}}");
     }
 }
