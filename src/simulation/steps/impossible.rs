@@ -1,4 +1,5 @@
-//! Explains why a listed step cannot happen, and what could happen instead.
+//! Explains why a listed step cannot happen, and what could happen instead. A *step* is one event
+//! that a scenario prescribes, such as the delivery of a message or the firing of a timer.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
@@ -42,6 +43,7 @@ impl Stepper<'_> {
                 format!("client {client} has no request that it may repeat")
             }
             Step::Action { node, action } if self.simulation.machines[node.index()].is_up => {
+                // A node only offers to pick an action by a random number, so we sample a few.
                 let host = &self.simulation.host;
                 let draws = (0..NAMED_MAX as u64).filter_map(|word| host.choose_action(node, word));
                 let examples: SortedSet<&str> = run_node_code(node, || draws.collect());

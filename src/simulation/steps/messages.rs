@@ -1,4 +1,5 @@
-//! The messages between the nodes of a stepped run.
+//! The messages between the nodes of a stepped run: a run in which a list or a scheduler chooses
+//! each delivery, timeout and request as one *step*.
 //!
 //! All of them are kept until the last step, because any may still arrive, or arrive again. On an
 //! ordered link, only the oldest can arrive, and only once.
@@ -59,8 +60,8 @@ impl HeldMessage {
 }
 
 impl HeldMessages {
-    /// Describes a message so that a replay can find it: by its ends, its kind, the step that sent
-    /// it, and its position among such messages of that step.
+    /// Describes a message so that a replay can find it: by its sender, its receiver, its kind, the
+    /// step that sent it, and its position (`skip`) among such messages of that step.
     pub fn delivery_of(&self, id: MessageId) -> MessageName {
         let HeldMessage { from, to, kind, sent_in, has_arrived, .. } = self.all[id];
         let first =
@@ -70,20 +71,23 @@ impl HeldMessages {
     }
 
     /// The message that fits a name best: one of the named step, or else of the nearest earlier
-    /// step, or else the first later one.
+    /// step, or else the first later one. An inexact match keeps a list of steps playable after
+    /// some of its steps were removed.
     fn find(&self, delivery: &MessageName) -> Option<MessageId> {
         let fits = |id: &MessageId| self.all[*id].fits(delivery);
         let latest_step = delivery.sent_in.unwrap_or(u32::MAX);
         let end = self.all.partition_point(|message| message.sent_in <= latest_step);
         let Some(last) = (0..end).rfind(fits) else { return (end..self.all.len()).find(fits) };
 
+        // Among the fitting messages of the step that sent `last`, pass over the first `skip`.
         let start = self.all.partition_point(|message| message.sent_in < self.all[last].sent_in);
         (start..last).filter(fits).nth(delivery.skip as usize).or(Some(last))
     }
 }
 
 impl Stepper<'_> {
-    /// Takes a packet out of the network, until a step delivers it.
+    /// Takes the packet with this `key` out of the network, until a step delivers it. `due` is when
+    /// the network would have delivered it. A hello, which opens a connection, needs no step.
     pub fn hold_message(&mut self, key: usize, due: Instant) {
         let mut packet = self.simulation.packets.remove(key);
         if matches!(packet.content, PacketContent::Hello) {
@@ -122,6 +126,7 @@ impl Stepper<'_> {
         let Some(id) = found else { return false };
 
         self.advance_to(self.messages.all[id].due);
+        // `record` lists the step as played, and fails only if the run must stop.
         if !self.record(Step::Deliver(self.messages.delivery_of(id))) {
             return false;
         }
@@ -132,7 +137,8 @@ impl Stepper<'_> {
             let copy = run_node_code(message.from, || self.simulation.host.duplicate(original));
             message.packet = Some(Packet { content: PacketContent::Message(copy), ..packet });
         }
-        if std::mem::replace(&mut message.has_arrived, true) {
+        let is_duplicate = std::mem::replace(&mut message.has_arrived, true);
+        if is_duplicate {
             self.simulation.network.count_duplicate();
         }
 
@@ -156,7 +162,8 @@ impl Stepper<'_> {
         true
     }
 
-    /// Loses messages in flight. Returns false if the step cannot happen.
+    /// Loses the messages in flight that have the sender, receiver and kind of `group`, or all of
+    /// them for `None`. Returns false if the step cannot happen.
     pub fn lose(&mut self, group: Option<MessageGroup>) -> bool {
         let has_any = self.messages.all.iter().any(|message| message.is_lost_with(group));
         if (group.is_some() && !has_any) || !self.record(Step::Lose(group)) {

@@ -1,4 +1,6 @@
-//! The scheduler of stepped runs, with its two searches.
+//! The scheduler of stepped runs, with its two searches. In such a run, no message arrives, no
+//! timer fires and no client acts until the scheduler chooses that as the next *step*. The *budget*
+//! is the number of steps that it may still take.
 //!
 //! - [`leader_churn`] runs one short term after another. It finds the bugs that need several
 //!   leaders in a row.
@@ -166,8 +168,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
-    /// For each kind, how many of these nodes make a quorum: those that remain after the losses
-    /// that the kind tolerates, or a majority if it states none.
+    /// For each kind of node, how many of `nodes` make a quorum: those that remain after the losses
+    /// that the kind tolerates, or a majority if it states none. A *twin*, a second node with the
+    /// identity of another, does not count.
     fn quorum_sizes(&self, nodes: &[NodeId]) -> Vec<usize> {
         let options = &self.stepper.simulation.options;
         let mut sizes = vec![0; options.cluster.kinds.len().max(1)];
@@ -177,13 +180,14 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
         for (kind, size) in sizes.iter_mut().enumerate() {
             let stated = options.tolerance.get(kind).map_or(0, |kind| kind.may_lose.of(*size));
-            let missing = if stated > 0 { stated } else { AtMost::Minority.of(*size) };
-            *size = (*size - missing).max(1);
+            let tolerated_losses = if stated > 0 { stated } else { AtMost::Minority.of(*size) };
+            *size = (*size - tolerated_losses).max(1);
         }
         sizes
     }
 
-    /// Keeps the first `sizes` nodes of each kind. Of two twins, only the first counts.
+    /// Keeps the first `sizes[kind]` nodes of each kind. Of two nodes with the same identity, only
+    /// the first counts.
     fn first_quorum(&self, nodes: Vec<NodeId>, mut sizes: Vec<usize>) -> Vec<NodeId> {
         let cluster = &self.stepper.simulation.options.cluster;
         let mut quorum: Vec<NodeId> = Vec::new();
@@ -219,6 +223,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         if !self.stepper.begin(step) {
             return Reaction::Impossible;
         }
+        // The node may crash in the middle of the handler that this step has started.
         let was_interrupted = self.maybe_interrupt(node, kind);
         self.collect_sent();
         if was_interrupted {
@@ -238,6 +243,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             self.views[node.index()].changed_role = sent_before;
         }
 
+        // Without roles, a broadcast in response to a message is the sign of a won election.
         let has_won = if self.sees_roles {
             has_new_role && self.leads(node)
         } else {
@@ -279,6 +285,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     fn partition_around(&mut self, node: NodeId) {
         let quorum = self.quorum_sizes(&self.participants);
         let quorum_size = quorum.iter().sum::<usize>().max(2);
+        // `None` stands for a bare quorum.
         let size = if self.chance(self.strategy.minority) {
             Some(1 + self.random.below(quorum_size as u64 - 1) as usize)
         } else if self.chance(self.strategy.everybody) {
@@ -325,7 +332,8 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.strategy = strategy;
     }
 
-    /// Whether the workload has updates, and none has succeeded yet.
+    /// Whether the workload has updates, and none has succeeded yet. Only a workload with updates
+    /// has *probes*: the updates that test progress after the faults.
     fn lacks_update(&self) -> bool {
         let simulation = &self.stepper.simulation;
         simulation.observer.outcome.first_update.is_none() && !simulation.plan_probes().is_empty()

@@ -1,4 +1,5 @@
-//! Carries out steps.
+//! Carries out steps. A *step* is one event that a scenario's list or the scheduler chooses, such
+//! as the delivery of a message, a timeout, a request or a restart.
 //!
 //! [`Stepper::hold_step_events`] is the only difference between stepped and timed runs. The
 //! network, the timers and the clients queue their events as always, and it takes them out again.
@@ -83,7 +84,8 @@ impl<'a> Stepper<'a> {
 
     /// How often the node will still wait for its disk in the current step, at least.
     pub fn disk_waits_left(&self, node: NodeId) -> u32 {
-        // Each later effect follows a blocking call, and each background sync is a wait too.
+        // The handler's effects, such as sends, are pending with their times. An effect that is
+        // later than the previous one follows a blocking call. Each background sync is a wait too.
         let mut waits = 0;
         let mut last = self.simulation.now;
         for pending in &self.simulation.machines[node.index()].pending {
@@ -96,6 +98,7 @@ impl<'a> Stepper<'a> {
             last = pending.at;
         }
 
+        // Add the background syncs that are running already.
         let is_sync = |event| matches!(event, QueuedEvent::Disk { node: at, .. } if at == node);
         waits + self.simulation.queue.items().filter(|(_, event)| is_sync(*event)).count() as u32
     }
@@ -104,10 +107,10 @@ impl<'a> Stepper<'a> {
     pub fn play_list(&mut self, steps: Vec<Step>) {
         // Skipped steps shift the numbers by which deliveries name their messages. This maps the
         // number of each listed step to the number of the last step that had happened by then.
-        let mut numbers = vec![0];
+        let mut played_numbers = vec![0];
         for mut step in steps {
             if let Step::Deliver(delivery) = &mut step {
-                delivery.sent_in = delivery.sent_in.map(|listed| numbers[listed as usize]);
+                delivery.sent_in = delivery.sent_in.map(|listed| played_numbers[listed as usize]);
             }
 
             let has_happened = self.begin(step.clone());
@@ -115,15 +118,17 @@ impl<'a> Stepper<'a> {
                 return;
             }
             if !has_happened {
-                self.skip(numbers.len(), &step);
+                let listed_number = played_numbers.len();
+                self.skip(listed_number, &step);
             }
-            numbers.push(self.played().len() as u32);
+            played_numbers.push(self.played().len() as u32);
         }
     }
 
     /// Ends the previous step, and runs this one until its handler has been called. Returns false,
     /// and leaves no trace of the step, if it cannot happen.
     pub fn begin(&mut self, step: Step) -> bool {
+        // A restart may cut the previous step short, in the middle of its handler.
         match step {
             Step::Restart { node, after_disk_waits: Some(waits), .. } => {
                 self.await_disk(node, waits);
@@ -169,14 +174,16 @@ impl<'a> Stepper<'a> {
     /// Hands the simulation back to the event loop, which begins the recovery phase.
     pub fn finish(mut self) -> ControlFlow<()> {
         self.settle();
-        // A limit that has ended the scheduler's run must end that of its list at the same place.
+        // The hook runs once more. If it has stopped a scheduled run here, it must also stop the
+        // replay of that run's steps here.
         if !self.is_over() {
             self.is_stopped = (self.before_event)(self.simulation).is_break();
         }
 
         let now = self.simulation.now;
         self.simulation.options.duration = now.since(Instant::ZERO);
-        // All steps may have been one outage, in which a node has doubled its timeout each time.
+        // The steps may have been one long outage, in which a node has doubled its timeout again
+        // and again. So the recovery phase gets that much more time.
         self.simulation.options.recovery += self.simulation.options.duration;
         self.simulation.plan_recovery();
 
@@ -190,7 +197,8 @@ impl<'a> Stepper<'a> {
         if self.is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Takes the events out of the queue that only a step may cause.
+    /// Takes the events out of the queue that only a step may cause: arrivals between nodes,
+    /// timers, the ends of stalled syncs, and the timeouts of clients and connections.
     pub fn hold_step_events(&mut self) {
         let Simulation { queue, packets, machines, .. } = &mut *self.simulation;
         if queue.is_empty() {
@@ -214,7 +222,8 @@ impl<'a> Stepper<'a> {
             _ => false,
         });
 
-        // Messages are numbered as they were sent, whatever delays the network has drawn.
+        // Messages are numbered as they were sent, whatever delays the network has drawn. A
+        // packet's `cause` is the number of its send in the trace.
         taken.sort_by_key(|(_, event)| match event {
             QueuedEvent::Arrive(key) => packets[*key].cause,
             _ => 0,
@@ -278,6 +287,7 @@ impl<'a> Stepper<'a> {
 
         let (at, event) = self.simulation.queue.pop()?;
         if let QueuedEvent::Disk { node, .. } = event {
+            // The scheduler stalls only the kinds of work that it has seen on a node.
             self.work.note_kind(node, SYNC_WORK);
         }
         self.simulation.dispatch(at, event);
@@ -312,7 +322,8 @@ impl<'a> Stepper<'a> {
 
     /// Stops a node for [`DOWNTIME`]. Returns false if the step cannot happen.
     fn restart(&mut self, step: Step, node: NodeId, loses_power: bool) -> bool {
-        // Without the skipped steps, an earlier victim may not have recovered.
+        // If steps were skipped, an earlier victim may not have recovered yet. This restart could
+        // then stop more nodes than the system tolerates.
         let has_skipped = self.simulation.observer.outcome.played.skipped_steps > 0;
         if has_skipped && !self.simulation.may_stop(&[node]) {
             return false;
@@ -361,6 +372,7 @@ impl<'a> Stepper<'a> {
                 });
             }
             Step::Reconfigure { to, members } => {
+                // An extra client requests the change. It first abandons its previous request.
                 let administrator = simulation.clients.administrators().start;
                 simulation.with_client(administrator, NO_CAUSE, Client::give_up);
                 simulation

@@ -1,5 +1,5 @@
-//! The timers of a stepped run. A timer stays set, also beyond its deadline, until a step fires it
-//! or its node cancels it.
+//! The timers of a stepped run, in which a list or a scheduler chooses each event as one *step*. A
+//! timer stays set, also beyond its deadline, until a step fires it or its node cancels it.
 //!
 //! **Invariant:** a node's timers fire in the order of their deadlines. A step that names a later
 //! timer lets the time pass until that one is due, and the earlier ones fire first, as after a
@@ -28,7 +28,9 @@ pub(super) struct HeldTimer {
 }
 
 impl Stepper<'_> {
-    /// Notes that a timer has been set, and that its event is no longer in the queue.
+    /// Notes that a timer has been set, and that its event is no longer in the queue. The timer is
+    /// ignored if its process, the `incarnation`, has stopped. Work that a node defers is a timer
+    /// too, but runs without a step.
     pub fn hold_timer(&mut self, node: NodeId, incarnation: u32, key: TimerKey) {
         let machine = &mut self.simulation.machines[node.index()];
         if !machine.is_running(incarnation) {
@@ -59,7 +61,8 @@ impl Stepper<'_> {
         Arc::clone(self.timer_names.entry(digest).or_insert_with(describe))
     }
 
-    /// Fires a timer up to this often. Returns whether it has fired at all.
+    /// Fires the named timer a given number of `times`, or until the node sends a message. It stops
+    /// early if the timer is not set again. Returns whether it has fired at all.
     pub fn fire(&mut self, node: NodeId, name: &str, times: Firings) -> bool {
         let sent_before = self.messages.all.len();
         if !self.fire_once(node, name) {
@@ -107,8 +110,8 @@ impl Stepper<'_> {
         true
     }
 
-    /// Finds the node's timer with this name, or else its last one with the same first word. Also
-    /// returns the timer's full name.
+    /// Finds the node's timer with this name, or else its last one with the same first word: the
+    /// same variant with other fields. Also returns the timer's full name.
     fn find_timer(&mut self, node: NodeId, name: &str) -> Option<(HeldTimer, Arc<str>)> {
         let mut similar = None;
         for position in 0.. {

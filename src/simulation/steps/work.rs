@@ -97,7 +97,7 @@ impl Stepper<'_> {
         self.work.items.push(WorkItem { kind, incarnation, input });
     }
 
-    /// Runs the oldest item of deferred work that is not stalled. Returns whether there was one.
+    /// Runs the oldest item of work whose kind is not stalled. Returns whether there was one.
     pub fn run_deferred_work(&mut self) -> bool {
         if self.work.items.is_empty() {
             return false;
@@ -109,6 +109,7 @@ impl Stepper<'_> {
             !self.is_stalled(kind.node, &kind.name)
         };
         let Some(position) = self.work.items.iter().position(can_run) else { return false };
+        // The run may have reached a limit, and must then stop before this event.
         if !self.count_event() {
             return false;
         }
@@ -137,8 +138,8 @@ impl Stepper<'_> {
         true
     }
 
-    /// Ends a stall, or only the oldest item that it holds. Returns false if the step cannot
-    /// happen.
+    /// Ends a stall. With `is_once`, only its oldest item runs, and the stall goes on. Returns
+    /// false if the step cannot happen.
     pub fn resume(&mut self, node: NodeId, name: &Arc<str>, is_once: bool) -> bool {
         self.forget_lost_items();
         let is_named = |item: &WorkItem| self.work.kinds[item.kind].is(node, name);
@@ -195,6 +196,7 @@ impl Stepper<'_> {
         });
     }
 
+    /// Removes the item at this position of `items` and lets it end, even if its kind is stalled.
     fn run_item(&mut self, position: usize) {
         let WorkItem { kind, incarnation, input } = self.work.items.remove(position);
         let node = self.work.kinds[kind].node;

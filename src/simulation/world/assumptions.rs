@@ -119,6 +119,8 @@ impl Assumptions {
             });
         }
 
+        // Each set needs a majority of intact disks: the initial voters, the nodes of each further
+        // kind, and the members of each reconfiguration so far.
         let mut voter_sets = vec![self.voters.clone()];
         voter_sets.extend_from_slice(&self.other_kinds);
         let mut damages: Vec<PastFault<'_>> = Vec::new();
@@ -174,6 +176,7 @@ impl Assumptions {
             return false;
         }
 
+        // Look for a gap of `self.repair` between the faults, which are ordered by their starts.
         let mut fault_free_since = damage.to;
         for other in faults {
             if fault_free_since + self.repair <= other.from.min(now) {

@@ -1,4 +1,7 @@
 //! The declared nodes and regions.
+//!
+//! Node ids are in this order: the members, their twins, and the other hosts, such as a proxy. A
+//! *twin* is a second node with the identity of a member; together they act as one Byzantine node.
 
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
@@ -128,7 +131,8 @@ impl Cluster {
         names
     }
 
-    /// Sorts the nodes into a system's kinds by their names, and appends their twins.
+    /// Sorts the nodes into a system's kinds by their names, and appends their twins. For example,
+    /// `broker2` is of the kind `broker`. If there is only one kind, it has all nodes.
     pub fn add_kinds(&mut self, kinds: &[NodeKind]) {
         let members: Vec<NodeId> = self.nodes().collect();
         for kind in kinds {
@@ -149,7 +153,8 @@ impl Cluster {
         }
     }
 
-    /// A cluster with fewer nodes of these kinds, and without regions.
+    /// A smaller cluster without regions, which has `sizes[i]` nodes of `kinds[i]`. If there is
+    /// only one kind, the nodes keep their names.
     #[must_use]
     pub fn resized(&self, kinds: &[NodeKind], sizes: &[usize]) -> Self {
         let names = match sizes {

@@ -293,7 +293,8 @@ impl SimulatedDisk {
     /// Changes the rules of a disk on which nothing is unsynced: after a power failure, or after a
     /// sync of everything.
     pub fn set_file_system(&mut self, file_system: FileSystem) {
-        self.commit();
+        self.finalize_operations();
+        // Everything that the tree still lists as pending is durable already.
         self.tree.settle(|_| true);
         self.tree.settle_attributes(|_| true);
         self.options.file_system = file_system;
@@ -317,7 +318,7 @@ impl SimulatedDisk {
     #[inline]
     pub fn begin_handler(&mut self) {
         if !self.undo_log.records.is_empty() || self.faults.has_queued() {
-            self.commit();
+            self.finalize_operations();
         }
     }
 
@@ -370,12 +371,14 @@ impl SimulatedDisk {
         self.next_file = 0;
     }
 
-    /// Makes the logged operations final, and applies the queued faults.
-    fn commit(&mut self) {
+    /// Makes the operations in the undo log final, so that no crash can undo them. That makes no
+    /// data durable. Then it begins and ends the queued faults.
+    fn finalize_operations(&mut self) {
         if let Some(last) = self.undo_log.records.last() {
             self.settled_at = last.began;
         }
         self.undo_log.clear(&mut self.buffers);
+        // The journal's commits are final now too, so their changes can move to the platter.
         self.settle_journal(self.settled_at);
 
         if self.tree.needs_garbage_collection() {
@@ -383,6 +386,7 @@ impl SimulatedDisk {
         }
 
         if self.faults.has_queued() {
+            // A fault that begins may flip bits or make sectors unreadable at once.
             for damage in self.faults.apply_queued() {
                 self.apply_damage(damage);
             }

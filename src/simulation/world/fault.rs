@@ -491,7 +491,7 @@ impl FileDamage {
         matches!(self.file.rsplit('/').next(), Some("*" | "**"))
     }
 
-    /// Whether the fault can damage this file, which is one of a server's settings.
+    /// Whether the fault can damage the file at `path`, which is a configuration file of a server.
     #[must_use]
     #[doc(hidden)]
     pub fn can_hit_settings(&self, path: &str) -> bool {

@@ -234,7 +234,8 @@ impl Network {
             }
         }
 
-        // A connection hides the loss, and a fault may lower the loss of a link.
+        // These links are only candidates: a connection retransmits lost messages, and a fault may
+        // lower the loss of a link.
         for (from, to) in lossy.iter() {
             if self.condition(from, to).is_severed(self.is_ordered(from, to)) {
                 severed.insert(from, to);

@@ -1,4 +1,7 @@
 //! Chooses the requests of clients, the actions, and the changes of the members.
+//!
+//! An *action* is an input that a node defines for itself, and an *actor* is a node that has some.
+//! The *group* is the set of nodes that can reach each other now.
 
 use elara_base::primitives::ids::NodeId;
 
@@ -93,6 +96,7 @@ impl Scheduler<'_, '_> {
         self.set_partition(self.participants.clone());
         let to = self.server_for(self.leader);
         self.step(to, Step::Reconfigure { to, members: self.servers() });
+        // Fire the leader's timers until it sends something, such as a heartbeat.
         self.advance(self.leader, Advance::ToNextTimer);
         self.deliver_within_group();
         self.strategy = strategy;
@@ -115,6 +119,7 @@ impl Scheduler<'_, '_> {
         }
 
         let may_be_few = self.chance(self.strategy.few_members);
+        // There is a quorum size for each kind of node, and members are of the first kind.
         let fewest = if may_be_few { 1 } else { self.quorum_sizes(&members)[0] };
         if members.len() > fewest && self.chance(REMOVE_MEMBERS) {
             let spare = (members.len() - fewest) as u64;
@@ -125,7 +130,8 @@ impl Scheduler<'_, '_> {
         let sent_before = self.messages_sent();
         self.step(to, Step::Reconfigure { to, members: members.clone() });
         if self.messages_sent() > sent_before {
-            // Other kinds of nodes, and twins, are not affected.
+            // The node has sent something, so we assume that it has begun the change. The change
+            // does not affect the nodes that serve no clients, so they stay members.
             let servers = self.servers();
             members.extend(self.participants.iter().filter(|node| !servers.contains(node)));
             self.views[to.index()].members = members;

@@ -47,8 +47,8 @@ const TO_FORMER_LEADER: Percent = 50;
 const CHANGED_MEMBERS: Percent = 75;
 
 impl Scheduler<'_, '_> {
-    /// Lets a leader work briefly and then forces an election, over and over, until the budget is
-    /// spent.
+    /// Lets a leader work briefly and then forces an election, over and over, until the budget of
+    /// steps is spent.
     pub(super) fn churn_leaders(&mut self) {
         // A turn counts as a step, because nodes may have nothing left to do.
         while self.spend_step() {
@@ -61,6 +61,7 @@ impl Scheduler<'_, '_> {
     /// Runs one short term: a random number of requests and heartbeats, mostly at the
     /// leader. Their messages are delivered among the nodes that can reach each other.
     pub(super) fn run_term(&mut self) {
+        // A restart may end the term early. Otherwise it has `term_inputs` inputs on average.
         while self.restarted.is_none() && self.random.below(self.strategy.term_inputs + 1) > 0 {
             let node = self.choose_input_node();
             if self.chance(REQUEST) {
@@ -70,6 +71,7 @@ impl Scheduler<'_, '_> {
             }
 
             self.maybe_deliver_old(node);
+            // At times, the next input comes before the messages of this one have arrived.
             if !self.chance(self.strategy.pipeline) {
                 self.deliver_within_group();
             }
@@ -97,6 +99,7 @@ impl Scheduler<'_, '_> {
         let voters = self.choose_voters(candidate);
         self.set_partition(voters);
 
+        // If the nodes report no roles, we assume that the candidate will win.
         if !self.sees_roles {
             self.set_leader(candidate);
         }
@@ -113,6 +116,7 @@ impl Scheduler<'_, '_> {
             // In many protocols, a node votes only if it has given up on the leader too.
             let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
             self.time_out(node);
+            // At times, the messages wait, so that the next timeout can create a rival candidate.
             if !self.chance(self.strategy.rival) {
                 self.deliver_within_group();
             }

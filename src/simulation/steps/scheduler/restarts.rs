@@ -37,13 +37,14 @@ impl Scheduler<'_, '_> {
 
         let runs = self.handlers.entry((kind, waits)).or_default();
         *runs += 1;
+        // The first `rare_runs` runs have the full chance, and later ones `rare_runs / runs` of it.
         let rare_runs = if waits > WAITS_OF_ONE_WRITE { RARE_RUNS } else { 1 };
         if self.random.below(*runs) >= rare_runs || !self.chance(self.strategy.interrupt) {
             return false;
         }
 
-        let completed = self.random.below(waits.into()) as u32;
-        self.restart(node, Some(completed))
+        let completed_waits = self.random.below(waits.into()) as u32;
+        self.restart(node, Some(completed_waits))
     }
 
     /// Perhaps restarts a node after a handler. A change of its role or term has its own
@@ -56,8 +57,9 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Crashes a node or cuts its power, if the system and the budget allow it. Returns whether
-    /// they do. With `after_disk_waits`, it stops inside its handler, after this many disk waits.
+    /// Crashes a node or cuts its power. Returns false if the node is exempt from random faults, if
+    /// too many nodes would be down, or if the run has no steps left. With `after_disk_waits`, the
+    /// node stops inside its handler, after this many disk waits.
     pub(super) fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
         let simulation = &self.stepper.simulation;
         let is_spared = simulation.options.cluster.spared.contains(&node);

@@ -1,4 +1,5 @@
-//! Chooses the background work that stalls, and when it goes on.
+//! Chooses the background work that stalls, and when it goes on. *Work* is a background sync, or a
+//! task that a node has deferred. While a kind of work is stalled on a node, none of it ends there.
 
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Stalls one of the kinds of work that this node has had.
+    /// Stalls one of the kinds of work that this node has had, unless it is exempt from faults.
     pub(super) fn stall_work_of(&mut self, node: NodeId) {
         if self.stepper.simulation.options.cluster.spared.contains(&node) {
             return;

@@ -2,7 +2,10 @@
 //!
 //! The scheduler does not know what a timer is for. It lets the time of one node pass until that
 //! node reacts: a leader then sends a heartbeat, and a follower starts an election. This costs one
-//! step of the budget. Silent ticks are free, up to a limit that only endless backoff reaches.
+//! step of the run's budget of steps. A *silent tick* is a timer that fires without a visible
+//! reaction. Silent ticks are free, up to a limit that only endless backoff reaches.
+//!
+//! The *group* is the set of nodes that can reach each other now.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
@@ -42,7 +45,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Fires the node's timers until it reacts.
+    /// Fires the node's timers until it reacts: it sends a message, changes its role or completes
+    /// an operation. The number of ticks is limited, because some nodes never react.
     pub(super) fn advance(&mut self, node: NodeId, advance: Advance) {
         if !self.spend_step() {
             return;
@@ -119,7 +123,8 @@ impl Scheduler<'_, '_> {
         self.group.iter().flat_map(|&node| self.timers_of(node))
     }
 
-    /// The timers of a node for which the run has time.
+    /// The timers of a node, except those so far ahead that waiting for them would use up too much
+    /// of the run's remaining time.
     fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
         let now = self.stepper.simulation.now;
         let remaining = SCHEDULED_TIME_MAX.saturating_sub(now.since(Instant::ZERO));

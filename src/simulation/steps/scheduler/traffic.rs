@@ -1,4 +1,7 @@
 //! Chooses the messages that arrive: those within the group, and old ones that come back.
+//!
+//! The *group* is the set of nodes that can reach each other now. A *walk* is the search that takes
+//! random steps. Message ids count up in the order of sending, so they also serve as logical times.
 
 use std::collections::VecDeque;
 
@@ -83,6 +86,7 @@ impl Scheduler<'_, '_> {
         self.group = group;
 
         let mut waiting = std::mem::take(&mut self.traffic.stalled);
+        // `strategy.resume` is the chance that a message which the partition held up still arrives.
         if !self.is_ordered() {
             waiting.retain(|&id| !self.is_within_group(id) || self.chance(self.strategy.resume));
         } else if !self.chance(self.strategy.resume) {
@@ -120,7 +124,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// How much rarer the kind of this message is than the average kind, in percent.
+    /// How much rarer the kind of this message is than the average kind, in percent: 100 for an
+    /// average kind, and 200 for a kind with half as many messages.
     pub(super) fn rarity(&self, id: MessageId) -> Percent {
         let by_kind = &self.traffic.by_kind;
         let same_kind = by_kind.iter().find(|(kind, _)| *kind == self.message(id).kind);
@@ -196,11 +201,12 @@ impl Scheduler<'_, '_> {
 
         let &HeldMessage { to, kind, .. } = self.message(id);
         let changed_role = self.views[to.index()].changed_role;
-        let mut senders = self.group.clone();
+        // Skip the reachable nodes, and each node from which a stale message has come already.
+        let mut skipped_senders = self.group.clone();
         for old in self.latest_to(to).collect::<Vec<_>>() {
             let stale = self.message(old);
-            if old < changed_role && stale.kind == kind && !senders.contains(&stale.from) {
-                senders.push(stale.from);
+            if old < changed_role && stale.kind == kind && !skipped_senders.contains(&stale.from) {
+                skipped_senders.push(stale.from);
                 self.deliver(old);
             }
         }
@@ -219,6 +225,7 @@ impl Scheduler<'_, '_> {
         let ready = &self.traffic.ready;
         let mut position = self.random.below(ready.len() as u64) as usize;
         if self.is_ordered() {
+            // No message may overtake another, so take the oldest one on the same link.
             let link = |id| (self.message(id).from, self.message(id).to);
             position = ready.iter().position(|&id| link(id) == link(ready[position]))?;
         }
@@ -264,7 +271,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// Whether a message can arrive now. In a walk, the nodes outside the group reach each other
-    /// too.
+    /// too. A *spared* node is exempt from faults, so it is on both sides of the partition.
     fn is_within_group(&self, id: MessageId) -> bool {
         let &HeldMessage { from, to, .. } = self.message(id);
         let spared = &self.stepper.simulation.options.cluster.spared;

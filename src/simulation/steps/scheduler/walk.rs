@@ -22,7 +22,7 @@ const PER_MILLE: u64 = 1_000;
 const DISTURB_MAX: u64 = 500;
 
 impl Scheduler<'_, '_> {
-    /// Makes random moves until the budget is spent.
+    /// Makes random moves until the run's budget of steps is spent.
     pub(super) fn walk(&mut self, weights: &MoveWeights) {
         while self.has_budget() {
             let budget = self.steps_left;
@@ -34,6 +34,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// Plays the steps of one move, mostly at a random node. If no message can arrive, `Deliver`
+    /// sends a request or fires a timer instead.
     fn make_move(&mut self, chosen: Move) {
         if chosen == Move::Deliver
             && let Some(id) = self.take_ready()
@@ -90,6 +92,7 @@ impl Scheduler<'_, '_> {
     /// Delivers a message, or aims a fault at it. Each kind of message gets about as many faults as
     /// any other, so a snapshot is hit far more often than a heartbeat.
     fn deliver_or_disturb(&mut self, id: MessageId) {
+        // The chance of a fault is `strategy.disturb` per mille, scaled by the rarity in percent.
         let draw = self.random.below(PER_MILLE);
         if self.strategy.disturb == 0
             || draw >= DISTURB_MAX
@@ -116,7 +119,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// The first node from this one on that believes that it leads. That may be a deposed leader.
+    /// The first node that believes that it leads, in a search that starts at `first` and wraps
+    /// around. That may be a deposed leader. If there is none, it is the last known leader.
     fn leader_from(&self, first: NodeId) -> NodeId {
         let later = self.participants.iter().skip_while(|node| **node != first);
         let mut nodes = later.chain(&self.participants).copied();

@@ -42,7 +42,7 @@ impl SimulatedDisk {
 
     /// Like [`wipe`](Self::wipe), but the new disk has this content.
     pub(crate) fn restore(&mut self, DiskCopy(tree): DiskCopy) {
-        self.commit();
+        self.finalize_operations();
         self.background_syncs.clear();
         self.forget_process();
 
@@ -63,6 +63,7 @@ impl SimulatedDisk {
             return Vec::new();
         }
 
+        // Treat all pending changes of names as durable, so that only the current paths count.
         let paths = self.tree.last_paths(self.tree.pending().len());
         let is_spared = |file| paths.of(file).is_some_and(|path| self.spared.contains(&path));
         self.tree.files().map(|(file, _)| file).filter(|&file| is_spared(file)).collect()
@@ -73,8 +74,8 @@ impl SimulatedDisk {
         !self.candidates(damage).is_empty()
     }
 
-    /// Damages one file, if one matches. Call it after a power failure, when the cache is the same
-    /// as the platter.
+    /// Damages one random file among those that match, if any. Call it after a power failure, when
+    /// the cache is the same as the platter, which holds the durable data.
     pub(crate) fn damage(
         &mut self,
         damage: &FileDamage,
@@ -93,6 +94,7 @@ impl SimulatedDisk {
                     content.bytes().read(range.start, &mut bytes);
                     bytes[0] ^= 1 << stream.below(8);
                 }
+                // This is never undone, so the overwritten bytes and the edit are dropped.
                 content.alter(|all| drop(all.write(range.start, &bytes, &mut Vec::new())));
             }
             DamageKind::Truncate => {
@@ -101,6 +103,7 @@ impl SimulatedDisk {
             DamageKind::Remove => {
                 let removal = self.tree.plan_remove(path).expect("the file has this name");
                 self.tree.apply(removal);
+                // Make the removal durable at once.
                 self.tree.settle(|_| true);
             }
         }
@@ -113,6 +116,7 @@ impl SimulatedDisk {
     /// The files that match the fault's pattern and have data for it to damage.
     fn candidates(&self, damage: &FileDamage) -> Vec<Candidate> {
         let pattern = compile(damage.file);
+        // Treat all pending changes of names as durable, so that only the current paths count.
         let paths = self.tree.last_paths(self.tree.pending().len());
 
         let mut candidates = Vec::new();
@@ -149,7 +153,7 @@ fn data_end(bytes: &SparseBytes) -> usize {
 }
 
 /// The bytes that `damage` changes or cuts off in a file of `len` bytes, which has only zeros from
-/// `data_end` on. If the fault does not say where, it begins at a random byte before that.
+/// `data_end` on. If the fault states no offset, the range begins at random before `data_end`.
 fn damaged_range(
     damage: &FileDamage,
     data_end: usize,

@@ -1,4 +1,7 @@
 //! Crashes and pauses: they undo or postpone the rest of the current handler.
+//!
+//! A handler runs at once, but its disk operations have times in the future. So the disk already
+//! shows all of them when an interruption comes, and the undo log says how to take them back.
 
 use std::time::Duration;
 
@@ -18,6 +21,7 @@ impl SimulatedDisk {
             !interruption.comes_after(background.called_at, background.capture.call)
         };
 
+        // Each `Undo::Completed` record has its background sync in this list, in the same order.
         let mut completed = self.undo_log.completed.iter_mut();
         for record in &mut self.undo_log.records {
             let is_later = match record.undo {
@@ -54,7 +58,7 @@ impl SimulatedDisk {
         self.forget_process();
         self.device_free_at =
             self.background_syncs.back().map_or(interruption.at, |background| background.ended);
-        self.commit();
+        self.finalize_operations();
     }
 
     /// Whether something is unsynced at this point of the handler. It changes nothing, and is much
@@ -95,6 +99,7 @@ impl SimulatedDisk {
             })
         };
 
+        // Look at the present state, and then at the states that later syncs have replaced.
         has_pending_names(self.tree.pending())
             || self.tree.attribute_changes().iter().any(|change| is_pending(change.stamp))
             || self.tree.files().any(|(_, content)| has_pending_edits(content.unsynced()))
@@ -156,6 +161,7 @@ impl SimulatedDisk {
         self.undo_log.calls = self.undo_log.calls.min(interruption.completed_calls);
         // Calls count from 1, so this keeps a later call from reporting an undone call's effect.
         self.effect.call = 0;
+        // A sync that `add_sync` has inserted may be due after the last call that did happen.
         self.make_added_sync(interruption.at);
         syncing
     }
@@ -175,12 +181,13 @@ impl SimulatedDisk {
 
         let content = self.tree.file(file);
         let stamp = content.unsynced().history.last().expect("it has this write").stamp;
-        let mut done = vec![0; prefix];
-        content.bytes().read(offset, &mut done);
+        let mut surviving = vec![0; prefix];
+        content.bytes().read(offset, &mut surviving);
 
+        // Undo the whole write, and then write the prefix again, as part of the same call.
         self.undo_edit(file, edit);
-        if !done.is_empty() {
-            self.tree.file_mut(file).write(stamp, offset, &done, &mut self.undo_log.saved);
+        if !surviving.is_empty() {
+            self.tree.file_mut(file).write(stamp, offset, &surviving, &mut self.undo_log.saved);
             self.statistics.writes += 1;
             self.statistics.bytes += prefix as u64;
         }

@@ -1,4 +1,5 @@
-//! The unsynced part of a file, and the part of it that a running sync writes.
+//! The unsynced part of a file, and the part of it that a running sync writes. The *platter* holds
+//! the durable data, and the *cache* the data that the node sees.
 
 use std::ops::Range;
 
@@ -56,7 +57,8 @@ impl Differences {
         self.history.split_at(self.history.partition_point(|edit| edit.stamp.call <= call))
     }
 
-    /// The length that these edits leave if only their resizes survive.
+    /// The file's length if only the resizes among `edits` survive: the length that the last resize
+    /// has set, or else the length on the platter.
     pub fn resized_len(&self, edits: &[PastEdit]) -> usize {
         edits.iter().rfind(|edit| edit.is_resize()).map_or(self.platter_len, |edit| edit.bytes.end)
     }
@@ -71,8 +73,8 @@ impl Differences {
     }
 }
 
-/// The offset from which these edits have cut off the file's earlier content; `usize::MAX` if they
-/// have no resize.
+/// The shortest length that a resize among `edits` has set; `usize::MAX` if there is no resize. The
+/// file's earlier content is gone from that offset on.
 pub fn truncated_at(edits: &[PastEdit]) -> usize {
     let resizes = edits.iter().filter(|edit| edit.is_resize());
     resizes.map(|edit| edit.bytes.end).min().unwrap_or(usize::MAX)
@@ -92,8 +94,8 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Whether a platter sector with this content is unchanged when the captured sectors are
-    /// written.
+    /// Whether this sync leaves `content` on the platter in `sector`: either it does not write the
+    /// sector, or it writes the same bytes.
     pub fn leaves_unchanged(&self, sector: Sector, content: &[u8]) -> bool {
         self.sectors.find(sector).is_none_or(|entry| self.sectors.bytes_of(entry) == content)
     }

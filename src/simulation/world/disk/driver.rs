@@ -1,4 +1,8 @@
 //! The disk operations that a node can call: their costs, their faults, and their undo records.
+//!
+//! Most operations work on the write-back cache: they get a number (`count_call`), then a duration
+//! and random numbers (`begin_cache_call`), and take effect at once. They leave a record in the
+//! undo log, because a crash may turn out to come before them.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -147,6 +151,7 @@ impl DiskDriver for SimulatedDisk {
 
     /// The result of a background sync, and how much longer the caller must wait for it.
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
+        // The caller blocks, so a stall must not hold this sync or the earlier ones any longer.
         self.release_syncs(now, ticket.number);
         if let Some(running) = self.running_sync(ticket) {
             return TimedResult {
@@ -247,11 +252,14 @@ impl InodeDriver for SimulatedDisk {
         let inode = self.find(target)?;
         let old = self.tree.replace_attributes(inode, bytes.into());
 
+        // If the call has changed a name, the attributes are undone together with that change.
         let name_change_began = self.undo_log.start_of_name_change(now);
         let stamp = self.stamp(now);
+        // The marks tell whether a later `fsync` of the inode must commit the journal.
         let marks = self.inode_marks.entry(inode).or_default();
         let old_marks = *marks;
-        marks.touch(stamp, old.is_empty(), name_change_began.is_some());
+        let is_new_inode = old.is_empty();
+        marks.touch(stamp, is_new_inode, name_change_began.is_some());
 
         let began = name_change_began.unwrap_or(now);
         self.undo_log.push(began, now, Undo::Attributes(inode, old, old_marks));
@@ -415,6 +423,8 @@ impl SimulatedDisk {
         self.fault_stream.draws(self.operations)
     }
 
+    /// Opens the file at `path`, and creates it if `mode` allows that. With `OpenMode::Unnamed`,
+    /// `path` is a directory, and the new file gets no name, as with `O_TMPFILE`.
     fn try_open(
         &mut self,
         call: &DiskCall,
@@ -520,7 +530,10 @@ impl SimulatedDisk {
         end.min(len.saturating_add(free)).min(FILE_BYTES_MAX)
     }
 
+    /// Writes `bytes` into the cache, and logs how to undo that. A fault may send them to another
+    /// offset.
     fn write_to_cache(&mut self, call: &DiskCall, file: InodeId, offset: usize, bytes: &[u8]) {
+        // The periodic write-back has no timer, so it catches up before each edit.
         self.write_back_if_old(call.began, file);
         let mut target = offset;
         if self.faults.misdirects(call.fault_draws()) {
@@ -559,6 +572,7 @@ impl SimulatedDisk {
         Sector(sector as u32).start()
     }
 
+    /// Truncates or extends the file in the cache. An extension needs space for the whole length.
     fn try_set_len(&mut self, call: &DiskCall, file: InodeId, len: u64) -> Result<(), DiskError> {
         self.check_can_write(call)?;
         if self.max_len(file, len) < len {

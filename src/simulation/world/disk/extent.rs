@@ -36,7 +36,8 @@ impl Extent {
         self.stored & bit(sector) != 0
     }
 
-    /// The offset in `bytes` that a sector has, or would get.
+    /// The offset in `bytes` that a sector has, or would get: it follows the stored sectors with
+    /// lower numbers.
     const fn position(&self, sector: Sector) -> usize {
         (self.stored & (bit(sector) - 1)).count_ones() as usize * SECTOR_BYTES
     }
@@ -56,6 +57,7 @@ impl Extent {
 
         for sector in Sector::covering(range.clone()) {
             if !self.has(sector) {
+                // Append a sector of zeros, and rotate it into its place.
                 let position = self.position(sector);
                 self.bytes.resize(self.size() + SECTOR_BYTES, 0);
                 self.bytes[position..].rotate_right(SECTOR_BYTES);

@@ -1,4 +1,4 @@
-//! One file: its bytes in the cache, and the differences on the platter.
+//! One file: its bytes in the cache, and the differences on the platter, which holds durable data.
 //!
 //! ```text
 //!   cache     [ sector 0 ][ sector 1 ][ sector 2 ][ sec]         bytes
@@ -13,6 +13,10 @@
 //!
 //! After a truncation, the removed sectors stay listed, beyond the end of the cache, until the
 //! truncation is synced.
+//!
+//! A listed sector is *dirty* if the next sync writes it, and *abandoned* if a failed sync has
+//! given up on it. A *capture* is the copy of the dirty sectors that a background sync takes at its
+//! start.
 
 mod edit;
 mod loss;
@@ -91,6 +95,7 @@ impl FileContent {
         spare.sectors.clear();
         spare.history.clear();
 
+        // Remember where the last synced append begins, because bit rot spares that append.
         let old = &self.unsynced;
         let kept_len = old.platter_len.min(truncated_at(&old.history));
         let appends = kept_len < platter_len;
@@ -128,6 +133,7 @@ impl FileContent {
     /// later sync writes them. Returns the previous differences.
     pub fn fail_sync(&mut self, spare: Differences) -> Differences {
         let old = self.abandon_sectors(spare, |_, _| true);
+        // The writes are given up, but the resizes stay pending.
         self.unsynced.history.extend(old.history.iter().filter(|edit| edit.is_resize()).cloned());
         old
     }
@@ -142,6 +148,7 @@ impl FileContent {
                 .is_some_and(|entry| capture.sectors.bytes_of(entry) == cached)
         });
 
+        // Only the writes that the sync covers are given up. All other edits stay pending.
         let (earlier, later) = old.history_around(capture.call);
         let remaining = earlier.iter().filter(|edit| edit.is_resize() || !capture.covers(edit));
         self.unsynced.history.extend(remaining.chain(later).cloned());
@@ -269,8 +276,9 @@ impl FileContent {
         written.max(self.unsynced.resized_len(&self.unsynced.history))
     }
 
-    /// The last call that changes the inode if these bytes are synced: a resize, a write to them
-    /// that lengthens the file, or the first write to one of their blocks that is a hole.
+    /// The number of the last unsynced call whose change of the inode a sync of `range` must make
+    /// durable. Three kinds of calls change the inode: a resize, a write in `range` that lengthens
+    /// the file, and the first write to a hole in `range`, which allocates a block.
     pub fn last_change_of_inode(&self, range: &Range<usize>) -> Option<u64> {
         let mut last = None;
         let mut written_blocks = BTreeSet::new();
@@ -294,6 +302,7 @@ impl FileContent {
         last
     }
 
+    /// Whether no sector of the file system block with this number has durable data.
     fn is_hole_on_platter(&self, block: usize) -> bool {
         let list = &self.unsynced.sectors;
         let mut sectors = Sector::covering(block * BLOCK_BYTES..(block + 1) * BLOCK_BYTES);

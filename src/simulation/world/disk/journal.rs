@@ -144,9 +144,9 @@ impl SimulatedDisk {
         }
     }
 
-    /// The call up to which a sync of a file commits the journal, if it does: the last change of
-    /// the file's inode. Later changes may stay pending, because the timer may have committed the
-    /// journal right after that one.
+    /// The number of the disk call up to which a sync of `file` commits the journal; `None` if the
+    /// sync commits nothing. It is the last call that has changed the file's inode. Later changes
+    /// may stay pending, because the periodic commit may have come right after that call.
     ///
     /// For a sync of data, such as `fdatasync`, renames, links and attributes do not count.
     pub(super) fn sync_commits(
@@ -161,22 +161,23 @@ impl SimulatedDisk {
             return attribute_changed;
         }
 
-        let touched = match self.inode_marks.get(&file) {
+        let times_changed = match self.inode_marks.get(&file) {
             Some(marks) if scope.has_inode => Some(marks.touched),
             _ => None,
         };
 
-        let names_file = |change: &&DirectoryChange| {
+        let gives_file_a_name = |change: &&DirectoryChange| {
             let mut named = change.names.iter().filter_map(|entry| entry.after);
             (scope.has_inode || change.kind == ChangeKind::Create)
                 && named.any(|entry| self.tree.follow(entry) == file)
         };
         let changes = self.tree.pending().iter().rev();
         let mut pending = changes.take_while(|change| !self.is_committed(change.stamp, now));
-        let named = pending.find(names_file).map(|change| change.stamp.call);
+        let name_changed = pending.find(gives_file_a_name).map(|change| change.stamp.call);
 
-        let written = self.tree.file(file).last_change_of_inode(&offsets(&scope.bytes));
-        named.max(written).max(attribute_changed).max(touched)
+        // A resize, or a write that has lengthened the file or filled a hole.
+        let size_changed = self.tree.file(file).last_change_of_inode(&offsets(&scope.bytes));
+        name_changed.max(size_changed).max(attribute_changed).max(times_changed)
     }
 
     /// Commits the changes up to `call`, for a sync of `inode` that runs from `began` to `ended`.
@@ -215,7 +216,8 @@ impl SimulatedDisk {
         self.undo_log.push(now, now, Undo::WriteBack(file, old));
     }
 
-    /// Moves the committed changes to the platter, so that the pending ones stay few.
+    /// Applies the committed changes of names to the durable directories, and forgets the committed
+    /// changes of attributes. That keeps the lists of pending changes short.
     pub(super) fn settle_journal(&mut self, now: Instant) {
         assert!(self.undo_log.records.is_empty(), "no commit can be undone any more");
 

@@ -1,4 +1,7 @@
 //! Power failures: the view of all that is unsynced, and the application of a list of losses to it.
+//!
+//! A *tear* is a sector that the failure leaves half written. A *lying sync* has reported success
+//! without making anything durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +17,15 @@ use crate::world::disk::undo_log::Interruption;
 use crate::world::disk::{PowerLoss, SimulatedDisk};
 
 impl SimulatedDisk {
-    /// All that a power failure could lose now. No operation may lie in the future. Sectors that a
-    /// failed sync has abandoned are left out: they are always lost.
+    /// All that a power failure could lose now. All disk operations must have happened by `now`.
+    /// Sectors that a failed sync has abandoned are left out: they are always lost.
     pub fn unsynced(&mut self, now: Instant) -> Unsynced {
         self.complete_syncs_until(now);
 
         let edited =
             self.tree.files().filter(|(_, content)| !content.unsynced().history.is_empty());
         let edited: Vec<InodeId> = edited.map(|(file, _)| file).collect();
+        // The periodic write-back has no timer, so it must catch up first.
         for &file in &edited {
             self.write_back_if_old(now, file);
         }
@@ -44,6 +48,7 @@ impl SimulatedDisk {
     /// unsynced is lost, and the rest becomes durable.
     pub fn power_failure(&mut self, interruption: impl Into<Interruption>) -> PowerLoss {
         let interruption = interruption.into();
+        // Undo the operations of the current handler that come after the failure.
         let syncing = self.rewind(interruption);
         let unsynced = self.unsynced(interruption.at);
 
@@ -65,7 +70,7 @@ impl SimulatedDisk {
         self.lose_cache(interruption.at, unsynced, losses)
     }
 
-    /// The number of the oldest changes in the tree that the journal has committed.
+    /// How many of the tree's pending changes the journal has committed. They are the oldest ones.
     fn committed_changes(&self, now: Instant) -> usize {
         self.tree.pending().partition_point(|change| self.is_committed(change.stamp, now))
     }
@@ -221,8 +226,8 @@ impl SimulatedDisk {
         Some(Tear { inode: file.inode, lost: first_lost..end })
     }
 
-    /// Applies the [effective](Unsynced::effective) losses of a list. All else that was unsynced
-    /// becomes durable.
+    /// Applies the [effective](Unsynced::effective) losses of `listed`: those that fit `unsynced`,
+    /// and those that they imply. All else that was unsynced becomes durable.
     fn lose_cache(&mut self, at: Instant, unsynced: Unsynced, listed: &[Loss]) -> PowerLoss {
         let losses = unsynced.effective(listed);
         let lost_changes = unsynced.lost_changes(listed);
@@ -277,8 +282,8 @@ impl SimulatedDisk {
         let mut was_reported =
             lost_changes.iter().any(|change| self.journal.has_reported(change.call));
 
-        // A crash gives the number of the call that it has interrupted to the next one too, so the
-        // number alone is ambiguous.
+        // After a crash, the next call reuses the number of the interrupted call. So the number
+        // alone does not identify a change.
         let lost: BTreeSet<_> =
             lost_changes.iter().map(|change| (change.call, change.kind, change.inode)).collect();
 
@@ -316,6 +321,6 @@ impl SimulatedDisk {
         self.inode_marks.clear();
         self.forget_process();
         self.device_free_at = at;
-        self.commit();
+        self.finalize_operations();
     }
 }

@@ -119,9 +119,9 @@ impl SectorList {
         start..start + count
     }
 
-    /// Lists `sectors` as dirty. They increase, lie in `first..=last`, and include
-    /// `listed_entries`: the entries that are in this range already. Those keep their bytes;
-    /// `image` gives the bytes of the others.
+    /// Lists `sectors` as dirty. They must be in increasing order, and lie in `first..=last`.
+    /// `listed_entries` is a copy of the list's entries in that range, and `sectors` must include
+    /// all of them. These entries keep their bytes; `image` gives the bytes of the new ones.
     pub fn make_dirty<'a>(
         &mut self,
         (first, last): (Sector, Sector),

@@ -119,6 +119,7 @@ impl LossSampler<'_> {
             },
             1 => self.zeros(file, &cuts),
             _ => {
+                // Holes, and now and then a shorter file too.
                 let tail = match self.prefix(file, &cuts) {
                     Some(end) if self.one_in(SHORTER_ONE_IN) && end >= file.durable_len => {
                         Some(LostPart::Tail(end))
@@ -145,8 +146,9 @@ impl LossSampler<'_> {
         self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
     }
 
-    /// Loses the data from some offset on, but not all of the file's new length. So lost appends
-    /// read as zeros. `cuts` are the offsets at which lost and surviving data can meet.
+    /// Loses the data from some offset on, while the file keeps all or part of its new length. So
+    /// lost appends read as zeros. `cuts` are the offsets at which lost and surviving data can
+    /// meet.
     fn zeros(&mut self, file: &PendingFile, cuts: &[u64]) -> Vec<LostPart> {
         let Range { start, end } = span(file);
         let loses_all = self.one_in(2);

@@ -6,9 +6,9 @@
 //!   its clone   [ extent 0 ][  a copy  ]    hole    [ extent 3 ]    hole    | len
 //! ```
 //!
-//! Extents are copied on write, and keep their digests. So a clone of a disk, and its digest, cost
-//! one word for each extent that has not changed. A sector is either stored as a whole, or part of
-//! a hole.
+//! An *extent* is an aligned piece of 64 sectors. Extents are copied on write, and keep their
+//! digests. So a clone of a disk, and its digest, cost one word for each extent that has not
+//! changed. A sector is either stored as a whole, or part of a hole.
 
 use std::hash::{Hash, Hasher};
 use std::iter;
@@ -61,7 +61,8 @@ impl SparseBytes {
         self.size - self.run(self.len).len()
     }
 
-    /// How many of these bytes may be written at `offset` before the file has too much data.
+    /// How many of `count` bytes may be written at `offset` before the file's data exceed
+    /// `DATA_BYTES_MAX`. Bytes that overwrite existing data need no room.
     pub fn room_at(&self, offset: usize, count: usize) -> usize {
         if count <= DATA_BYTES_MAX.saturating_sub(self.size) {
             return count;
@@ -219,6 +220,7 @@ impl SparseBytes {
                 self.punch_holes(&holes);
             }
             Replaced::Tail(extents) => {
+                // Put back the extents that a truncation has cut, in place of what is left of them.
                 for (number, extent) in extents {
                     self.remove_extents(number * EXTENT_BYTES);
                     self.size += extent.size();

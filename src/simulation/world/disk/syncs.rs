@@ -1,5 +1,8 @@
-//! Syncs of files and directories: those that block, those in the background, and those that an
-//! explanation adds.
+//! Syncs of files and directories: those that block, those in the background, and those that the
+//! explanation of a failure adds to find a missing sync.
+//!
+//! Disk calls are numbered. A sync may *commit* the file system's journal up to such a number,
+//! which makes the changes of names, lengths and attributes up to that call durable.
 
 use std::ops::Range;
 
@@ -62,6 +65,7 @@ impl SimulatedDisk {
     /// Does what a successful sync of the target does, but in no time. It does not count as a disk
     /// call and uses no random numbers, so later calls keep theirs. A missing target is ignored.
     pub fn sync_at_once(&mut self, target: &SyncTarget) {
+        // The sync happens at the end of the node's last operation.
         let is_call = |undo: &Undo| !matches!(undo, Undo::Completed);
         let last = self.undo_log.records.iter().rfind(|record| is_call(&record.undo));
         self.sync_without_call(last.map_or(self.settled_at, |last| last.ended), target);
@@ -178,6 +182,7 @@ impl SimulatedDisk {
     /// Starts a sync when the device is free: all earlier syncs have ended by then. `file` is
     /// `None` for the sync of a directory.
     fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
+        // The device runs syncs in order, so no stall may hold an earlier one any longer.
         self.release_syncs(now, u64::MAX);
         self.complete_syncs_until(now.max(self.device_free_at));
         if let Some(file) = file {
@@ -251,7 +256,7 @@ impl SimulatedDisk {
         self.release_syncs(now, u64::MAX);
     }
 
-    /// Lets the held syncs end up to the ticket with this number, but not before `now`.
+    /// Releases the held syncs with ticket numbers up to `last_ticket`. None ends before `now`.
     pub(crate) fn release_syncs(&mut self, now: Instant, last_ticket: u64) {
         for background in &mut self.background_syncs {
             if background.is_held && background.ticket.number <= last_ticket {

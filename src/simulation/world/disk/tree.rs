@@ -1,4 +1,4 @@
-//! Directories: the names in the cache, the names on the platter, and the pending changes.
+//! Directories: the names in the cache, the durable names on the platter, and the pending changes.
 //!
 //! A create, link, rename, exchange or remove is one [`DirectoryChange`]: one or two names change
 //! together. It applies to the cache at once, and is pending until its directory is synced: for a
@@ -412,6 +412,7 @@ impl FileTree {
             let after = set_name(names, &entry.name, entry.before);
             assert!(after == entry.after, "changes are undone in reverse order");
         }
+        // If the change has created an inode, that is now garbage.
         self.unlinked += 1;
     }
 

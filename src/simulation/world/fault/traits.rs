@@ -396,6 +396,7 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
     }
 }
 
+/// The traits of a disk fault, which depend on the effects that it has set.
 fn disk(effect: &DiskFault) -> FaultTraits {
     let is_stalled = effect.stalled == Some(true);
     // Bits flip when the fault begins. All other effects wait for the node's operations.
@@ -427,7 +428,7 @@ fn disk(effect: &DiskFault) -> FaultTraits {
 
 const fn clock(effect: &ClockFault) -> FaultTraits {
     let ClockFault { step, drift_ppm, bound } = effect;
-    // Nothing undoes a step.
+    // A step happens at once and is never undone, so only a drift or a bound makes the fault last.
     let is_lasting = drift_ppm.is_some() || bound.is_some();
     let moves = step.is_some() || drift_ppm.is_some();
 

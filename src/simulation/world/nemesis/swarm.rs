@@ -208,7 +208,8 @@ impl SwarmScope {
     /// The initial estimate of the *reaction time*: how long the cluster needs to recover from the
     /// loss of a node. It is capped so that even a short window has room for several failovers.
     fn reaction(&self) -> Duration {
-        // A scenario leaves time for the first election, so a long wait shows long timeouts.
+        // A scenario's calm start leaves time for the first election. So a long calm start is a
+        // sign of long timeouts.
         let calm = self.window.from.since(Instant::ZERO);
         let usual = if self.system.host.has_processes {
             PROGRAM_REACTION
@@ -303,6 +304,7 @@ impl Swarm {
         let drawn_scope = if stream.one_in(2) { allowed.partial_heal() } else { HealScope::All };
         let AllowedFaults { mut scope, choices, .. } = allowed;
 
+        // Choose the kind of server that provides the victims; `None` stands for all kinds.
         let server_kinds = scope.weighted_server_kinds();
         let mut server_kind = stream.pick(&server_kinds);
         if server_kind.is_some() && stream.one_in(ALL_SERVER_KINDS_ONE_IN) {
@@ -386,8 +388,9 @@ impl Swarm {
         self.bad_network.is_some()
     }
 
-    /// The faults that are scheduled before the run: the kinds that require it, the actions, and in
-    /// some seeds one link or disk that is always slow.
+    /// The faults that are scheduled before the run: the kinds that require it, and the *actions*,
+    /// which are inputs that nodes define. Some seeds add one link or disk that is always slow, or
+    /// a cut that begins just before the recovery phase.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
@@ -422,14 +425,15 @@ impl Swarm {
                 disk.slower = disk.slower.min(Some(PERMANENT_SLOWDOWN_MAX));
             }
 
-            // A disk fault must know its end when it begins, and overtime may move the recovery
-            // phase.
+            // A disk fault must know its end when it begins. If the run may be prolonged, the start
+            // of the recovery phase is not known yet, so the fault gets an explicit length.
             let lasts =
                 if self.may_force_failover() { scope.span().checked_sub(millis(1)) } else { None };
             faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }
 
-        // Few rounds happen to leave a one-way or a partial cut, so one begins just before the end.
+        // With `HealScope::Core`, one-way and partial cuts outside the healed majority stay. Few
+        // rounds happen to leave such a cut, so one begins just before the end.
         let mut cuts = self.choices.clone();
         cuts.retain(|choice| matches!(choice.kind, SwarmKind::OneWay | SwarmKind::Bridge));
         if self.heal_scope == HealScope::Core

@@ -165,6 +165,7 @@ impl TracedMessage {
     fn add(&mut self, event: &Event) {
         let delay = event.at.since(self.sent_at);
         match event.fact {
+            // An event without delay happened at the send; any other, when the copy was due.
             Fact::Held { .. } if delay.is_zero() => {
                 self.held += 1;
                 self.is_forced = true;
@@ -180,6 +181,7 @@ impl TracedMessage {
             }
             Fact::Lost { reason, .. } => {
                 if reason == LossReason::Damaged {
+                    // A copy that was held has its delay in the list already.
                     self.damaged = Some(self.delays.len().saturating_sub(self.held as usize));
                 }
                 self.arrive(delay);
@@ -210,7 +212,8 @@ impl TracedMessage {
             // It was in flight at the end: it arrives later.
             self.delays.push(end.since(self.sent_at) + Duration::from_nanos(1));
         }
-        // The second copy is never damaged.
+        // A plan can damage only the original, not its duplicate. So if the damaged copy arrived
+        // second, it takes the first place.
         if self.damaged == Some(1) && self.delays.len() > 1 {
             self.delays.swap(0, 1);
         }

@@ -153,6 +153,7 @@ impl LinkCondition {
         }
     }
 
+    /// Adds the effect of one fault to those of the faults that began before it.
     pub(super) fn impair(&mut self, impairment: &Impairment) {
         match *impairment {
             Impairment::Cut(_) => self.cut = true,
@@ -268,6 +269,7 @@ impl Link {
             return (SendOutcome::Lost(LossReason::Cut), None);
         }
 
+        // A message on a stalled link is held, so it does not enter the bandwidth queue.
         let stalled = self.condition.stalled;
         let departs = if stalled { Some(now) } else { self.enqueue(now, size) };
         let Some(departs) = departs else {

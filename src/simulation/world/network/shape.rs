@@ -42,6 +42,7 @@ pub fn draw_shape(
             two_sides(nodes, size)
         }
         PartitionShape::Bridge(target) => {
+            // The bridge is on neither side, so it reaches both.
             let bridge = target.nodes(cluster).expect("roles were replaced by nodes");
             nodes.retain(|node| !bridge.contains(node));
             stream.shuffle(&mut nodes);
@@ -160,6 +161,7 @@ fn ring_majority(ring: &[NodeId]) -> Vec<(NodeId, NodeId)> {
     }
 
     let majority = size / 2 + 1;
+    // The number of neighbours that a node reaches in each direction.
     let reach = (majority - 1).div_ceil(2);
 
     let mut pairs = Vec::new();

@@ -1,7 +1,8 @@
 //! Writes and changes of a file's length: the sectors that they make dirty, and how to undo them.
 //!
-//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it
-//! makes or removes.
+//! A file lists the sectors whose content in the cache differs from the durable content on the
+//! platter. A hole is the same in both, so an edit does not list the holes that it makes or
+//! removes.
 
 use std::ops::Range;
 
@@ -112,18 +113,21 @@ impl FileContent {
         saved.entries.extend_from_slice(&list.entries()[list.positions(first, last)]);
         let listed = &saved.entries[sector_undo.saved_entries..];
 
-        // An unlisted sector is the same on the platter as in the cache.
+        // A newly listed sector keeps its durable content, its image. Until this edit, that content
+        // was the same as the cache.
         let image = |sector: Sector| sector.before(self.bytes.stored(sector), *platter_len);
         if written == changed {
             list.make_dirty(sectors, Sector::covering(written), listed, image);
         } else {
+            // The edit is a resize, or a write beyond the end that leaves a gap.
             let dirty = dirty_at_the_end(&self.bytes, first, listed, written);
             list.make_dirty(sectors, dirty.into_iter(), listed, image);
         }
         sector_undo
     }
 
-    /// Makes fully overwritten sectors readable again, and returns them.
+    /// Makes the unreadable sectors readable again that `start..end` fully overwrites, and returns
+    /// them. The file's last sector needs to be overwritten only up to the end of the file.
     fn make_readable(&mut self, start: usize, end: usize) -> Vec<Sector> {
         if self.unreadable.is_empty() {
             return Vec::new();

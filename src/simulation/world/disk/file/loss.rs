@@ -1,7 +1,7 @@
 //! A file in a power failure: the data that it can lose, and its content after given losses.
 //!
-//! Only two versions of a sector exist: its image on the platter, and the cache. So of two unsynced
-//! writes to the same bytes, the first cannot survive without the second.
+//! Only two versions of a sector exist: its durable content (its *image* on the platter), and the
+//! cache. So of two unsynced writes to the same bytes, the first cannot survive without the second.
 
 use std::mem;
 use std::ops::Range;
@@ -47,8 +47,8 @@ impl FileContent {
         })
     }
 
-    /// The runs of bytes that unsynced writes have set, without those that were cut off or
-    /// abandoned since.
+    /// The byte ranges that unsynced writes have set. It leaves out the bytes that a later
+    /// truncation has cut off, and those that a failed sync has abandoned.
     fn written(&self) -> Vec<Range<usize>> {
         let mut runs = Vec::new();
         let mut cut = self.bytes.len();
@@ -79,12 +79,14 @@ impl FileContent {
         Sector::containing(bytes.start).start()..end
     }
 
-    /// Drops the cache in a power failure. The resizes from the call `lost_from` on are lost, and
-    /// so are these parts of the data.
+    /// Drops the cache in a power failure, and returns the counts of its sectors. `lost_from` is
+    /// the disk call of the first lost resize, if any; later resizes are lost too. `parts` are the
+    /// lost data. Abandoned sectors are lost too, and all else becomes durable.
     pub fn lose_cache(&mut self, lost_from: Option<u64>, parts: &[&LostPart]) -> PowerLoss {
         let written = self.written();
         let old = mem::take(&mut self.unsynced);
         let (kept, _) = old.history_around(lost_from.map_or(u64::MAX, |call| call - 1));
+        // The old durable content ends here, at the latest: a surviving truncation cuts it off.
         let cut = truncated_at(kept).min(old.platter_len);
         let cached_len = self.bytes.len();
         let lost = LostBytes::new(parts);
@@ -109,6 +111,7 @@ impl FileContent {
                 }
                 self.restore(sector, image, cached.end..sector.end());
             } else {
+                // No pending write can save this sector, so it gets its whole image back.
                 if entry.state == SectorState::Abandoned && !cached.is_empty() {
                     loss.lost_sectors += 1;
                 }
@@ -129,6 +132,7 @@ impl FileContent {
     /// `image`. Bytes beyond the end of the image become zeros.
     fn restore(&mut self, sector: Sector, image: &[u8], bytes: Range<usize>) {
         let end = bytes.end.min(self.bytes.len());
+        // A sector that is a hole in both versions must stay a hole.
         if bytes.start < end && !(image.is_empty() && self.bytes.stored(sector).is_empty()) {
             let mut content = [0; SECTOR_BYTES];
             content[..image.len()].copy_from_slice(image);
@@ -177,7 +181,7 @@ impl LostBytes {
     }
 }
 
-/// The same bytes as runs that are in order, not empty, and do not touch.
+/// Sorts byte ranges, drops the empty ones, and joins those that touch or overlap.
 fn merged(mut runs: Vec<Range<usize>>) -> Vec<Range<usize>> {
     runs.retain(|run| !run.is_empty());
     runs.sort_unstable_by_key(|run| run.start);

@@ -51,8 +51,11 @@ impl DirectoryChange {
     }
 }
 
-/// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier
-/// changes of names that these also change.
+/// For each pending change, whether a sync of `directory` makes it durable. That holds for:
+///
+/// - the changes that belong to the directory;
+/// - the earlier changes of a name that a durable change also changes;
+/// - the moves of directories before a durable one, because such moves become durable in order.
 pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
     let has_moves_out = pending
         .iter()

@@ -1,5 +1,5 @@
-//! The ways in which pending changes of names reach the platter: a sync, a commit of the journal,
-//! or survival in a power failure.
+//! The ways in which pending changes of names reach the platter, and so become durable: a sync, a
+//! commit of the journal, or survival in a power failure.
 
 use std::mem;
 
@@ -69,11 +69,14 @@ impl FileTree {
     pub fn lose_cache(&mut self, mut survives: impl FnMut(&DirectoryChange) -> bool) {
         let mut lost_directory_move = false;
         for change in mem::take(&mut self.pending) {
+            // Moves of directories survive only in order, or two could end up inside each other.
             if !survives(&change) || (change.moves_directory && lost_directory_move) {
                 lost_directory_move |= change.moves_directory;
                 continue;
             }
 
+            // An inode has only one name. If an earlier rename of it was lost, the platter still
+            // has an older name, which must go.
             let is_rename = change.names.len() > 1;
             for entry in change.names {
                 if is_rename && let Some(file) = entry.after {
@@ -88,7 +91,7 @@ impl FileTree {
                 directory.cached.clone_from(&directory.platter);
             }
         }
-        // Any inode may have lost its name.
+        // Any inode may have lost its name, so this makes a garbage collection due.
         self.unlinked = self.inodes.len();
     }
 

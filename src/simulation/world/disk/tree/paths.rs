@@ -7,7 +7,8 @@ use elara_base::primitives::digest::Digest;
 
 use crate::world::disk::tree::{Directory, FileTree, InodeId, ROOT};
 
-/// For each inode its name in the cache, or else the last one that it may get back.
+/// For each inode, its current name. An inode without one has the last name that a pending change
+/// gave it or took from it, because a power failure may bring that name back.
 pub struct LastPaths<'a> {
     names: Vec<Option<LastName<'a>>>,
 }
@@ -51,8 +52,8 @@ impl LastPaths<'_> {
 }
 
 impl FileTree {
-    /// The paths of all inodes that a power failure could leave in the tree. `committed` is the
-    /// number of the oldest pending changes that cannot be lost any more.
+    /// The paths of all inodes that a power failure could leave in the tree. The first `committed`
+    /// pending changes cannot be lost any more, so their old names do not count.
     pub fn last_paths(&self, committed: usize) -> LastPaths<'_> {
         let mut names = vec![None; self.inodes.len()];
         for change in &self.pending[committed..] {
@@ -68,7 +69,8 @@ impl FileTree {
             }
         }
 
-        // A file's own name comes last, so that it is preferred to its links.
+        // Current names replace those of the changes. Hard links go first, so that a file's own
+        // name replaces them too.
         for wants_links in [true, false] {
             for (directory, Directory { cached, .. }) in self.directories() {
                 for (name, &entry) in cached {

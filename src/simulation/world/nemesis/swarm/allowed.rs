@@ -1,4 +1,5 @@
-//! The faults that a swarm may inject into a scenario, whatever the seed is.
+//! The faults that a swarm may inject into a scenario, whatever the seed is. A *swarm* lets each
+//! seed pick its own few kinds of faults.
 
 use elara_base::trace::FaultKind;
 
@@ -52,8 +53,9 @@ impl AllowedFaults {
         self.choices.iter().map(|choice| choice.family)
     }
 
-    /// The faults of a stepped run. `None` unless partitions and pauses are allowed, because steps
-    /// lose messages as a partition does, and make timers late as a pause does.
+    /// The faults of a stepped run, in which a scheduler orders all messages and timers. `None`
+    /// unless partitions and pauses are allowed, because such a run loses messages as a partition
+    /// does, and makes timers late as a pause does.
     #[must_use]
     pub fn in_steps(&self) -> Option<StepFaults> {
         if !self.has(SwarmKind::Sides) || !self.has(SwarmKind::Pause) {
@@ -81,8 +83,9 @@ impl AllowedFaults {
         BadNetwork::is_allowed(&self.choices)
     }
 
-    /// The fewest nodes that the recovery phase may heal; it switches the others off for good. A
-    /// swarm with its own list of faults leaves nodes out only if these faults stop nodes.
+    /// The fewest nodes that the recovery phase may heal; the others may stay down for good. It
+    /// must heal all if the system tolerates no lost node, or if the scenario lists its own kinds
+    /// of faults and none of them stops nodes.
     pub(super) fn partial_heal(&self) -> HealScope {
         let system = self.scope.system;
         let stops_nodes =

@@ -41,12 +41,14 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
     let Description { relies_on, survives, host, .. } = *scope.system;
     let has_defaults = named.contains(&DEFAULT_KINDS);
     let allowed = [named, if has_defaults { survives } else { &[] }].concat();
+    // For each allowed name of `IN_FLIGHT`, whether its partitions keep the messages in flight.
     let in_flight = IN_FLIGHT.iter().filter(|(name, _)| allowed.contains(name));
     let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
 
     let mut choices = Vec::new();
     for (mut choice, example) in FaultChoice::all(scope) {
-        // A user lists all faults that the cluster survives, and declares its fault points.
+        // A user's cluster lists all faults that it survives, so only its fault points are implied.
+        // Any other system that lists none survives all common kinds.
         let is_default = if scope.system.is_built_by_user() {
             choice.kind == SwarmKind::Point
         } else {
@@ -55,7 +57,8 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
         let is_implied = has_defaults && is_default;
         let is_listed = is_implied || allowed.iter().any(|name| choice.matches_name(name));
         if !is_listed && choice.stated().is_none() {
-            // The names in `IN_FLIGHT` allow partitions of every shape.
+            // The names in `IN_FLIGHT` allow partitions of every shape. Any other kind that is not
+            // listed is left out.
             choice.keeps_in_flight = match in_flight[..] {
                 [keeps] if choice.is_partition => Some(keeps),
                 [_, _] if choice.is_partition => None,
@@ -123,7 +126,9 @@ fn boost_named_kinds(choices: &mut [FaultChoice], named: &[&str]) {
 }
 
 impl FaultChoice {
-    /// All kinds that are possible in this cluster, each with an example fault.
+    /// All kinds that are possible in this cluster, each with an example fault: the built-in kinds,
+    /// the system's *fault points* (places in its code that can be made to misbehave), and the
+    /// faults that the scenario states in full.
     fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, Fault)> {
         let builtin =
             KINDS.iter().map(|&(kind, name, weight, count, _)| (kind, name, weight, count));
@@ -140,6 +145,7 @@ impl FaultChoice {
                 } => SwarmKind::Execute,
                 _ => SwarmKind::Stated,
             };
+            // If the fault's only target is `any`, the swarm picks its one victim.
             let count = if fault.targets() == [&Target::Any] {
                 VictimCount::One
             } else {

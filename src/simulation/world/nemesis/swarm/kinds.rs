@@ -1,5 +1,8 @@
-//! The table of fault kinds. A round decides a fault's victims, start and length; the kind's
-//! function in [`KINDS`] samples all other parameters.
+//! The table of fault kinds. A *round*, a short sequence of faults, decides a fault's victims,
+//! start and length; the kind's function in [`KINDS`] samples all other parameters.
+//!
+//! `sampler.doubled(x, n)` is `x`, doubled 0 to `n` times. A *black box* is a host that elara knows
+//! only by its packets, its files and its log.
 
 use std::time::Duration;
 
@@ -182,7 +185,8 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::Damage, "damage", 2, One, |sampler| {
         let damage = FileDamage::of(sampler.target(), "*", DamageKind::Flip);
         let restart = Some(sampler.restart());
-        // Damage to the last records of a log looks like a torn append to any design.
+        // Damage to the last records of a log looks like a torn append to any design. So except in
+        // a black box, the flipped bit is in the first 8 bytes.
         let offset = (!sampler.host().is_black_box()).then(|| sampler.below(8));
         instantaneous(Fault::Damage(FileDamage { offset, restart, ..damage }))
     }),
@@ -299,7 +303,7 @@ fn partition(
     only_if(sampler.has_nodes(min_nodes), sampler.lasting(Fault::Partition(partition)))
 }
 
-/// A partition between random pairs of nodes. Each pair is equally likely.
+/// A partition that cuts a random number of random pairs of nodes. Each pair is equally likely.
 fn pairs(sampler: &mut FaultSampler<'_>) -> Faults {
     let nodes: Vec<NodeId> = sampler.scope.cluster.exposed();
     let mut pairs = Vec::new();

@@ -83,6 +83,7 @@ impl Overtime {
             };
         };
 
+        // Only a failover during a probe tells us how long a failover takes.
         let probe =
             self.probe.filter(|&(began, length)| (began..began + length).contains(&changed));
         let Some((began, length)) = probe else { return FailoverSearch::Over(None) };
@@ -94,9 +95,9 @@ impl Overtime {
     }
 
     /// Shifts `window`, the period of random faults, so that it cannot end before the scheduler's
-    /// next poll. It leaves a margin for power failures and disk faults: close to the end they
-    /// depend on it, and would behave differently in a replay, which knows the final end from the
-    /// start.
+    /// next poll. It leaves a margin for the power failures and disk faults among `faults`, which
+    /// behave differently close to the end. Without the margin, they would differ in a replay,
+    /// which knows the final end from the start.
     pub fn keep_window_open(
         &mut self,
         window: &mut FaultWindow,

@@ -1,6 +1,9 @@
 //! Generates rounds: short sequences of faults that belong together. Each step has a kind of fault,
 //! its victims, a start and a length. Most rounds are generated step by step; [`templates`] covers
 //! situations that random steps rarely reach.
+//!
+//! The *reaction time* is how long the cluster needs to recover from the loss of a node. A host
+//! `has_slow_events` if it runs real programs, whose runs have time for only a few rounds.
 
 mod templates;
 
@@ -235,6 +238,7 @@ pub fn draw_all(
     } else {
         RoundGenerator::round
     };
+    // Each enabled kind is the main fault of at least one round.
     let mut rounds: Vec<_> =
         (0..round_count).map(|index| generate(&mut generator, index % kind_count)).collect();
 
@@ -247,6 +251,7 @@ pub fn draw_all(
         rounds.extend((0..times).filter_map(|_| generator.failover()));
     }
 
+    // Half of the seeds that can stall a thread get rounds that kill a server during the stall.
     if let Some(round) = generator.interrupted_stall() {
         let times = generator.stream.one_of(&[0, 0, 1, rounds.len()]);
         for _ in 0..times {
@@ -354,23 +359,27 @@ impl RoundGenerator<'_> {
             );
         }
 
-        // A restore begins later than its step, so it cannot wait for a trigger.
+        // The restore of an older disk begins later than its step, so it cannot wait for a trigger.
         if fault.kind != SwarmKind::Restore {
             step.trigger = self.trigger(fault, previous);
         }
 
+        // A fault that waits for the cluster's reaction to the previous fault must be armed at
+        // once.
         let awaits_reaction = matches!(
             step.trigger,
             Some(Trigger::Leadership | Trigger::Election | Trigger::Recovery)
         );
         if awaits_reaction {
             step.start = StepStart::AtOnce;
-            // The wait for a leader would outlast the election.
+            // A step that targets the leader first waits until there is one, and would then miss
+            // the election. So it targets the next node instead.
             if victims == Victims::Leader {
                 step.victims = Victims::Next;
             }
         }
 
+        // If any node can fire the trigger, the fault mostly hits the node that does.
         let fires_on_any_node = awaits_reaction
             || matches!(
                 step.trigger,
@@ -390,7 +399,8 @@ impl RoundGenerator<'_> {
             return RoundStep { victims: Victims::Each, ..step };
         }
 
-        // A node that returns with its memory then gets messages from before it went away.
+        // Add a lag, which delays the victims' messages, mostly to faults that leave memory intact.
+        // The node then returns to messages from before it went away.
         let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&fault.kind);
         let lag_chance_eighths = if keeps_memory { 6 } else { 1 };
         if has_few_victims && self.stream.below(8) < lag_chance_eighths {

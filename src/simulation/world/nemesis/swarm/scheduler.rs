@@ -1,4 +1,5 @@
-//! Runs the rounds of a swarm at the pace of the cluster.
+//! Runs the rounds of a swarm at the pace of the cluster. A *swarm* is one seed's plan of random
+//! faults, a *round* is a short sequence of faults in it, and a *step* is one fault of a round.
 //!
 //! The scheduler polls the cluster several times per *reaction time*: the time that the cluster
 //! needs to recover from the loss of a node. It keeps measuring that time, because a fault that is
@@ -149,6 +150,7 @@ impl RoundScheduler {
     /// future, and before the recovery phase.
     pub fn poll(&mut self, view: &ClusterView<'_>) -> (Vec<ScheduledFault>, Duration) {
         self.measure_reaction(view);
+        // The run is prolonged until it has seen a failover. A slow one becomes the new estimate.
         if let Some(overtime) = &self.overtime
             && let FailoverSearch::Over(took) =
                 overtime.check_for_failover(view, &mut self.swarm.scope.window)
@@ -171,6 +173,7 @@ impl RoundScheduler {
             }
         };
 
+        // So far, the times of the faults count from this poll. Make them absolute.
         let scope = &self.swarm.scope;
         for scheduled in &mut faults {
             scheduled.at = view.now + scheduled.at.since(Instant::ZERO) + Duration::from_nanos(1);
@@ -214,7 +217,7 @@ impl RoundScheduler {
     /// links between nodes. The delays scale with the nodes' timeout, as guessed from their timers.
     fn begin_bad_network(&mut self, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
         let bad_network = self.swarm.bad_network.take().expect("the seed has drawn it");
-        // The longest timer may be one of housekeeping.
+        // The longest timer may be for housekeeping, so the guess stays near the reaction time.
         let timeout = view.longest_timer.unwrap_or(self.reaction);
         let timeout = timeout.clamp(self.reaction / 4, self.reaction * 4);
 
@@ -244,6 +247,7 @@ impl RoundScheduler {
         let took = if has_reacted {
             view.now.since(from)
         } else if to <= view.now {
+            // The fault has ended without a reaction, so its length is only a lower bound.
             to.since(from).max(self.reaction)
         } else {
             return;
@@ -277,6 +281,7 @@ impl RoundScheduler {
         if waited >= timeout.min(span / 4) {
             let longest = (self.reaction * self.swarm.rest_quarters_max / 4).min(span / 8);
             let rest = self.stream.duration(Duration::ZERO, longest);
+            // This spacing keeps the number of rounds within `ROUNDS_MAX`.
             let earliest = self.swarm.scope.window.from + span / ROUNDS_MAX * self.rounds_begun;
             self.wait = Wait::Step(earliest.max(view.now + rest));
             self.begin_round(view);
@@ -325,7 +330,8 @@ impl RoundScheduler {
         if !view.is_armed {
             self.overdue.clear();
         }
-        // Faults that pile up behind one trigger would all begin together.
+        // If an earlier fault still waits for the same trigger, this one does not wait. Otherwise
+        // both would begin together.
         step.trigger = step.trigger.filter(|trigger| !self.overdue.contains(trigger));
 
         // Nobody replaces a leader that has a majority, so it is cut off without a wait.
@@ -361,6 +367,7 @@ impl RoundScheduler {
         assert!(due <= view.now, "a fault is awaited only once it is due");
         let length = self.fault_length;
         let Some((began, nodes)) = view.last_fault else {
+            // Even without a trigger, a power failure may wait for unsynced data.
             let may_wait = step.trigger.is_some() || step.fault.cuts_power();
             if !may_wait || due + self.step_timeout() <= view.now {
                 self.stop_waiting(due, step, view);
@@ -368,6 +375,7 @@ impl RoundScheduler {
             return;
         };
 
+        // An empty list stood for the node on which the trigger fires, which is known now.
         if self.victims.is_empty() {
             self.victims = nodes.to_vec();
         }
@@ -377,6 +385,8 @@ impl RoundScheduler {
             overtime.on_probe(began, length);
         }
 
+        // Measure the reaction to the loss of one node, if no other fault is active. That node must
+        // be the leader, unless the cluster accepts updates without reporting a leader.
         let needs_failover = self.swarm.pool.len() >= 3
             && self.victims.len() == 1
             && (step.victims == Victims::Leader
@@ -452,6 +462,7 @@ impl RoundScheduler {
         for scheduled in &mut faults {
             scheduled.trigger = trigger;
             match &mut scheduled.fault {
+                // The trigger chooses the moment, so the failure must not wait for unsynced data.
                 Fault::PowerFailure(failure) if trigger.is_some() => failure.aim = Duration::ZERO,
                 Fault::Machine { effect: MachineFault::Disk(disk), .. } => {
                     self.needs_repair |= disk.reports_errors();
@@ -465,6 +476,8 @@ impl RoundScheduler {
     /// Selects the victims of a step. An empty list stands for the node on which the trigger fires.
     /// If no node has the requested role, a random node is selected.
     fn find_victims(&mut self, step: &RoundStep, view: &ClusterView<'_>) -> Vec<NodeId> {
+        // Most victims come from the seed's pool, which may hold only one kind of server. `exposed`
+        // has all nodes that random faults may hit.
         let exposed = || self.swarm.scope.cluster.exposed();
         let (mut nodes, victims) = match step.fault.count {
             VictimCount::All | VictimCount::SelfSelected => return exposed(),

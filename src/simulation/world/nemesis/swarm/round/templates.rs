@@ -1,5 +1,7 @@
-//! Hand-written rounds, for situations that random steps rarely reach. A template returns `None` if
-//! the scenario does not allow the faults that it needs.
+//! Hand-written *rounds* (short sequences of faults), for situations that random steps rarely
+//! reach. A template returns `None` if the scenario does not allow the faults that it needs.
+//!
+//! `of_kind` plans one fault of a given kind. `SwarmKind::Sides` is a partition into two sides.
 
 use crate::world::fault::Trigger;
 use crate::world::nemesis::swarm::choice::FaultChoice;
@@ -35,7 +37,8 @@ impl RoundGenerator<'_> {
         let last = RoundStep::plain(fault, Victims::Same, StepLength::Medium, self.stream.word());
 
         let steps = match last.fault.count {
-            // The request reaches a leader that does not know yet that it is in a minority.
+            // Of the kinds above, only a reconfiguration selects its own nodes. Its request reaches
+            // a leader that does not know yet that it is in a minority.
             VictimCount::SelfSelected => {
                 vec![self.of_kind(SwarmKind::Sides, Victims::Minority, StepLength::Medium)?, last]
             }
@@ -63,6 +66,7 @@ impl RoundGenerator<'_> {
         } else {
             upon(Trigger::Leadership, last)
         };
+        // The first cut deposes the old leader, and the second hits its successor.
         Some(vec![cut, upon(Trigger::Leadership, cut), last])
     }
 
