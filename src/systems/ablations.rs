@@ -210,6 +210,7 @@ pub const READ_INDEX: Replacement<ServiceParts> = (
     |service| service.rules.follower_read = ReadPath::LocalState,
 );
 
+/// Ignores the generations: a node follows any leader, unless it is a leader itself.
 const fn follow_any_leader_unless_leading(
     role: Role,
     _: Generation,
@@ -221,10 +222,13 @@ const fn follow_any_leader_unless_leading(
     }
 }
 
+/// An empty log means that this node has had no leader yet, so only then does it start an election.
 fn elect_only_the_first_leader(last: Position) -> OnLeaderTimeout {
     if last.index == LogIndex(0) { OnLeaderTimeout::StartElection } else { OnLeaderTimeout::Wait }
 }
 
+/// An update is *blind* if it does not depend on the old value. So its result is known before it is
+/// applied.
 fn acknowledge_blind_updates_early(operation: &Operation) -> Acknowledge {
     match operation.function.as_ref() {
         functions::WRITE | functions::DELETE => Acknowledge::WhenAppended,

@@ -89,8 +89,9 @@ impl CoreState {
         &self.facts
     }
 
-    /// A partition whose owner has not reported for `silence`, and that owner. There is none if
-    /// leases end within that time.
+    /// A partition whose owner has not reported for `silence`, and that owner. If leases are
+    /// shorter than `silence`, there is none, because such an owner has lost its partitions by
+    /// then.
     #[must_use]
     pub fn grant_of_silent_member(&self, silence: Duration) -> Option<(u64, Member)> {
         let LeaseTable { length, leases, grants, .. } = &self.facts.owners;
@@ -129,6 +130,8 @@ impl GroupState for CoreState {
         &StampedReport { at, report }: &StampedReport,
         machine: &mut Machine<'_>,
     ) -> ((), Option<RequestId>) {
+        // Leases expire by the time in the log, so that all nodes agree. `catch_up` only adjusts
+        // the times that this node will put on new reports as the leader.
         self.clock.advance(at);
         self.clock.catch_up(machine.now());
 
@@ -137,6 +140,7 @@ impl GroupState for CoreState {
         self.facts.report(member, requested_at, released, self.clock.time);
         machine.note(|| lease_note(member.node, self.facts.owners.length));
 
+        // Each change of an owner is one revision. The rest only reports the new ones to the trace.
         let revisions = previous_revision + 1..=self.facts.changes.revision;
         let new_count = revisions.clone().count();
         for change in self.facts.changes.changes.iter().rev().take(new_count) {

@@ -68,6 +68,7 @@ impl DurableClock {
         // later timestamp.
         let wall = machine.wall_clock();
         let previous = self.clock.last();
+        // If the timestamp would pass the saved upper bound, save a higher bound first.
         if let Some(until) = self.clock.reservation(wall.latest) {
             save(until, &mut machine.disk())?;
             self.clock.reserve(until);
@@ -99,7 +100,8 @@ impl DurableClock {
     /// two clocks can differ: then ignore the message.
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
-        // A clock that lost its bound may be this far ahead.
+        // A clock that lost its bound starts one margin ahead of its own wall clock, which may be
+        // one more margin ahead of ours.
         let is_plausible = seen <= cluster_upper_bound(2, machine);
         if is_plausible {
             self.clock.observe(seen);
@@ -108,8 +110,9 @@ impl DurableClock {
     }
 }
 
-/// Returns `latest + margins * (uncertainty + AHEAD_MAX)`. No clock of the cluster has reached this
-/// time, unless its uncertainty is larger than this node's.
+/// Returns this node's latest possible time, plus `margins` times the *margin*: the uncertainty of
+/// its wall clock plus `AHEAD_MAX`. No clock of the cluster has reached this time, unless its
+/// uncertainty is larger than this node's.
 fn cluster_upper_bound(margins: u32, machine: &Machine<'_>) -> HybridTime {
     let WallReading { earliest, latest, .. } = machine.wall_clock();
     let uncertainty = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));
@@ -120,7 +123,7 @@ fn to_stamp(time: HybridTime) -> Stamp {
     Stamp { wall: time.time(), counter: time.counter() }
 }
 
-/// Replaces the file atomically.
+/// Saves the upper bound `until` with a checksum, and replaces the old file atomically.
 fn save(until: HybridTime, disk: &mut Disk<'_>) -> Result<(), DiskError> {
     let mut writer = Writer::default();
     writer.number(until.0);

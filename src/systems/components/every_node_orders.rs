@@ -58,6 +58,7 @@ impl<C: Command> EveryNodeOrders<C> {
     ) -> Result<Position, DiskError> {
         let generation = self.log.hard_state().generation;
         let index = self.log.last_index().next();
+        // All records hold updates, so their `kind` is arbitrary.
         let record = LogRecord { kind: 1, generation, index, payload: Rc::clone(payload.bytes()) };
         self.log.append(&mut ctx.disk(), &[record])?;
         self.log.sync(&mut ctx.disk())?;

@@ -110,6 +110,8 @@ impl FencedStore {
         let (journal, records) = Journal::open(&mut machine.disk(), JOURNAL_FILE)?;
         let mut store = Self { journal, partitions: SortedMap::new(), accepts_token };
 
+        // The journal has only requests that were accepted, so the replay need not check their
+        // tokens.
         for record in records {
             let request =
                 StoreRequest::from_bytes(&record).expect("only this store writes the journal");

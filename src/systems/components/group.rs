@@ -234,6 +234,7 @@ where
         }
     }
 
+    /// Acts on one output of the engine: a committed entry, a change of the leader, or a snapshot.
     fn process_output(&mut self, output: Output<S::Command>, ctx: &mut EngineContext<'_, E>) {
         match output {
             Output::Committed(position, payload) => {
@@ -247,6 +248,8 @@ where
                 let index = position.index;
                 ctx.claim(Claim::Apply { index, digest: payload.digest(), request });
 
+                // The generation (Raft's term) must match too: another leader may have replaced the
+                // waiter's entry.
                 if let Some(waiter) = self.waiting.remove(&(index, position.generation))
                     && let Some(response) = response
                 {

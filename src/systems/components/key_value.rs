@@ -90,6 +90,7 @@ impl KeyValue {
         let Update { key, change } = update;
         let changed = match &self.objects {
             ObjectTable::Memory(objects) => change.apply(objects.get(key).unwrap_or(&Value::Nil)),
+            // A blind change does not depend on the old value, so it needs no read from disk.
             ObjectTable::Disk(_) if change.is_blind() => change.apply(&Value::Nil),
             ObjectTable::Disk(tree) => change.apply(&tree.get(key, machine)?),
         };

@@ -86,7 +86,7 @@ impl LeadershipProof {
     }
 
     /// Adds a read that may be served at `index`. Returns whether to start a round for it. If other
-    /// reads wait already, it waits for the next round.
+    /// reads wait already, no round starts now: the new read waits for the next one.
     pub fn add_read(&mut self, index: LogIndex, read: PendingRead) -> bool {
         let is_first = self.reads.is_empty();
         self.reads.add(self.round, index, read);
@@ -98,6 +98,8 @@ impl LeadershipProof {
     pub fn on_response(&mut self, follower: NodeId, round: Round, sent: NodeTime) {
         let proof = self.followers.entry(follower).or_default();
         proof.acked_round = proof.acked_round.max(round);
+        // The next round starts after `sent`. Once it is proven, the leader still led after that
+        // time.
         proof.unproven_time.get_or_insert((self.round.next(), sent));
     }
 

@@ -158,6 +158,7 @@ impl LsmStore {
         let mut tree = LsmTree::open(disk, options, rules, start)?;
         let OpenedStorage { storage: mut log, records, boundary, .. } =
             require_sound(Storage::open(disk, log_options, start)?)?;
+        // `boundary` is the last record that the log has deleted. The runs must cover it.
         if boundary.index > tree.flushed() {
             return Err(OpenError::Lost("changes are missing between the runs and the log"));
         }
@@ -171,8 +172,8 @@ impl LsmStore {
             replayed.push((record.index, changes));
         }
 
-        // Power may have failed between a flush and the truncation of the log; or the log may end
-        // before the flushed changes.
+        // Bring the log in line with the runs. Power may have failed between a flush and the
+        // truncation of the log; or the log may end before the flushed changes.
         log.install_snapshot(disk, &flush_marker(flushed))?;
         Ok(OpenedStore { store: Self { log, tree }, replayed })
     }
@@ -198,6 +199,7 @@ impl LsmStore {
 
         let index = self.log.last_index().next();
         let payload = Rc::from(encode(changes));
+        // The log has only one type of record, so `kind` is arbitrary.
         self.log.append(disk, &[LogRecord { kind: 0, generation: GENERATION, index, payload }])?;
 
         disk.note(|| {

@@ -14,7 +14,11 @@
 //!
 //! Each node publishes one [`Announcement`]. It contains everything that other members need: the
 //! values of its clients, suspicions and their refutations, and the view. So a single mechanism
-//! spreads all of it.
+//! spreads all of it. A node's *record* is its announcement with a version.
+//!
+//! A *generation* here is not Raft's term: a node takes a new one at each start, and each time that
+//! it leaves the cluster. An *incarnation* is SWIM's counter, which a member raises to refute a
+//! suspicion.
 
 pub mod detector;
 pub mod messages;
@@ -123,6 +127,7 @@ impl Membership {
 
         ctx.claim(Claims::WatchesAll);
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
+        // An empty change fills in this node's own entry of `peers`.
         member.update_announcement(|_| {}, ctx);
         member.claim_values(ctx);
 
@@ -159,6 +164,7 @@ impl Membership {
             MembershipMessage::Ack { requester, target } if requester == ctx.id() => {
                 self.detector.on_ack(target);
             }
+            // This node has pinged on behalf of another, and forwards the ack.
             MembershipMessage::Ack { requester, target } => {
                 ctx.send(requester, MembershipMessage::Ack { requester, target });
             }
@@ -229,6 +235,8 @@ impl Membership {
         Value::list(records.filter_map(|record| record.state.values.get(key)).cloned())
     }
 
+    /// Runs one periodic round: gossips with a random peer, checks for failed nodes, updates the
+    /// view, and schedules the next round.
     fn on_round_timer(&mut self, ctx: &mut Ctx<'_>) {
         if self.detector.needs_heartbeats() {
             // The same announcement with a new version is the heartbeat.
@@ -262,6 +270,7 @@ impl Membership {
             }
             peer.has_failed = has_failed;
 
+            // Only an ablation uses this rule. Point it out in the trace.
             if has_failed && self.settings.rules.timeout == TimeoutRule::Fixed {
                 ctx.note(|| {
                     Note::from(format!("counts {node} as failed after a fixed time"))
@@ -377,8 +386,8 @@ impl Membership {
         let generation = self.me().generation;
         let updated = self.records.merge(records);
         if self.me().generation != generation {
-            // This node had a higher generation before its restart, so the others have ignored its
-            // new records.
+            // The merge has raised this node's generation: it had a higher one before its restart,
+            // so the others have ignored its new records. It must be admitted again.
             self.leave(ctx);
         }
 

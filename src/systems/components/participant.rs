@@ -1,5 +1,8 @@
 //! The state that every engine has: the role of this node and its leader, the election timeout, and
 //! the pending outputs for the host. Each engine adds its protocol.
+//!
+//! An *engine* is Raft or Paxos, and its *host* is the node that contains it. A *generation* is
+//! Raft's term, or a Paxos ballot.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -100,7 +103,7 @@ impl<C> Participant<C> {
         self.leadership.awaits_leader()
     }
 
-    /// Changes the role. [`announce`](Self::announce) reports it.
+    /// Changes the role. [`report_role_and_leader`](Self::report_role_and_leader) reports it.
     pub fn change_role(&mut self, event: RoleEvent) {
         self.leadership = self.leadership.transition(event);
         if event != RoleEvent::ElectionStarted {
@@ -110,7 +113,11 @@ impl<C> Participant<C> {
 
     /// Reports the role to the checkers and the leader to the host, if they have changed. The
     /// generation must be durable.
-    pub fn announce<M, T>(&mut self, generation: Generation, ctx: &mut PartContext<'_, M, T>) {
+    pub fn report_role_and_leader<M, T>(
+        &mut self,
+        generation: Generation,
+        ctx: &mut PartContext<'_, M, T>,
+    ) {
         let role = self.role();
         if self.claimed_role != Some((generation, role)) {
             self.claimed_role = Some((generation, role));
@@ -203,9 +210,10 @@ impl<C> Participant<C> {
         }
     }
 
-    /// Answers the reads whose round is proven. If `is_current` (the leader has committed
-    /// everything that its predecessors acknowledged), also reports the freshness to the host.
-    /// Returns whether other reads need a new round.
+    /// Answers the reads that waited for a heartbeat round up to `proven`, the last round that a
+    /// majority has acknowledged. `is_current` says that the leader has committed everything that
+    /// its predecessors acknowledged; then it also tells the host how fresh its state is. Returns
+    /// whether other reads need a new round.
     pub fn serve_reads<M: ReadIndexMessage, T>(
         &mut self,
         proof: &mut LeadershipProof,

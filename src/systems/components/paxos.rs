@@ -161,10 +161,10 @@ impl<C: Command> Paxos<C> {
 
     /// Reports the role to the checkers and the leader to the host, if they have changed. The
     /// generation must be durable.
-    fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
+    fn report_role_and_leader(&mut self, ctx: &mut Ctx<'_, C>) {
         let is_leader = self.me.role() == Role::Leader;
         assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");
-        self.me.announce(self.current_generation(), ctx);
+        self.me.report_role_and_leader(self.current_generation(), ctx);
     }
 
     /// The number of nodes in a quorum.
@@ -251,7 +251,9 @@ impl<C: Command> Engine for Paxos<C> {
             self.on_accepted(self.me.id, durable.index, ctx);
         }
 
+        // Only an ablation has promises that wait for a background sync.
         self.finish_promise(ticket, ctx)?;
+        // Values that a leader has accepted meanwhile need the next sync.
         self.start_sync(ctx)
     }
 

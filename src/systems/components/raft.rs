@@ -241,10 +241,10 @@ impl<C: Command> Raft<C> {
 
     /// Reports the role to the checkers and the leader to the host, if they have changed. The
     /// generation must be durable.
-    fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
+    fn report_role_and_leader(&mut self, ctx: &mut Ctx<'_, C>) {
         let is_leader = self.me.role() == Role::Leader;
         assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");
-        self.me.announce(self.generation.current(), ctx);
+        self.me.report_role_and_leader(self.generation.current(), ctx);
     }
 
     /// Writes generation and vote to disk, if they have changed.
@@ -278,8 +278,9 @@ impl<C: Command> Engine for Raft<C> {
         message: RaftMessage<C>,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        // For a leader, only responses count as contact: a follower that receives no heartbeats
-        // still sends requests for votes.
+        // A message shows that its sender is reachable, so its response timer stops. For a leader,
+        // only responses count: a follower that receives no heartbeats still sends requests for
+        // votes.
         if self.leader.is_none() || matches!(message, RaftMessage::AppendResponse(_)) {
             self.monitor.stop(from);
         }

@@ -183,7 +183,8 @@ struct Replica<E: Engine, S: StateMachine> {
 
 type Ctx<'a, E, S> = Context<'a, Replicated<E, S>>;
 
-/// Calls a handler of the engine with its own context.
+/// Calls a handler of the engine with its own context. The engine's messages go out unchanged, and
+/// its timers become `ServiceTimer::Engine`.
 fn with_engine<E: Engine, R>(
     ctx: &mut PartContext<'_, E::Message, ServiceTimer>,
     outbox: &mut Outbox<E::Message, EngineTimer>,
@@ -214,6 +215,8 @@ where
 
         match self.attempts.result(started) {
             Ok(Some(engine)) => {
+                // Read ids start at random, so that a late response from before a restart matches
+                // no read.
                 let first_read_id = ctx.random().word();
                 self.replica = Some(Replica::new(&self.settings, engine, outbox, first_read_id));
                 self.with_replica(ctx, |replica, ctx| {
@@ -406,7 +409,8 @@ where
         let request = applied.as_ref().and_then(|applied| applied.executed);
         ctx.claim(Claim::Apply { index, digest: payload.digest(), request });
 
-        // The generation must match too: another leader may have replaced the client's entry.
+        // The generation (Raft's term) must match too: another leader may have replaced the
+        // client's entry.
         if let Some(applied) = applied
             && let Some(client) = self.updates.waiting.complete((index, position.generation))
         {

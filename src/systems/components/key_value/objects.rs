@@ -50,6 +50,7 @@ impl ObjectTree {
 
     /// Deletes the files on disk, and starts with an empty tree.
     pub(super) fn clear(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
+        // This counts as a first start, so that the missing files are not taken for lost data.
         let start =
             StorageStart { is_first: true, ..StorageStart::new(machine, ReadRetries::Left) };
         let mut disk = machine.disk();
@@ -76,8 +77,8 @@ impl ObjectTree {
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
-    /// Sets an object, or deletes it if the value is nil. Then does one compaction step, or more
-    /// while writes must stall.
+    /// Sets an object, or deletes it if the value is nil. Then does one step of flushing or
+    /// merging, and more steps for as long as the memtable is too large to take further writes.
     pub(super) fn put(
         &mut self,
         sequence: LogIndex,

@@ -1,5 +1,6 @@
-//! The manifest on disk: a log of version edits in a [`Storage`]. After [`EDITS_MAX`] edits, a
-//! snapshot replaces them.
+//! The manifest, which says which files of the LSM tree are live. On disk it is a log of edits in a
+//! [`Storage`], each of which adds and removes files. After [`EDITS_MAX`] edits, a snapshot
+//! replaces them.
 
 use std::rc::Rc;
 

@@ -1,4 +1,7 @@
-//! Notes for the trace about runs and keys. They show from which run a wrong answer came.
+//! Notes for the trace about runs (the sorted files of an LSM tree) and keys. They show from which
+//! run a wrong answer came.
+//!
+//! A note may be *contradicted by* a fact that shows its decision to be wrong. Reports print both.
 
 use std::cmp::Reverse;
 use std::rc::Rc;
@@ -92,7 +95,8 @@ pub(super) fn opened(runs: &[Rc<Run>], manifest: &SortedSet<FileNumber>) -> Note
     note.contradicted_by(contradicted_by).files(unknown)
 }
 
-/// A merge or a flush dropped a version that is still needed.
+/// A note that a merge or a flush has dropped a version that is still needed. `older` are the runs
+/// that may hold an older version, which then reappears.
 pub(super) fn dropped<'a>(
     version: &KeyVersion<'_>,
     older: impl Iterator<Item = &'a Rc<Run>>,
@@ -108,8 +112,8 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
     run.covers(key) && run.filter().may_contain(KeyHash::of(key))
 }
 
-/// The runs that were read for a key. A correct search finds the newest value, and skips the runs
-/// that a filter rules out.
+/// A note on a lookup of the key `wanted`, which has `read` some of `all` runs. It points out two
+/// mistakes: reading a run that its bloom filter rules out, and skipping a newer run.
 pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
     let name = decode(wanted);
     let needlessly_read = file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));

@@ -7,6 +7,10 @@
 //!        of each block
 //! ```
 //!
+//! A *version* is one value of a key, or a tombstone, with its sequence number. Versions are sorted
+//! by key, and then newest first; that pair is their `position`. A *snapshot* is a sequence number,
+//! and sees the newest version of each key up to it.
+//!
 //! The index stays in memory, so a lookup reads a single block. A block with a wrong checksum is a
 //! read error.
 
@@ -173,8 +177,8 @@ impl Run {
         }
 
         let versions = self.read(disk, block, block + 1)?;
-        let mut position = 0;
-        while let Some((version, next)) = decode(&versions, position) {
+        let mut offset = 0;
+        while let Some((version, next)) = decode(&versions, offset) {
             if version.position() >= target {
                 return Ok(match version.value {
                     _ if version.key != key => RunLookup::NotFound,
@@ -182,7 +186,7 @@ impl Run {
                     None => RunLookup::Tombstone,
                 });
             }
-            position = next;
+            offset = next;
         }
         Ok(RunLookup::NotFound)
     }
@@ -197,7 +201,7 @@ impl Run {
         block.checked_sub(1).map_or(0, |previous| self.index.blocks[previous].end)
     }
 
-    /// Reads several blocks, and removes their checksums.
+    /// Reads the blocks `from..to`, and verifies and removes their checksums.
     fn read(&self, disk: &mut Disk<'_>, from: usize, to: usize) -> Result<Vec<u8>, DiskError> {
         let begin = self.block_offset(from);
         let mut bytes = vec![0; (self.block_offset(to) - begin) as usize];
@@ -231,6 +235,7 @@ fn read_index(disk: &mut Disk<'_>, file: FileId) -> Result<Option<RunIndex>, Dis
         return Ok(None);
     }
 
+    // The footer has the index's length and its checksum, 4 bytes each, and then `MAGIC`.
     let index_len = u32_at(&footer, 0);
     let checksum = u32_at(&footer, 4);
     let Some(index_begin) = index_end.checked_sub(u64::from(index_len)) else { return Ok(None) };
@@ -281,6 +286,8 @@ pub(super) struct RunBuilder {
 }
 
 impl RunBuilder {
+    /// Appends a version; they must come in sorted order. Each new key is noted for the bloom
+    /// filter.
     pub(super) fn add(&mut self, version: KeyVersion<'_>) {
         let KeyVersion { key, sequence, .. } = version;
         if self.keys.is_empty() {
@@ -382,6 +389,7 @@ impl Cursor {
 
     /// A cursor at the first version whose key is not before `key`.
     pub(super) fn seek(disk: &mut Disk<'_>, run: Rc<Run>, key: &[u8]) -> Result<Self, DiskError> {
+        // The highest sequence number sorts before all versions of the key.
         let block = run.find_block((key, Reverse(LogIndex(u64::MAX))));
         let mut cursor = Self { run: Some((run, block)), versions: Vec::new(), offset: 0, next: 0 };
         cursor.advance(disk)?;

@@ -10,6 +10,9 @@
 //! Each [`step`](LsmTree::step) flushes the memtable or does a part of a merge. The node calls it
 //! between requests. Each step keeps the order of disk operations that
 //! [`manifest`](elara_patterns::manifest) requires.
+//!
+//! Each change of a key is a *version* with a sequence number. A *snapshot* is such a number, and
+//! sees the newest version of each key up to it.
 
 use std::cmp::Reverse;
 use std::rc::Rc;
@@ -142,6 +145,7 @@ impl LsmTree {
                     missing.remove(&number);
                     runs.push(Rc::new(run));
                 }
+                // The manifest lists this run, but it is damaged. It stays in `missing`.
                 None if missing.contains(&number) => break,
                 // This is not synced. If the file comes back, the next `open` deletes it again.
                 None => disk.remove(&path)?,
@@ -326,10 +330,11 @@ impl LsmTree {
         result
     }
 
+    /// Chooses the next step and does it. If both a flush and a merge are due, they take turns.
     fn flush_or_merge(&mut self, disk: &mut Disk<'_>) -> Result<Option<CompactionStep>, DiskError> {
         let wants_merge = self.compaction.is_some() || self.pick_compaction().is_some();
         // A merge takes one step for each run that it writes. If each of these steps allowed a
-        // flush, level 0 would grow without limit.
+        // flush, level 0 would grow without limit. But flushes do not wait for a merge that fails.
         let has_room = self.is_blocked || self.level_0_runs() < LEVEL_0_RUNS_MAX;
         let merge_goes_first = wants_merge && (self.last_step_flushed || !has_room);
 
@@ -378,8 +383,10 @@ impl LsmTree {
         let mut last_sequence = None;
 
         while let Some(version) = merge.current() {
+            // The sequence number of the next newer version of this key; `None` at a new key.
             let newer = if last_key == version.key { last_sequence } else { None };
             if newer.is_none() {
+                // Only a merge splits its output. A flush, into level 0, writes a single run.
                 if level > 0 && builder.bytes() >= self.options.memtable_bytes {
                     break;
                 }
@@ -401,6 +408,7 @@ impl LsmTree {
             if (self.rules.is_needed)(&merged) {
                 builder.add(version);
             } else if merged.is_needed() {
+                // Only an ablation drops a version that is needed. Point it out in the trace.
                 disk.note(|| notes::dropped(&version, self.older_runs(level)));
             }
             merge.advance(disk)?;
@@ -422,6 +430,8 @@ impl LsmTree {
     }
 
     /// Replaces runs in the manifest, and then deletes the old ones. The new ones must be synced.
+    /// `flushed` is the last change that a flush has written; a merge passes 0, which keeps the
+    /// manifest's value.
     fn install(
         &mut self,
         disk: &mut Disk<'_>,

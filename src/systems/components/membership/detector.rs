@@ -90,7 +90,8 @@ impl Detector {
         }
     }
 
-    /// Starts a period, and returns the nodes to ping.
+    /// Starts a SWIM period, and returns the nodes to ping; other detectors ping nobody. `others`
+    /// is the number of nodes besides this one.
     pub fn ping_next(&mut self, others: usize, random: &mut Stream) -> Vec<NodeId> {
         let Self::Swim(swim, ping_rate) = self else { return Vec::new() };
         let count = ping_rate.start_period(swim.unanswered().len(), others);
@@ -99,6 +100,8 @@ impl Detector {
         pinged
     }
 
+    /// Records an ack from `node`. An ack that SWIM no longer expects is late, which is a sign of
+    /// slow links.
     pub fn on_ack(&mut self, node: NodeId) {
         if let Self::Swim(swim, ping_rate) = self
             && !swim.on_ack(node)

@@ -1,5 +1,8 @@
 //! The view of the cluster: its members and its leader. Members adopt newer views, and the oldest
 //! reachable member publishes changes.
+//!
+//! A member is a node in one *generation*. The node takes a new one when it starts or leaves the
+//! cluster, and then waits to be admitted as a new member.
 
 use std::rc::Rc;
 
@@ -46,8 +49,9 @@ impl Membership {
             && old_leader != leader
         {
             ctx.cover("membership.leader-replaced");
-            // A node that has left has discarded its whole view. Its new cluster may be another
-            // one, in which the old leader is a younger member.
+            // The old leader has left if the new view lacks it. We also report that if this node
+            // has left meanwhile, and so has no view: its new cluster may be another one, in which
+            // the old leader is a younger member.
             if !view.contains(old_leader) || self.announcement().view.is_none() {
                 ctx.claim(Claims::Left { member: old_leader.node });
             }
@@ -110,6 +114,8 @@ impl Membership {
     /// Leaves the cluster if this node is in the minority. Otherwise, publishes a new view if the
     /// members have changed and this node is the oldest reachable one.
     pub(super) fn update_view(&mut self, ctx: &mut Ctx<'_>) {
+        // `Stay`: this side has the majority, and may remove the missing nodes. `GoDown`: it has no
+        // majority. `Wait`: the set of missing nodes is not stable yet.
         let decision = self.split.decide(self.unreachable_nodes(ctx), ctx.now());
         let view = self.announcement().view.clone();
         if self.settings.rules.leadership == LeaderRule::LowestAddress {
@@ -128,6 +134,8 @@ impl Membership {
             // All nodes wait to be admitted: the first one forms the cluster.
             None => self.to_members(ctx.nodes().filter(is_newcomer)),
             Some(view) => {
+                // A member leaves if its node is back in another generation, or is missing for
+                // good.
                 let is_leaving = |member: Member| {
                     let peer = &self.peers[member.node.index()];
                     if peer.is_reachable() {

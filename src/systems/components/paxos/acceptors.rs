@@ -5,6 +5,9 @@
 //! the slot and the value. (Slots may be accepted in any order and more than once, so the index of
 //! a record says nothing about its slot.) A snapshot replaces the records before it. It contains
 //! the host's state after some slot, and the proposals accepted after that slot.
+//!
+//! A *generation* is a ballot number as one integer. The *host* is the node that contains Paxos and
+//! applies the chosen values.
 
 use std::rc::Rc;
 
@@ -190,7 +193,8 @@ impl<C: Command> Acceptors<C> {
         slots.map_while(|slot| self.accepted(slot).map(|proposal| proposal.value.clone()))
     }
 
-    /// The last slot up to which all slots after `chosen` were accepted in this ballot.
+    /// The end of the unbroken series of slots after `chosen` that were accepted in this ballot;
+    /// `chosen` itself if there is no such slot.
     pub(super) fn accepted_through(&self, chosen: LogIndex, ballot: BallotNumber) -> LogIndex {
         let mut through = chosen;
         while self.accepted(through.next()).is_some_and(|proposal| proposal.ballot == ballot) {
@@ -243,8 +247,8 @@ impl<C: Command> Acceptors<C> {
         self.storage.sync(&mut machine.disk())
     }
 
-    /// Starts a background sync of all proposals through `last`. Returns whether they are durable
-    /// already.
+    /// Starts a background sync of all proposals through `last`, unless a sync is in progress.
+    /// Returns whether they are durable already.
     pub(super) fn start_sync(
         &mut self,
         last: Position,

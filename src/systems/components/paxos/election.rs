@@ -45,7 +45,7 @@ impl<C: Command> Paxos<C> {
     /// No leader was heard in time: starts a pre-vote.
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.change_role(RoleEvent::TimedOut, ctx);
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
 
         // Wait longer next time if no majority responded to the last pre-vote.
         if !self.pre_votes.is_empty() {
@@ -72,6 +72,8 @@ impl<C: Command> Paxos<C> {
         ctx.send(from, PaxosMessage::PreVoteResponse { granted, promised });
     }
 
+    /// Counts a pre-vote. It also notes the ballot that the sender has `promised`, so that this
+    /// node's next ballot is higher.
     pub(super) fn on_pre_vote_response(
         &mut self,
         from: NodeId,
@@ -103,7 +105,7 @@ impl<C: Command> Paxos<C> {
 
         self.change_role(RoleEvent::ElectionStarted, ctx);
         self.acceptors.promise(ballot, ctx.machine())?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         self.claim_promise(self.me.id, ballot, ctx);
 
         self.promises.clear();
@@ -160,7 +162,7 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         self.adopt_ballot(ballot, ctx)?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         self.claim_promise(to, ballot, ctx);
         ctx.send(to, PaxosMessage::Promise { ballot, accepted });
         Ok(())
@@ -170,8 +172,8 @@ impl<C: Command> Paxos<C> {
         ctx.claim(Claim::Vote { generation: self.acceptors.generation(ballot), candidate });
     }
 
-    /// A [`PendingPromise`] is on disk: sends it, with the accepted proposals from the time of the
-    /// request.
+    /// Sends the [`PendingPromise`] whose write has ended with this `ticket`, if there is one. It
+    /// reports the accepted proposals from the time of the request, which may be out of date.
     pub(super) fn finish_promise(
         &mut self,
         ticket: DiskTicket,

@@ -1,4 +1,7 @@
 //! The follower: accepts the leader's proposals, and learns what is chosen.
+//!
+//! The *host* is the node that contains Paxos and applies the chosen values. `self.rules` holds the
+//! rules that an ablation may replace; by default they are those of the paper.
 
 use std::rc::Rc;
 
@@ -30,7 +33,8 @@ impl<C: Command> Paxos<C> {
         let chosen = self.chosen.get();
         let Some(ballot) = self.follow_leader(from, request.ballot, ctx)? else { return Ok(()) };
 
-        // Accept the values, except in slots that are known to be chosen.
+        // Accept the values, except in slots that are known to be chosen. `first` is the slot that
+        // the request names; only an ablation uses `first_free` instead.
         let first_free = self.acceptors.accepted_through(chosen, ballot).next();
         let first = (self.rules.first_slot)(request.first, first_free);
         let skipped = chosen.next().0.saturating_sub(first.0) as usize;
@@ -50,7 +54,8 @@ impl<C: Command> Paxos<C> {
         // accepted from the leader, in a slot through `request.chosen`, is the chosen one.
         self.learn_through((self.rules.follower_chosen)(request.chosen, through), ctx);
 
-        // For `read-bounded`: a follower that has caught up is as fresh as the leader.
+        // For reads with bounded staleness: a follower that has caught up is as fresh as the
+        // leader. `since` is a time on this node's clock, so a restart makes it void.
         if let Some(since) = request.fresh_since
             && since.incarnation == self.me.incarnation
             && self.chosen.get() >= request.chosen
@@ -69,6 +74,7 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> Result<Option<BallotNumber>, DiskError> {
         let promised = self.acceptors.promised();
+        // Only an ablation skips phase 1. Then any node but a leader accepts lower ballots too.
         let ignores_promises = self.rules.phase_one == PhaseOne::Skipped && self.leader.is_none();
         if ballot < promised && !ignores_promises {
             self.reject(leader, ctx);
@@ -77,7 +83,7 @@ impl<C: Command> Paxos<C> {
 
         self.adopt_ballot(ballot, ctx)?;
         self.change_role(RoleEvent::HeardLeader(leader), ctx);
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         self.pre_votes.clear();
         self.me.on_leader_contact(ctx);
         Ok(Some(ballot.max(promised)))

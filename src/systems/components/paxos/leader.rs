@@ -1,4 +1,7 @@
 //! The leader: one proposer for each slot that is not chosen yet, all with the same ballot.
+//!
+//! Heartbeats go out in numbered *rounds*. When a majority has acknowledged a round, that proves
+//! that this node still led when the round began. The *host* is the node that contains Paxos.
 
 use std::rc::Rc;
 
@@ -67,8 +70,8 @@ impl Progress {
         self.pipeline.on_sent(last);
     }
 
-    /// The follower has accepted everything through `through`. If that is less than expected,
-    /// retransmits the rest.
+    /// Handles the follower's response in heartbeat round `round`: it has accepted everything
+    /// through `through`. If that is less than expected, a message was lost, so `next` moves back.
     fn on_response(&mut self, round: Round, through: LogIndex) {
         self.next = self.next.max(through.next());
         self.pipeline.on_acknowledged(through);
@@ -85,8 +88,9 @@ impl Progress {
         }
     }
 
-    /// Called at each heartbeat interval. Sets `expected`, unless an earlier expectation is still
-    /// open.
+    /// Called at each heartbeat interval, to detect lost messages. The response to `round` should
+    /// cover all slots that were sent before the previous interval ended. An earlier expectation
+    /// that is still open stays.
     fn expect_ack(&mut self, round: Round) {
         self.expected.get_or_insert((round, self.previously_sent));
         self.previously_sent = self.next.previous();
@@ -126,7 +130,7 @@ impl<C: Command> Paxos<C> {
             proof: LeadershipProof::new(ctx.now()),
             followers: ctx.peers().map(|peer| (peer, Progress::new(chosen, window))).collect(),
         });
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         ctx.cover("paxos.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
@@ -369,6 +373,6 @@ impl<C: Command> Paxos<C> {
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.change_role(event, ctx);
         self.me.reset_election_timer(ctx);
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
     }
 }

@@ -31,6 +31,7 @@ pub(super) fn start<C: Command>(
     ctx: &mut Ctx<'_, C>,
 ) -> Result<Paxos<C>, DiskError> {
     let PaxosSettings { options, rules } = settings.clone();
+    // This random number tells this start of the node from earlier ones.
     let incarnation = ctx.random().word();
 
     let storage = rules.log.storage_options(options.directory.clone(), options.segment_bytes);
@@ -69,7 +70,7 @@ pub(super) fn start<C: Command>(
     }
     ctx.claim(Claim::Recovered { last: chosen, applied: chosen, state: digest });
 
-    paxos.announce(ctx);
+    paxos.report_role_and_leader(ctx);
     paxos.me.start_election_timer(ctx);
     set_write_back_timer(&[paxos.rules.log.writes, paxos.rules.promise_writes], ctx);
     Ok(paxos)

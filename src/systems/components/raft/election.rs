@@ -16,6 +16,9 @@
 //!
 //! A node that reaches no majority waits longer each time, up to four times its election timeout,
 //! so a minority sends few messages.
+//!
+//! A *generation* is the paper's term. A *learner* is a node that has lost its disk, and may not
+//! vote until it is readmitted. `self.rules` holds the rules that an ablation may replace.
 
 use elara_base::claim::{Claim, Role, RoleEvent};
 use elara_base::node::disk::DiskResult;
@@ -35,7 +38,7 @@ impl<C: Command> Raft<C> {
         }
 
         self.change_role(RoleEvent::TimedOut, ctx);
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         if !self.may_campaign() {
             return Ok(());
         }
@@ -88,7 +91,7 @@ impl<C: Command> Raft<C> {
         let generation = self.generation.advance();
         self.voted_for = Some(self.me.id);
         self.save_hard_state(ctx)?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         ctx.claim(Claim::Vote { generation, candidate: self.me.id });
 
         self.request_votes(generation, RaftMessage::Vote, ctx);
@@ -107,6 +110,7 @@ impl<C: Command> Raft<C> {
 
         let request = VoteRequest { generation, last: self.log.last() };
         for peer in self.members.current().members().filter(|&node| node != self.me.id) {
+            // Start the peer's response timer, by which this node tells who is reachable.
             self.monitor.expect(peer, ctx.now());
             ctx.send(peer, message(request));
         }
@@ -148,7 +152,8 @@ impl<C: Command> Raft<C> {
             return self.adopt_generation(response.generation, ctx);
         }
 
-        // Only a grant repeats the requested generation, so only a grant can be seen to be stale.
+        // A grant repeats the requested generation, which shows whether it is stale. A refusal does
+        // not, so it always counts.
         let is_current = response.vote == Vote::Refused || response.generation == requested;
         let is_pre_vote_open = self.me.awaits_leader() && !self.votes.is_empty();
         if is_pre_vote_open && is_current {
@@ -175,7 +180,8 @@ impl<C: Command> Raft<C> {
         request: VoteRequest,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        // A learner must not vote. A node with a live leader ignores higher generations.
+        // A learner has forgotten its earlier votes, so it must not vote. A node with a live leader
+        // ignores higher generations, so that no other node can depose that leader.
         let is_newer = request.generation > self.generation.current();
         let protects_leader =
             self.rules.election_start == ElectionStart::PreVote && self.me.has_leader(ctx.now());
@@ -195,8 +201,10 @@ impl<C: Command> Raft<C> {
         if grants {
             self.voted_for = Some(from);
         }
+        // Even a refusal may have entered a new generation, which must be on disk before the
+        // response.
         self.save_hard_state(ctx)?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
 
         if grants {
             ctx.claim(Claim::Vote { generation, candidate: from });
@@ -243,7 +251,7 @@ impl<C: Command> Raft<C> {
     ) -> DiskResult {
         self.enter_generation(generation, ctx);
         self.save_hard_state(ctx)?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         Ok(())
     }
 

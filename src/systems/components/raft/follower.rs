@@ -2,6 +2,9 @@
 //!
 //! A follower syncs before it responds. It acknowledges the index that the message *verified*, not
 //! its own last index: later entries may be from an older leader, and conflict.
+//!
+//! A *generation* is the paper's term. `self.rules` holds the rules that an ablation may replace;
+//! by default they are those of the paper.
 
 use elara_base::claim::{Claim, RoleEvent};
 use elara_base::node::disk::DiskResult;
@@ -73,7 +76,8 @@ impl<C: Command> Raft<C> {
             self.deliver_committed(ctx)?;
         }
 
-        // For `read-bounded`: a follower that has caught up is as fresh as the leader.
+        // For reads with bounded staleness: a follower that has caught up is as fresh as the
+        // leader. `since` is a time on this node's clock, so a restart makes it void.
         if let Some(since) = request.fresh_since
             && since.incarnation == self.me.incarnation
             && self.delivered >= request.commit
@@ -130,15 +134,16 @@ impl<C: Command> Raft<C> {
         // A leader never receives a message from another leader of its generation: election safety.
         self.change_role(RoleEvent::HeardLeader(leader), ctx);
         self.save_hard_state(ctx)?;
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
 
         self.votes.clear();
         self.me.on_leader_contact(ctx);
         Ok(())
     }
 
-    /// Sends the current generation to a deposed leader. The response acknowledges no round: that
-    /// node may lead the current generation by now, and would mistake the round for a new one.
+    /// Sends the current generation to a deposed leader. The response has heartbeat round 0, which
+    /// acknowledges nothing. That node may lead the current generation by now, and would mistake
+    /// its old round for a new one.
     pub(super) fn reject_stale(&self, leader: NodeId, ctx: &mut Ctx<'_, C>) {
         self.respond(leader, Round(0), AppendResult::Stale, ctx);
     }

@@ -1,4 +1,7 @@
 //! The leader: how a leadership begins and ends, and how the leader appends to its log.
+//!
+//! A *generation* is the paper's term. The *host* is the node that contains Raft and proposes
+//! commands.
 
 use elara_base::claim::{Role, RoleEvent};
 use elara_base::node::disk::{DiskError, DiskResult};
@@ -51,11 +54,12 @@ impl<C: Command> Raft<C> {
             change: None,
             proposed_readmissions: SortedMap::new(),
         });
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         ctx.cover("raft.elected");
 
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
+        // Forget the unanswered requests for votes: all followers count as reachable at first.
         self.monitor.stop_all();
         self.send_heartbeats(ctx)?;
         if appends_no_op { self.append([EntryContent::NoOp], ctx) } else { Ok(()) }
@@ -90,6 +94,7 @@ impl<C: Command> Raft<C> {
         let mut payloads = Vec::new();
         for content in contents {
             index = index.next();
+            // A configuration is in use as soon as it is in the log (§6).
             if let EntryContent::Members(members) = &content {
                 self.members.add(index, members.clone());
             }
@@ -114,6 +119,7 @@ impl<C: Command> Raft<C> {
             return Ok(());
         }
 
+        // Abandon a change of members that takes too long, and allow retries of lost messages.
         self.expire_change(ctx);
         self.retry_unanswered(ctx);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
@@ -142,6 +148,6 @@ impl<C: Command> Raft<C> {
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.change_role(event, ctx);
         self.votes.clear();
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
     }
 }

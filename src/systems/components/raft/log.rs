@@ -232,8 +232,9 @@ impl<C: Command> LogStore<C> {
         Ok(())
     }
 
-    /// Installs another node's snapshot. If the log contains the last entry of the snapshot, it
-    /// stays; otherwise, an empty log starts after the snapshot.
+    /// Installs another node's snapshot. If the log contains the last entry of the snapshot, the
+    /// log stays; otherwise, an empty log starts after the snapshot. `committed` is this node's
+    /// commit index: the checkers learn that the entries after it are truncated.
     pub(crate) fn install_snapshot(
         &mut self,
         snapshot: &Snapshot,

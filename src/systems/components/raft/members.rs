@@ -183,6 +183,7 @@ impl<C: Command> Raft<C> {
 
         change.stage = ChangeStage::Appended;
         let members = change.members.clone();
+        // This is the joint configuration, unless an ablation goes straight to the new members.
         let next = (self.rules.reconfigure)(self.members.current(), members);
         if next.is_joint() {
             ctx.cover("raft.joint-entered");
@@ -239,7 +240,8 @@ impl<C: Command> Raft<C> {
             let peers = leader.progress.keys().copied();
             let removed: Vec<NodeId> = peers.filter(|&node| !current.contains(node)).collect();
             for &node in &removed {
-                // Tells the node that it was removed, so it starts no election.
+                // A last heartbeat tells the node that its removal is committed, so it starts no
+                // election.
                 self.send_append(node, Rc::from([]), ctx);
             }
             if let Some(leader) = &mut self.leader {

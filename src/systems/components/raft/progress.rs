@@ -1,4 +1,7 @@
 //! The replication progress of one follower, tracked by the leader.
+//!
+//! As in etcd, the leader *probes* with one message at a time until the logs match, and then
+//! *streams* several messages without waiting.
 
 use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::time::LocalTime;
@@ -47,6 +50,8 @@ impl Progress {
 
     /// Updates `nextIndex` and `matchIndex` from the follower's response (§5.3).
     pub fn on_response(&mut self, response: AppendResponse) {
+        // A follower that has lost its disk responds as a non-voter. A new incarnation means that
+        // it has restarted, and may have lost its disk again.
         let has_lost_state = response.voting != Voting::Voter && response.voting != self.voting;
         if has_lost_state {
             self.reset();
@@ -73,7 +78,8 @@ impl Progress {
         }
     }
 
-    /// Moves `next` back, unless the response is stale.
+    /// Moves `next` back, unless the response is stale. The follower lacks the entry `previous`,
+    /// and its log may match up to `hint`.
     fn on_mismatch(&mut self, previous: LogIndex, hint: LogIndex) {
         // While the leader probes, only the response to the latest probe counts.
         let answers_old_probe = !self.pipeline.is_streaming() && previous.next() != self.next;

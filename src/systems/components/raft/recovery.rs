@@ -1,8 +1,8 @@
 //! Recovery: a node restores its state from disk, or is readmitted if it has lost it.
 //!
-//! A node reads its generation and vote, its snapshot and its log. It starts as a follower, with
-//! the state of the snapshot. It applies the later entries only when it learns that they are
-//! committed.
+//! A node reads its generation (the paper's term) and vote, its snapshot and its log. It starts as
+//! a follower, with the state of the snapshot. It applies the later entries only when it learns
+//! that they are committed.
 //!
 //! # A node that lost its state
 //!
@@ -146,7 +146,8 @@ pub(super) fn start<C: Command>(
 
     let last_generation = raft.log.last().generation;
     if raft.generation.observe(last_generation) == GenerationCheck::Newer {
-        // Only `WritePolicy::WriteBack` can lose a generation that the log has.
+        // The log has a newer generation than the one on disk, which only `WritePolicy::WriteBack`
+        // can cause. The saved vote belongs to the older generation.
         raft.voted_for = None;
     }
     if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {
@@ -154,7 +155,7 @@ pub(super) fn start<C: Command>(
     }
 
     raft.save_hard_state(ctx)?;
-    raft.announce(ctx);
+    raft.report_role_and_leader(ctx);
     raft.me.start_election_timer(ctx);
     set_write_back_timer(&[raft.rules.log.writes, raft.rules.vote_writes], ctx);
     Ok(raft)
@@ -182,6 +183,7 @@ fn decode<C: Command>(
         None => (initial.clone(), None),
     };
 
+    // The log starts after the boundary: the last entry that was discarded.
     let generation = opened.boundary.generation;
     let index = opened.boundary.index;
     let mut log = ReplicatedLog::after(Position { generation, index });
@@ -265,7 +267,7 @@ impl<C: Command> Raft<C> {
         self.save_hard_state(ctx)?;
 
         ctx.cover("raft.amnesia-rejoined");
-        self.announce(ctx);
+        self.report_role_and_leader(ctx);
         self.me.reset_election_timer(ctx);
         Ok(())
     }

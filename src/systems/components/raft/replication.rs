@@ -4,6 +4,9 @@
 //! responses (dissertation §10.2.2). If one of them is lost, the follower rejects the next one. The
 //! leader then probes with one message at a time until the logs match again. Each message also
 //! contains the commit index and the current heartbeat round, so these need no extra messages.
+//!
+//! A *generation* is the paper's term. The *host* is the node that contains Raft and applies the
+//! committed entries.
 
 use std::rc::Rc;
 
@@ -146,6 +149,7 @@ impl<C: Command> Raft<C> {
             commit: self.commit.get(),
             fresh_since: leader.proof.fresh_since(to),
         };
+        // Start the follower's response timer, by which the leader tells who is reachable.
         self.monitor.expect(to, ctx.now());
         ctx.send(to, RaftMessage::Append(request));
     }
@@ -205,8 +209,8 @@ impl<C: Command> Raft<C> {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let Some(progress) = leader.progress.get_mut(&from) else { return Ok(()) };
 
-        // A follower without a vote responds as a voter only after its readmission. Any earlier
-        // such response is delayed: it was sent before the follower lost its disk.
+        // A follower that has lost its disk may not vote until it is readmitted. If it responds as
+        // a voter before that, the response is a delayed one from before the loss.
         if let Voting::NonVoter { incarnation } = progress.voting
             && response.voting == Voting::Voter
             && self.cluster.readmitted.get(&from) != Some(&incarnation)
@@ -220,6 +224,8 @@ impl<C: Command> Raft<C> {
             self.propose_readmission(from, incarnation, ctx)?;
         }
 
+        // The response may make room for more entries, commit some, confirm the leadership for
+        // waiting reads, or show that a new member has caught up.
         self.send_entries(from, &mut None, ctx);
         self.advance_commit(ctx)?;
         self.advance_reads(ctx)?;
@@ -285,6 +291,8 @@ impl<C: Command> Raft<C> {
             }
         }
 
+        // The entries may have given this node its vote back, or completed a step of a change of
+        // members.
         self.rejoin_if_readmitted(ctx)?;
         self.finish_change(ctx)
     }

@@ -1,6 +1,7 @@
 //! Snapshots (§7) replace the log before them.
 //!
-//! A snapshot contains the cluster state from the committed entries, and the host's state.
+//! A snapshot contains the cluster state from the committed entries, and the state of the *host*:
+//! the node that contains Raft and applies the commands. A *generation* is the paper's term.
 
 use std::rc::Rc;
 
@@ -83,6 +84,7 @@ impl<C: Command> Raft<C> {
         let Some(progress) = leader.progress.get_mut(&to) else { return };
 
         let position = Position { generation: snapshot.generation, index: snapshot.index };
+        // Stop streaming entries until the follower has acknowledged the snapshot.
         progress.pipeline.become_probe();
         progress.pending_snapshot = Some((position.index, ctx.now()));
 
@@ -107,7 +109,8 @@ impl<C: Command> Raft<C> {
         }
         self.follow_leader(from, generation, ctx)?;
 
-        // A snapshot of entries that are committed here already brings nothing new.
+        // A snapshot of entries that are committed here already brings nothing new. But the
+        // response acknowledges them, so they must be on disk.
         if position.index > self.commit.get() {
             let Position { generation, index } = position;
             self.restore(Snapshot { index, generation, body }, ctx)?;
