@@ -292,6 +292,7 @@ impl ConsistentCoreNode {
         Ok(())
     }
 
+    /// Starts a component for each role that this node has.
     fn start(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let nodes: Vec<NodeId> = ctx.nodes().collect();
         let roles = Rc::new(Roles::new(&self.settings, &nodes));
@@ -390,7 +391,7 @@ impl Node for ConsistentCoreNode {
     }
 }
 
-/// One short text for each partition that has an owner.
+/// One short text for each partition that has an owner, for animations.
 fn shown_owners(owners: &Owners) -> Vec<Text> {
     let texts = owners
         .iter()

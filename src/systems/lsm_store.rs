@@ -107,6 +107,7 @@ impl LsmStoreNode {
         Self { settings, parts, server: None, read_attempts: ReadAttempts::NONE }
     }
 
+    /// Recovers the store from the disk, and begins to serve. After a read error it retries later.
     fn start(&mut self, ctx: &mut Ctx<'_>) {
         let start = StorageStart::new(ctx.machine(), self.read_attempts.retries());
         let options = self.settings.options.clone();
@@ -139,6 +140,7 @@ impl LsmStoreNode {
 
     /// Read errors may be transient, so the node retries for a while.
     fn retry_start(&mut self, ctx: &mut Ctx<'_>) {
+        // Count a failed attempt. The result is an error once no retries are left.
         match self.read_attempts.result::<()>(Err(DiskError::Read)) {
             Ok(_) => ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL),
             Err(_) => ctx.stop(STAYS_UNREADABLE),
@@ -207,7 +209,8 @@ impl Node for LsmStoreNode {
 }
 
 impl Server {
-    /// Claims the recovered state.
+    /// Reports the recovered state to the checkers: the flushed state as a snapshot, and the
+    /// changes that were `replayed` from the log as appended and applied entries.
     fn claim_recovery(
         &mut self,
         replayed: &[(LogIndex, Vec<KeyChange>)],
@@ -237,6 +240,7 @@ impl Server {
     /// the sorted runs.
     fn claim_snapshot(&mut self, ctx: &mut Ctx<'_>) -> Result<u64, DiskError> {
         let index = self.store.tree().flushed();
+        // The range from the empty key, without an end, contains all keys.
         let pairs = self.store.tree().scan(&mut ctx.disk(), (b"", None), index)?;
         let state = Digest::of(&pairs);
         if index > LogIndex(0) {
@@ -245,6 +249,7 @@ impl Server {
         Ok(state)
     }
 
+    /// Executes a request at once, and queues its response.
     fn on_request(&mut self, request: &Request, ctx: &mut Ctx<'_>) -> DiskResult {
         let reply = match request.operation.function.as_ref() {
             functions::READ | functions::READ_BOUNDED | functions::READ_SESSION => {
@@ -263,7 +268,8 @@ impl Server {
         Ok(())
     }
 
-    /// Reads an object; nil if it is missing.
+    /// Reads an object; nil if it is missing. If this lookup has read more runs than any before,
+    /// it reports their number to the checkers.
     fn get(&mut self, key: &Value, ctx: &mut Ctx<'_>) -> Result<Value, DiskError> {
         let latest = self.store.last();
         let found = self.store.tree().get(&mut ctx.disk(), &encode_value(key), latest)?;
@@ -276,6 +282,7 @@ impl Server {
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
+    /// Applies an update and appends it to the log, without a sync. Returns the reply.
     fn update(
         &mut self,
         request: RequestId,
@@ -283,6 +290,7 @@ impl Server {
         ctx: &mut Ctx<'_>,
     ) -> Result<Reply, DiskError> {
         let Update { key, change } = update;
+        // A blind change, such as a write or a deletion, does not need the old value.
         let current = if change.is_blind() { Ok(Value::Nil) } else { self.get(key, ctx) };
         let Ok(current) = current else { return Ok(UNREADABLE) };
         let (value, response) = match change.apply(&current) {
@@ -343,6 +351,7 @@ impl Server {
         let stepped = self.store.step(&mut ctx.disk());
         let has_more = match self.read_attempts.result(stepped) {
             Ok(Some(has_more)) => has_more,
+            // A read error, with retries left.
             Ok(None) => {
                 self.is_step_scheduled = true;
                 ctx.set_timer(Timer::Step, READ_RETRY_INTERVAL);
@@ -355,6 +364,7 @@ impl Server {
             Err(error) => return Err(error),
         };
 
+        // A merge that a read error has aborted is no success, so its failures go on counting.
         if !self.store.tree().is_blocked() {
             self.read_attempts = ReadAttempts::NONE;
         }
@@ -372,6 +382,8 @@ impl Server {
     }
 }
 
+/// Reports a log entry to the checkers. A single server has no elections, so the generation (term
+/// in Raft) is always 1.
 fn claim_append(index: LogIndex, digest: u64, ctx: &mut Ctx<'_>) {
     ctx.claim(Claim::Append { index, generation: Generation(1), digest });
 }

@@ -37,7 +37,8 @@ impl Default for ServiceParts {
     }
 }
 
-/// The settings of a key-value service. `engine_settings` completes those of its engine.
+/// The settings of a key-value service. `engine_settings` builds the settings of its engine, Raft
+/// or Paxos, from the options that both share.
 pub(crate) fn key_value_service<T>(
     config: &SystemConfig,
     parts: ServiceParts,

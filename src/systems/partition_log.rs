@@ -287,6 +287,7 @@ impl PartitionLog {
     fn start(&mut self, ctx: &mut Ctx<'_>) {
         let started = Broker::start(&self.settings, self.read_attempts.retries(), ctx);
         match self.read_attempts.result(started) {
+            // `broker` is `None` if the log is damaged, which has stopped the node.
             Ok(Some(broker)) => {
                 self.broker = broker;
                 self.with_broker(ctx, Broker::start_timers);
@@ -363,6 +364,8 @@ impl Node for PartitionLog {
         });
     }
 
+    /// For animations: the last frame from the leader that was delivered, and the frames that wait
+    /// for an earlier one.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let Some(broker) = &self.broker else { return Vec::new() };
         let frame = |sequence: u64| format!("frame {sequence}").into();

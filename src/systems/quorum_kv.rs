@@ -161,16 +161,20 @@ impl QuorumKv {
         }
     }
 
+    /// Loads the objects from the disk, and starts anti-entropy. After a read error it retries
+    /// later.
     fn start(&mut self, ctx: &mut Ctx<'_>) {
         match self.read_attempts.result(Replica::open(self.parts.keeps_tombstone, ctx.machine())) {
             Ok(Some(replica)) => {
                 // This system has no log.
                 ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
 
+                // New timestamps must be greater than those from before the restart.
                 for seen in replica.timestamps() {
                     self.clock.observe(seen);
                 }
                 self.replica = Some(replica);
+                // Without the top bit, counting up from here cannot overflow.
                 self.last_request_id = ctx.random().word() >> 1;
                 ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
             }
@@ -189,11 +193,14 @@ impl QuorumKv {
         let Some(next) = next else { return };
         let Some(replica) = &mut self.replica else { return };
 
+        // This drops nothing, unless an ablation lets tombstones expire.
         replica.drop_tombstones(ctx.machine());
         self.last_anti_entropy_peer = next;
         ctx.send(next, QuorumMessage::Compare(replica.digests()));
     }
 
+    /// Serves another node's request as a replica, or passes a response to the coordinator. Until
+    /// the disk has been read, all messages are ignored.
     fn handle_message(
         &mut self,
         from: NodeId,
@@ -263,6 +270,7 @@ impl Node for QuorumKv {
         stop_on_failure(result, ctx.machine());
     }
 
+    /// The objects, the version vectors of carts, and the clock, as short texts for animations.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let stamp = self.parts.stamp;
         let objects = self.replica.iter().flat_map(Replica::objects).map(|(key, object)| {

@@ -263,6 +263,7 @@ impl TxnKv {
 
     /// Starts to coordinate a client's request, or refuses it.
     fn begin(&mut self, request: Request, ctx: &mut Ctx<'_>) -> DiskResult {
+        // The first phase, and the reads and changes for each group that owns some of the keys.
         let (phase, steps) = match self.plan(&request.operation, ctx) {
             Ok(plan) => plan,
             Err(reply) => {
@@ -276,8 +277,8 @@ impl TxnKv {
             return Ok(());
         };
 
-        // The deadline comes first, because issuing a timestamp may wait for the disk. Other nodes
-        // recover the transaction a fixed time after its timestamp.
+        // Set the deadline first, because issuing a timestamp may wait for the disk. The deadline
+        // must pass before other nodes recover the transaction, a fixed time after its timestamp.
         let deadline = ctx.now() + self.settings.deadline;
         let began = clock.now(ctx.machine())?;
         if phase == Phase::Read {
@@ -325,6 +326,7 @@ impl TxnKv {
         ctx.set_timer(Timer::Tick, self.settings.tick_interval());
     }
 
+    /// Does the periodic background work: see `Timer::Tick`.
     fn tick(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let due = self.tick_due;
         self.schedule_tick(ctx);
@@ -334,6 +336,7 @@ impl TxnKv {
 
         self.recover_abandoned(ctx);
         self.move_ranges(ctx);
+        // Tell the checkers which ranges this node serves.
         self.claim_owned(ctx);
         self.check_deadlines(due, ctx);
         Ok(())
@@ -344,6 +347,7 @@ impl Node for TxnKv {
     type Message = TxnMessage;
     type Timer = Timer;
 
+    /// Creates this node's replica of each group, and reads the disk.
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
         self.id = ctx.id();
 

@@ -182,7 +182,7 @@ pub struct StorageStart {
 }
 
 impl StorageStart {
-    /// The current start of the node.
+    /// The inputs for the current start of the node, with fresh random bits.
     pub fn new(machine: &mut Machine<'_>, retries: ReadRetries) -> Self {
         let high = machine.random().word();
         let low = machine.random().word();
@@ -288,6 +288,7 @@ impl Storage {
 
         let result = result.and_then(|()| match self.options.discard {
             DiscardRule::LowWaterMark | DiscardRule::Never => Ok(()),
+            // An ablation: deletes the oldest segments, even if no snapshot covers them.
             DiscardRule::Rotation => self.rotate(disk),
         });
         self.poison_on_error(result)
@@ -359,6 +360,8 @@ impl Storage {
         self.poison_on_error(result)
     }
 
+    /// Removes the records from `from` on. If the superblock lists some of them as durable, it is
+    /// corrected first.
     fn truncate(&mut self, disk: &mut Disk<'_>, from: LogIndex) -> Result<(), DiskError> {
         let superblock = self.superblock_mut();
         if superblock.current.durable >= from {
@@ -390,6 +393,7 @@ impl Storage {
         assert!(hard_state.generation >= saved.generation, "generations never decrease");
 
         superblock.current.hard_state = hard_state;
+        // Each write of the superblock also updates the index that recovery expects to find.
         superblock.current.durable = durable;
         let result = match policy {
             WritePolicy::WriteThrough => superblock.write_through(disk),

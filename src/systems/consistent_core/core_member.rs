@@ -1,6 +1,9 @@
 //! A node of the core: it keeps the owners in a replicated log, and informs the data nodes that
 //! report to it.
 //!
+//! A *report* is a data node's heartbeat: it renews the node's lease, and may release a partition.
+//! The *revision* counts the changes of owners.
+//!
 //! A data node may report to any node of the core. That node forwards the report to the leader, and
 //! sends the data node the changes from its own replica. One message carries both the changes and
 //! the lease renewal. So a data node whose lease was renewed at some log entry also knows which
@@ -90,6 +93,7 @@ impl CoreMember {
     /// node soon sends the next one.
     pub(super) fn propose(&mut self, report: MemberReport, ctx: &mut Ctx<'_>) -> DiskResult {
         let Some(state) = self.group.state() else { return Ok(()) };
+        // Without leases, a silent data node keeps its partitions. Point that out in the trace.
         ctx.note_if(|| {
             let (partition, holder) = state.grant_of_silent_member(self.lease)?;
             let text = format!("leaves partition {partition} with {}", holder.node);
@@ -102,8 +106,8 @@ impl CoreMember {
         self.handle(GroupInput::Execute(command, ()), ctx)
     }
 
-    /// Sends each watcher its missing changes and its lease renewal, and drops the watchers that
-    /// have ended.
+    /// Sends each watcher its missing changes and its lease renewal, if there is anything new.
+    /// Drops the watchers that are silent, or whose subscription has ended.
     fn notify_watchers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return };
         let now = ctx.now();
@@ -114,6 +118,7 @@ impl CoreMember {
             }
 
             let renewed = facts.owners.leases.get(&member).map(|lease| lease.requested_at);
+            // If this replica lags behind the watcher, send nothing yet, but keep the watcher.
             let Some(content) = owner_update(watcher.subscription, facts) else { return true };
             let has_content = match &content {
                 OwnerUpdate::Nothing => false,
@@ -146,12 +151,13 @@ impl CoreMember {
         grants.get(&partition).map(|grant| grant.holder.node)
     }
 
+    /// The owners and their recent changes, as short texts for animations.
     pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return Vec::new() };
 
         let history = &facts.changes;
-        let first = history.revision + 1 - history.changes.len() as u64;
-        let changes = (first..).zip(&history.changes).map(|(revision, change)| {
+        let first_revision = history.revision + 1 - history.changes.len() as u64;
+        let changes = (first_revision..).zip(&history.changes).map(|(revision, change)| {
             let partition = change.partition;
             match change.owner {
                 Some(grant) => format!("#{revision} p{partition}\u{2192}{}", grant.holder.node),

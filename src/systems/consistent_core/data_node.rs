@@ -5,6 +5,9 @@
 //! changes: when the lease was renewed, no other node owned the partition. No other node gets the
 //! partition before the lease expires, unless this node releases it, and it stops serving the
 //! partition before it does.
+//!
+//! The *revision* counts the changes of owners. A *watch* begins with the full table of owners, and
+//! then gets each later change. A partition is *open* while this node serves it: see `serving.rs`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -104,6 +107,7 @@ impl DataNode {
         ctx.set_timer(Timer::Report, lease / REPORTS_PER_LEASE);
         self.retry_store_requests(ctx);
 
+        // An ablation: there is no core, so the node decides from heartbeats who owns what.
         if self.settings.parts.assigner == Assigner::EachNode {
             for &node in &self.roles.data {
                 if node != self.me.node {
@@ -147,15 +151,18 @@ impl DataNode {
 
     /// Applies the owners in a message from the core, and only then the lease renewal in it.
     fn on_update(&mut self, update: CoreUpdate, ctx: &mut Ctx<'_>) {
+        // The id of this incarnation, by which checkers tell watches apart.
         let watcher = self.me.generation;
         match (update.content, &mut self.position) {
             (OwnerUpdate::Changes { after, changes }, Some(position)) => {
+                // Skip the changes that are known. If earlier ones are missing, ignore the message.
                 let Some(changes) = position.advance(after, changes) else { return };
                 for (revision, change) in changes {
                     ctx.claim(Delivery::Notified { watcher, object: OWNERS, revision });
                     self.set_owner(change.partition, change.owner, ctx);
                 }
             }
+            // The core has discarded changes that this node needs, so start again from a table.
             (OwnerUpdate::Forgotten, Some(position)) => {
                 ctx.claim(Delivery::WatchEnded { watcher });
                 self.min_table_revision = position.through;
@@ -169,6 +176,7 @@ impl DataNode {
             {
                 self.start_watch(revision, &owners, ctx);
             }
+            // An ablation: the node polls the table instead of watching it.
             (OwnerUpdate::Owners { revision, owners }, Some(position))
                 if self.settings.parts.on_table == OnTable::Apply =>
             {
@@ -223,7 +231,8 @@ impl DataNode {
             None => drop(self.owners.remove(&partition)),
         }
 
-        // The core may not have processed the release yet.
+        // The core may not have processed this node's release yet, and so still names it as the
+        // owner. Any other owner or token shows that the release is over.
         let is_released =
             owner.is_some_and(|grant| self.released == Some((partition, grant.token)));
         if !is_released && self.released.is_some_and(|(released, _)| released == partition) {
@@ -252,6 +261,7 @@ impl DataNode {
         self.close(partition, ctx);
     }
 
+    /// The node's state as short texts, for animations.
     pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let cache = self.open.values().filter_map(|partition| partition.objects.as_ref()).flatten();
         let position = self.position.iter().map(|position| format!("#{}", position.through).into());

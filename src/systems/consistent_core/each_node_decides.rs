@@ -47,6 +47,7 @@ impl LocalView {
         partitions: u64,
         now: LocalTime,
     ) -> Owners {
+        // A heartbeat stops its sender's timer. Restart the stopped timers, to await the next one.
         for &node in &roles.data {
             if node != me.node {
                 self.monitor.expect(node, now);
@@ -56,6 +57,7 @@ impl LocalView {
         let is_alive = |node: &NodeId| *node == me.node || !self.monitor.suspects(*node, now);
         self.live = roles.data.iter().copied().filter(is_alive).collect();
 
+        // Without a core there are no fencing tokens, and other nodes' incarnations are unknown.
         let owner = |partition: u64| {
             let node = self.live[partition as usize % self.live.len()];
             let holder = if node == me.node { me } else { Member { node, generation: 0 } };

@@ -81,7 +81,8 @@ impl Partition {
 }
 
 impl DataNode {
-    /// Takes over a partition, and loads its objects from the store.
+    /// Takes over a partition, and loads its objects from the store. `token` is the fencing token
+    /// that the core has granted.
     pub(super) fn open(&mut self, partition: u64, token: u64, ctx: &mut Ctx<'_>) {
         ctx.claim(Claim::LeaseHeld { resource: partition, token });
         let range = KeyRange { first: partition, last: partition };
@@ -113,6 +114,8 @@ impl DataNode {
         owner.filter(|owner| *owner != self.me.node)
     }
 
+    /// Serves a client's request, or queues it until the partition is loaded. If another node owns
+    /// the partition, the client is redirected.
     pub(super) fn on_request(&mut self, request: Request, ctx: &mut Ctx<'_>) {
         let partition = partition_of(&request, self.settings.partitions);
         match self.open.get_mut(&partition) {
@@ -139,6 +142,7 @@ impl DataNode {
             return ctx.reply(request.token, Reply::ok(current));
         }
 
+        // One update runs at a time. Only an ablation has several queues for a partition.
         let queue = (self.settings.parts.queue_of)(&request);
         if open.queue(queue).running().is_some() {
             return open.queue(queue).push(request);
@@ -166,7 +170,8 @@ impl DataNode {
         });
     }
 
-    /// Sends a request to the store. It blocks its queue until the store responds.
+    /// Sends a request to the store. It blocks its queue until the store responds. `client` is the
+    /// waiting client, with the result that it gets then.
     fn send_to_store(
         &mut self,
         partition: u64,
@@ -192,6 +197,8 @@ impl DataNode {
         }
     }
 
+    /// Completes the store request with this `number`: updates the objects in memory, answers the
+    /// client, and serves the requests that have waited.
     pub(super) fn on_store_response(
         &mut self,
         number: u64,
@@ -207,6 +214,7 @@ impl DataNode {
         };
 
         match outcome {
+            // The store has seen a newer fencing token, so the partition has another owner.
             StoreOutcome::Refused => return self.close(partition, ctx),
             StoreOutcome::Opened(objects) => open.objects = Some((*objects).clone()),
             StoreOutcome::Written => {}

@@ -1,4 +1,8 @@
 //! A node that has read its disk: its log, and the generation in which it leads or follows.
+//!
+//! The *metadata* is a Raft group that agrees on *assignments*: who leads, and which replicas are
+//! in sync. Each assignment starts a *generation* (leader epoch in Kafka). An *epoch* here numbers
+//! one connection from a leader to a follower. Its upper half is the generation.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -89,6 +93,7 @@ impl Broker {
             return Ok(None);
         }
 
+        // The state of the metadata before its first command: no leader, and all nodes in sync.
         let in_sync = Voters::of(ctx.nodes());
         let initial = Assignment { generation: Generation(0), leader: None, in_sync };
         let engine = RaftSettings {
@@ -97,6 +102,7 @@ impl Broker {
             rules: settings.parts.metadata,
         };
 
+        // Load the events into memory, and report the recovered log to the checkers.
         let mut log = ReplicatedLog::default();
         for record in &opened.records {
             let event = Payload::decode(Rc::clone(&record.payload));
@@ -110,6 +116,7 @@ impl Broker {
         ctx.claim(Claim::Recovered { last, applied: LogIndex(0), state: 0 });
         ctx.claim(Claim::Durable { index: last });
 
+        // The hard state's field for the generation holds a whole epoch: see `enter_epoch`.
         let epoch = opened.hard_state.generation.0;
         Ok(Some(Self {
             settings: settings.clone(),
@@ -167,6 +174,7 @@ impl Broker {
             return Ok(());
         };
 
+        // Nothing changes if this node has entered that generation already, or a later one.
         let epoch = epoch_before(generation);
         if epoch <= self.newest_epoch {
             return Ok(());
@@ -191,7 +199,8 @@ impl Broker {
     /// Handles the proposal of another node. It is not forwarded again, because two nodes could
     /// each believe that the other one leads the metadata.
     pub fn on_proposal(&mut self, assignment: Assignment, ctx: &mut Ctx<'_>) -> DiskResult {
-        // In a partial partition, the two sides would otherwise depose each other for ever.
+        // Ignore a new leader while the current one is alive. In a partial partition, the two sides
+        // would otherwise depose each other for ever.
         if assignment.leader != self.leader && self.has_live_leader(ctx.now()) {
             return Ok(());
         }
@@ -207,8 +216,9 @@ impl Broker {
         self.leader.is_some() && now.since(self.last_contact) < timeout_min
     }
 
-    /// Enters a connection and its generation. The epoch is saved first, so this node never accepts
-    /// an older one again.
+    /// Makes `leader` this node's leader as of `epoch`. If the generation is new, the node also
+    /// takes its role in it. The epoch is saved first, so this node never accepts an older one
+    /// again.
     pub(super) fn enter_epoch(
         &mut self,
         epoch: u64,
@@ -225,7 +235,8 @@ impl Broker {
         self.reset_leader_timeout(ctx);
 
         let generation = generation_of(epoch);
-        // Another node can lead the same generation as this one only if majority quorums are off.
+        // A leader also gives way to another leader of its own generation. There can be one only if
+        // majority quorums are off.
         if generation > self.generation || self.leadership.is_some() {
             self.generation = generation;
             self.leadership = None;
@@ -255,7 +266,8 @@ impl Broker {
         self.leader_timeout = ctx.random().duration(min, max);
     }
 
-    /// A leader sends heartbeats, and a follower checks when it last heard from its leader.
+    /// Ends the requests that have timed out. Then a leader sends heartbeats, and a follower whose
+    /// leader is silent proposes itself as the next one.
     pub fn on_heartbeat_timer(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         ctx.set_timer(Timer::Heartbeat, self.settings.options.heartbeat);
         while let Some(producer) = self.waiting.expire(ctx.now()) {
@@ -274,6 +286,7 @@ impl Broker {
 
         // Only an in-sync replica has all acknowledged events, so no other one may take over.
         let is_in_sync = assignment.in_sync.contains(ctx.id());
+        // Only an ablation waits for a silent leader.
         let waits = (self.settings.parts.on_leader_timeout)(assignment) == OnLeaderTimeout::Wait;
         if waits || !is_in_sync || self.metadata.leader().is_none() {
             return Ok(());
@@ -308,6 +321,7 @@ impl Broker {
 
         let last = self.log.last_index();
         let committed = self.high_water_mark.get();
+        // This is `committed`. Only an ablation shows uncommitted events, which a note points out.
         let mark = (self.settings.parts.visible_through)(committed, last).min(last);
         let visible =
             self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark);
@@ -331,6 +345,7 @@ impl Broker {
     }
 
     /// Moves the high-water mark: its events are committed, and their producers are answered.
+    /// `advance` returns the new mark, or `None` if it has not moved.
     pub(super) fn advance_high_water_mark(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -351,7 +366,8 @@ impl Broker {
         }
     }
 
-    /// Handles the completion of a sync of the log.
+    /// Handles the completion of a sync of the log, and starts the next one for the events that
+    /// have waited. A leader may now commit more, and a follower acknowledges to its leader.
     pub fn on_sync_ended(
         &mut self,
         ticket: DiskTicket,

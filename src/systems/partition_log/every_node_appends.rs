@@ -38,6 +38,7 @@ pub struct EveryNodeAppends {
 }
 
 impl EveryNodeAppends {
+    /// Loads the events from the journal on disk.
     fn start(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let (journal, records) = Journal::open(&mut ctx.disk(), "events")?;
         for record in records {

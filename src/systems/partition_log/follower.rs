@@ -1,4 +1,7 @@
 //! A follower: it appends the entries that its leader sends.
+//!
+//! A *frame* is a numbered message on a connection from the leader. Each connection has an *epoch*,
+//! which grows with the leader's generation (leader epoch in Kafka).
 
 use elara_base::claim::delivery::{ChannelFrame, Delivery};
 use elara_base::node::disk::DiskResult;
@@ -14,6 +17,7 @@ use crate::partition_log::{Batch, Ctx, OnOlderEpoch, PartitionMessage, ProducedE
 
 /// A frame, as claims report it.
 pub(super) fn channel_frame(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> ChannelFrame {
+    // The id of a channel is the pair of its sender and its receiver.
     let channel = u64::from(from.0) << 32 | u64::from(to.0);
     let digest = Digest::of(&frame.content);
     ChannelFrame { channel, epoch: frame.epoch, sequence: frame.sequence, digest }
@@ -60,6 +64,7 @@ impl Broker {
             self.last_contact = ctx.now();
         }
 
+        // The channel buffers a frame that is early, and returns those that are now in order.
         let frames = (self.settings.parts.receive)(&mut self.channel, frame, self.log.last());
         for frame in frames {
             ctx.claim(Delivery::FrameDelivered(channel_frame(from, ctx.id(), &frame)));
@@ -70,6 +75,7 @@ impl Broker {
 
             self.log.extend(frame.content.entries, ctx.machine())?;
             let last = self.log.last_index();
+            // Adopt the leader's high-water mark, as far as this log reaches.
             self.advance_high_water_mark(ctx, |local| local.learn(mark, last));
             self.last_sequence = frame.sequence;
         }
@@ -80,6 +86,7 @@ impl Broker {
     }
 
     /// Accepts the connection of a node that is not this follower's leader, whatever its epoch is.
+    /// Only an ablation does this.
     fn follow_older(&mut self, epoch: u64, from: NodeId, ctx: &mut Ctx<'_>) {
         if self.leadership.is_some() || self.leader.is_none_or(|leader| leader == from) {
             return;
@@ -103,6 +110,9 @@ impl Broker {
 
     /// Truncates the log where it diverges from the leader's, at the start of a connection. The
     /// removed entries were never acknowledged to a producer.
+    ///
+    /// `leader_ends` has the last entry of each generation in the leader's log, and `mark` is the
+    /// leader's high-water mark.
     fn truncate_to_leader(
         &mut self,
         leader_ends: &[Position],
@@ -113,6 +123,7 @@ impl Broker {
         let last = self.log.last_index();
         let common = last_common(&generation_ends(&self.log), leader_ends);
 
+        // By default, `verified` and `last_kept` are both `common`.
         let verified = (parts.verified_through)(common, last);
         self.advance_high_water_mark(ctx, |local| local.learn(mark, verified));
 
@@ -127,6 +138,7 @@ impl Broker {
     /// Acknowledges frames to the leader, with the last durable entry.
     pub(super) fn acknowledge(&self, ctx: &mut Ctx<'_>) {
         let Some(leader) = self.leader else { return };
+        // No frame of this connection has been accepted yet.
         if self.last_sequence == 0 {
             return;
         }

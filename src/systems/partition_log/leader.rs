@@ -1,5 +1,8 @@
 //! A leader: it appends events, sends them to its followers, and tracks which followers are in
 //! sync.
+//!
+//! Each connection to a follower has its own *epoch*. The *assignment* names the leader and the
+//! in-sync replicas. A leader changes it by a proposal to the *metadata*, a Raft group.
 
 use elara_base::claim::Role;
 use elara_base::claim::delivery::Delivery;
@@ -50,7 +53,7 @@ struct Follower {
 }
 
 impl Broker {
-    /// Starts leading: opens a connection to each follower.
+    /// Starts leading: opens a connection to each follower. Their epochs follow `epoch`.
     pub(super) fn become_leader(&mut self, epoch: u64, ctx: &mut Ctx<'_>) -> DiskResult {
         let now = ctx.now();
         let catch_up_target = self.log.last_index();
@@ -77,7 +80,7 @@ impl Broker {
         for peer in ctx.peers() {
             self.connect(peer, ctx);
         }
-        // The only replica gets no acknowledgement that would commit its old events.
+        // Without followers, no acknowledgement will come to commit the old events. So try now.
         self.commit_replicated(ctx);
         self.log.start_sync(ctx.machine())
     }
@@ -164,7 +167,8 @@ impl Broker {
         Ok(())
     }
 
-    /// A follower acknowledged frames. Its log is durable through `through`.
+    /// A follower has acknowledged the frames through `sequence` of the connection `epoch`. Its log
+    /// is durable through the index `through`.
     pub fn on_acknowledgement(
         &mut self,
         from: NodeId,
@@ -178,13 +182,16 @@ impl Broker {
         let resume_after = self.settings.parts.resume_after;
 
         let Some(follower) = self.follower(from) else { return };
+        // Ignore an acknowledgement from an earlier connection.
         if !follower.channel.on_ack(epoch, sequence, now) {
             return;
         }
 
+        // The first acknowledgement on a connection shows from where the follower needs entries.
         follower.next.get_or_insert_with(|| resume_after(through, last).next());
         follower.match_index = through;
         follower.last_contact = now;
+        // The follower keeps up, so its next target is the current end of the log.
         if through >= follower.catch_up_target {
             follower.catch_up_target = last;
             follower.target_set_at = now;
@@ -255,7 +262,8 @@ impl Broker {
         let in_sync = Voters::of(ctx.nodes().filter(is_in_sync));
 
         let is_current = assignment.generation == self.generation;
-        // A node of a lost proposal stays required until a new generation rules that proposal out.
+        // A proposal that seems lost may still take effect, so its nodes stay required. If one of
+        // them is out of sync, only a new generation frees the leader from waiting for it.
         let is_unchanged =
             in_sync == assignment.in_sync && required.iter().all(|node| in_sync.contains(*node));
         if !is_current || is_unchanged || in_sync.members().len() < quorum {
@@ -271,6 +279,7 @@ impl Broker {
         }
 
         ctx.cover("partition.in-sync-changed");
+        // The proposed replicas must have each event from now on: see `Leadership::required`.
         (self.settings.parts.add_required)(required, &in_sync);
         let next = assignment.successor(ctx.id(), in_sync);
         self.propose(next, ctx)

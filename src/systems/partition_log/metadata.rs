@@ -65,6 +65,7 @@ impl GroupState for Assignment {
     type Command = Self;
     type Response = ();
 
+    /// Adopts a proposal if it directly follows this assignment. Otherwise another one has won.
     fn apply(&mut self, next: &Self, _: &mut Machine<'_>) -> ((), Option<RequestId>) {
         if next.generation == self.generation.next() {
             self.clone_from(next);

@@ -25,6 +25,7 @@ const NO_TIME: LogTime = LogTime(0);
 pub(super) struct Producers(SessionTable<LogIndex>);
 
 impl Producers {
+    /// Builds the table from all events in a log.
     pub(super) fn of(log: &ReplicatedLog<Payload<ProducedEvent>>) -> Self {
         let mut producers = Self::default();
         for (offset, entry) in log.entries_from(LogIndex(1), usize::MAX) {
@@ -58,6 +59,7 @@ impl Broker {
     }
 
     /// Answers a producer whose event is in the log, or lets it wait until the event is committed.
+    /// `offset` is the result of `offset_of`.
     pub(super) fn answer_producer(
         &mut self,
         offset: Option<LogIndex>,

@@ -1,5 +1,9 @@
 //! The coordinator of a request: it reads from a majority, executes the operation, and writes to a
 //! majority.
+//!
+//! An object is a *register*, in which the last write wins, or a *cart*, which keeps concurrent
+//! versions as *siblings*. A *dot* identifies a version by its node and that node's counter. Reads
+//! have a write round too, so that no later read can return an older value.
 
 use std::time::Duration;
 
@@ -88,6 +92,8 @@ impl QuorumKv {
         }
     }
 
+    /// Counts a replica's response to the request `id`. In the read round, it also merges the
+    /// replica's object.
     pub(super) fn on_response(
         &mut self,
         id: u64,
@@ -108,7 +114,8 @@ impl QuorumKv {
         self.advance(id, ctx)
     }
 
-    /// Ends the current round of a request if a quorum has responded.
+    /// Ends the current round of a request if a quorum has responded. The write round follows the
+    /// read round, and may be complete at once. After it, the client gets its answer.
     fn advance(&mut self, id: u64, ctx: &mut Ctx<'_>) -> DiskResult {
         let nodes = ctx.cluster_size();
         let quorum = (self.parts.quorum)(nodes);
@@ -190,7 +197,8 @@ impl QuorumKv {
         })
     }
 
-    /// Claims which versions of a cart were read, and which one was written.
+    /// Tells the checkers which versions of a cart were read, and which one was written. `before`
+    /// is the cart as the read round found it.
     fn claim_versions(pending: &PendingRequest, before: Option<&Object>, ctx: &mut Ctx<'_>) {
         let object = pending.key.claim_id();
         let request = pending.request;

@@ -1,4 +1,8 @@
 //! The objects of quorum-kv, and how their replicas are merged.
+//!
+//! In a *register*, the last write wins. A *cart* keeps concurrent versions as *siblings*. A *dot*
+//! identifies a version by its node and that node's counter, and a cart's version vector has the
+//! dots that the cart has seen.
 
 use elara_base::claim::versioning::VersionId;
 use elara_base::history::Value;
@@ -53,7 +57,8 @@ pub enum Object {
 }
 
 impl Object {
-    /// Merges another replica's state into this one.
+    /// Merges another replica's state into this one. Carts keep their concurrent versions.
+    /// Otherwise the greater timestamp wins.
     pub fn merge(&mut self, other: &Self) {
         match (self, other) {
             (Self::Siblings(local, at), Self::Siblings(remote, remote_at)) => {
@@ -207,6 +212,7 @@ pub fn encode(key: &Key, object: &Object, writer: &mut Writer) {
     };
     let at = object.timestamp();
     writer.tag(tag);
+    // A timestamp is a node and a counter too, so it is encoded as a dot.
     write_dot(Dot { node: at.node, number: at.counter }, writer);
 
     match object {

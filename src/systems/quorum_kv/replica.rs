@@ -55,6 +55,7 @@ impl Replica {
         let changes = records.iter().map(|record| {
             decode(&mut Reader::new(record)).expect("its checksum is valid, and `merge` wrote it")
         });
+        // Each record has the whole object, so the last record of a key wins.
         let objects: SortedMap<Key, Object> = changes.collect();
 
         for (key, object) in &objects {
@@ -65,7 +66,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// The note that shows the first objects.
+    /// The note from which animations draw this replica's first few objects.
     fn contents_note(&self) -> Note {
         let keys = self.objects.iter().take(SHOWN_KEYS_MAX).map(|(key, object)| {
             let (Key::Register(key) | Key::Cart(key)) = key;
@@ -112,7 +113,9 @@ impl Replica {
                 return Ok(());
             }
         } else if self.age_if_expired(remote, machine).is_some() {
-            return Ok(()); // otherwise two replicas would give it back to each other for ever
+            // Do not take an expired tombstone, or two replicas would give it back to each other
+            // for ever.
+            return Ok(());
         }
 
         let mut writer = Writer::default();
@@ -134,8 +137,8 @@ impl Replica {
         if (self.keeps_tombstone)(age) { None } else { Some(age) }
     }
 
-    /// Drops the tombstones that this replica does not keep. The journal still has them, so a
-    /// restart repeats this.
+    /// Drops the tombstones that have expired, which happens only in an ablation. The journal still
+    /// has them, so they are dropped again after a restart.
     pub fn drop_tombstones(&mut self, machine: &mut Machine<'_>) {
         let mut expired = Vec::new();
         for (key, object) in &self.objects {

@@ -27,6 +27,7 @@ impl TxnKv {
     pub(super) fn admit_request(&mut self, request: Request, ctx: &mut Ctx<'_>) -> DiskResult {
         for running in self.transactions.values_mut().filter_map(|txn| txn.client.as_mut()) {
             if running.id == request.id {
+                // The reply goes to the latest attempt.
                 running.token = request.token;
                 return Ok(());
             }
@@ -34,7 +35,8 @@ impl TxnKv {
         self.begin(request, ctx)
     }
 
-    /// Proposes a command to a group, or drops it. The coordinator retries until its deadline.
+    /// Proposes a command to a group. It is dropped if it is proposed already, or if it is new work
+    /// and the group has a backlog. The coordinator retries until its deadline.
     pub(super) fn admit_command(
         &mut self,
         coordinator: NodeId,
@@ -56,7 +58,8 @@ impl TxnKv {
         let has_backlog =
             oldest.is_some_and(|oldest| now.since(oldest.since) > self.settings.retry_interval());
 
-        // Shed only new requests. Keys stay unavailable until transactions and moves finish.
+        // Shed only new requests. The other commands finish transactions and moves, whose keys are
+        // unavailable until then.
         let is_new_work = matches!(
             command,
             TxnCommand::Read { .. } | TxnCommand::Prepare { .. } | TxnCommand::Place { .. }

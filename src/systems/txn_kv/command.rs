@@ -207,6 +207,7 @@ fn as_list(value: &Value) -> Option<&[Value]> {
 
 /// The value in the reply to a client, from the results of its steps in order.
 pub fn reply_value(operation: &Operation, results: impl Iterator<Item = Value>) -> Value {
+    // An operation on a single key has one step, and so one result.
     let Value::List(arguments) = &operation.value else {
         return results.last().unwrap_or_default();
     };

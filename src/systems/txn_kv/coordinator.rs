@@ -1,4 +1,7 @@
 //! The coordinator of a transaction: it drives the phases, and replies to the client.
+//!
+//! Each participant is a Raft *group*, and the first of them logs the decision. `transaction.rs`
+//! has a diagram of the phases.
 
 use std::time::Duration;
 
@@ -52,12 +55,14 @@ impl TxnKv {
                     self.transactions.remove(&id);
                 }
             }
+            // An undecided transaction may change the snapshot, so ask again at the next tick.
             (Phase::Read, CommandResult::InDoubt) => {
                 ctx.cover("txn.read-waited");
                 transaction.retry_at = ctx.now();
             }
             (Phase::Prepare, CommandResult::Yes(at, results)) => {
                 let Some(clock) = &mut self.clock else { return Ok(()) };
+                // Ignore a vote whose timestamp is further ahead than two clocks can differ.
                 if !clock.observe(at, ctx.machine()) {
                     return Ok(());
                 }
@@ -69,6 +74,7 @@ impl TxnKv {
                     self.send_requests(id, ctx);
                 }
             }
+            // Only the ablation of two-phase commit has this phase.
             (Phase::Execute, CommandResult::Executed(at, results)) => {
                 let Some(clock) = &mut self.clock else { return Ok(()) };
                 if !clock.observe(at, ctx.machine()) {
@@ -103,6 +109,7 @@ impl TxnKv {
                 if !is_last {
                     return Ok(());
                 }
+                // After a commit, the group that logged the decision finishes last.
                 if transaction.advance_to_decider(group) {
                     self.send_requests(id, ctx);
                 } else {
@@ -146,11 +153,12 @@ impl TxnKv {
         if let Some(remaining) = self.commit_waits.remaining(earliest) {
             ctx.cover("txn.hidden");
             // The earliest possible time advances more slowly than the clock, because the clock's
-            // error grows.
+            // error grows. So the timer may fire early, and a minimum avoids ever shorter waits.
             ctx.set_timer(Timer::CommitWait, remaining.max(Duration::from_micros(100)));
         }
     }
 
+    /// Begins a phase with a new deadline, and sends its requests.
     fn next_phase(&mut self, id: TransactionId, phase: Phase, ctx: &mut Ctx<'_>) {
         if let Some(transaction) = self.transactions.get_mut(&id) {
             transaction.deadline = ctx.now() + self.settings.deadline;
@@ -159,7 +167,7 @@ impl TxnKv {
         }
     }
 
-    /// Sends the results to the client.
+    /// Sends the results to the client, with the timestamp `at` as their version.
     fn reply_ok(&mut self, id: TransactionId, at: HybridTime, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         let results = std::mem::take(&mut transaction.results).into_values();
@@ -178,6 +186,7 @@ impl TxnKv {
             ctx.reply(client.token, reply);
         }
 
+        // These phases hold no locks, so the groups have nothing to finish.
         if matches!(transaction.phase, Phase::Read | Phase::Execute | Phase::Place { .. }) {
             self.transactions.remove(&id);
             return;
@@ -186,6 +195,8 @@ impl TxnKv {
         self.next_phase(id, Phase::Finish(None), ctx);
     }
 
+    /// Gives up a transaction whose deadline has passed. It can be aborted only before a decision
+    /// is proposed. A commit wait always runs to its end.
     fn on_deadline(&mut self, id: TransactionId, phase: &Phase, ctx: &mut Ctx<'_>) {
         match phase {
             Phase::Read | Phase::Prepare | Phase::Execute => {
@@ -203,8 +214,8 @@ impl TxnKv {
 
     /// Retries unanswered requests, and ends the transactions whose deadline has passed.
     ///
-    /// `now` is the time at which the tick was due. If this node was stalled since then, answers
-    /// that arrived in time may still be in its queue.
+    /// `now` is the time at which the tick was due, not the current time. If this node was stalled
+    /// since then, answers that arrived in time may still be in its queue, and must not time out.
     pub(super) fn check_deadlines(&mut self, now: LocalTime, ctx: &mut Ctx<'_>) {
         let due = self.transactions.iter().filter(|(_, txn)| txn.deadline.min(txn.retry_at) <= now);
         let due: Vec<_> = due.map(|(id, txn)| (*id, txn.phase.clone(), txn.deadline)).collect();
@@ -217,8 +228,9 @@ impl TxnKv {
         }
     }
 
-    /// Takes over the transactions of failed coordinators. It proposes to abort them, which returns
-    /// the logged decision if there is one.
+    /// Takes over the transactions of failed coordinators: those that are still prepared, in a
+    /// group that this node leads, two deadlines after they began. It proposes to abort them. If a
+    /// decision is logged already, the answer is that decision.
     pub(super) fn recover_abandoned(&mut self, ctx: &mut Ctx<'_>) {
         let grace_period = 2 * self.settings.deadline;
         let cutoff = HybridTime::at(ctx.wall_clock().earliest).minus(grace_period);

@@ -3,6 +3,9 @@
 //! At each tick, a leader inspects its group and requests the next step. It keeps no plan: every
 //! step is an idempotent command, and the states of the groups show which steps are done. So a new
 //! leader continues where the last one stopped.
+//!
+//! A move has three steps. The source stops serving a range (`Release`), the target takes it over
+//! with its data (`Adopt`), and the source deletes its copy (`Released`).
 
 use elara_base::claim::ownership::{KeyRange, Ownership};
 use elara_base::history::Value;
@@ -52,6 +55,7 @@ impl TxnKv {
 
             let Some((to, command)) = self.next_step(group, state) else { continue };
             if let Some(leader) = self.groups[to.0 as usize].leader() {
+                // A step belongs to no transaction, and its answer is ignored.
                 ctx.send(leader, TxnMessage::Ask(TransactionId::default(), to, command));
             }
             self.last_move_requests.insert(group, (state.ownership.clone(), now));
@@ -83,8 +87,9 @@ impl TxnKv {
         Some((group, TxnCommand::Split { at }))
     }
 
-    /// A range that should move, and its target: the owner in the table or, without a table, the
-    /// group with the fewest ranges.
+    /// The first point of a range that should leave `group`, and its target. With fixed partitions,
+    /// that is the owner in the first group's table. Otherwise it is the group with the fewest
+    /// ranges.
     fn range_to_move(&self, group: GroupId, state: &Store) -> Option<(u64, GroupId)> {
         let owned = &state.ownership.owned.ranges;
         if let Some(table) = &self.state(GroupId(0))?.ownership.table {

@@ -38,8 +38,10 @@ pub enum Partitioning {
 #[must_use]
 pub fn point_in_order(key: &Value) -> u64 {
     match key {
+        // With the sign bit flipped, negative numbers come first.
         Value::Int(number) => number.cast_unsigned() ^ (1 << 63),
         Value::Text(text) => {
+            // The first eight bytes, padded with zeros, as a big-endian number.
             text.bytes().chain([0; 8]).take(8).fold(0, |point, byte| (point << 8) | u64::from(byte))
         }
         Value::Nil | Value::List(_) => 0,
@@ -72,7 +74,8 @@ pub struct GroupRanges {
 impl_encodable!(struct GroupRanges { owned, leaving, adopted, table });
 
 impl GroupRanges {
-    /// The ranges of a group in a new cluster.
+    /// The ranges of `group` in a new cluster. Fixed partitions are spread over `groups`. With
+    /// ranges, the first of `groups` gets all keys.
     #[must_use]
     pub fn initial(group: GroupId, partitioning: Partitioning, groups: &[GroupId]) -> Self {
         let table = match partitioning {

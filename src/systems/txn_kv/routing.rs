@@ -39,10 +39,12 @@ impl TxnKv {
             let range = replica.state()?.ownership.owned.find(point)?;
             Some((range.epoch, group))
         });
+        // If a stale replica still lists the range, the highest epoch is the newer owner.
         owners.max()
     }
 
-    /// The first phase of a request, and its steps for each group.
+    /// The first phase of a request, and its reads and changes by the group that owns their keys.
+    /// An error is the reply for the client.
     pub(super) fn plan(
         &self,
         operation: &Operation,
@@ -51,6 +53,7 @@ impl TxnKv {
         const MALFORMED: Reply = Reply::Fail("malformed operation");
         const NO_OWNER: Reply = Reply::Refused("a partition is not there yet");
 
+        // A reconfiguration changes the partition table, which is in the first group's log.
         if operation.function == functions::RECONFIGURE {
             let groups = self.groups_of(&operation.value).ok_or(MALFORMED)?;
             let table = self.groups[0].state().and_then(|state| state.ownership.table.as_ref());
@@ -77,8 +80,8 @@ impl TxnKv {
         Ok((phase, steps))
     }
 
-    /// A note if a read of neighbouring keys needs several groups, in a cluster that was meant to
-    /// keep neighbours together.
+    /// A note if a read of neighbouring keys needs several groups, because an ablation has replaced
+    /// the configured ranges by hashing.
     pub(super) fn note_on_scattered_read(
         &self,
         steps: &SortedMap<GroupId, Vec<TransactionStep>>,

@@ -4,6 +4,9 @@
 //! Only the group's log changes this state, so all replicas are equal, and a new leader knows all
 //! prepared transactions and their locks. Reads go through the log too. So every later leader knows
 //! the timestamp of the latest read, and commits nothing before it.
+//!
+//! A *step* is one read or change of a transaction. A key's *point* is its position in the key
+//! space, and a group owns ranges of points: see `ownership.rs`.
 
 mod contents;
 mod one_phase;
@@ -194,7 +197,9 @@ impl Store {
         self.values.get(key, at).cloned().unwrap_or_default()
     }
 
-    /// Notes what a read at the time `at` finds. `snapshot` differs from `at` only in an ablation.
+    /// Adds the values that a read at the time `at` finds to the trace. `snapshot` is the time that
+    /// it really reads. Only in an ablation is that later, and a further note then points out a
+    /// value that is too new.
     fn note_read(
         &self,
         steps: &[TransactionStep],
@@ -294,7 +299,7 @@ impl Store {
     }
 
     /// Keeps the locks and the writes of a transaction until it is finished, or remembers that it
-    /// was refused.
+    /// was refused. Returns the vote.
     fn record_vote(
         &mut self,
         id: TransactionId,
@@ -308,6 +313,8 @@ impl Store {
             }
         };
 
+        // The commit must come after the transaction's start, and after all reads and writes here.
+        // Replicas must agree, so the start stands in for the wall clock.
         self.clock.observe(id.began);
         prepared.earliest_commit = self.clock.now(id.began.time());
         let yes = CommandResult::Yes(prepared.earliest_commit, prepared.results.clone());
@@ -335,11 +342,12 @@ impl Store {
         (CommandResult::Decided(decision), committed_request)
     }
 
-    /// Applies a decision, and releases the locks. The group that logged the decision does this
-    /// last.
+    /// Applies a decision, and releases the locks. `commit` is the commit timestamp, or `None` for
+    /// an abort.
     fn finish(&mut self, id: TransactionId, commit: Option<HybridTime>, machine: &mut Machine<'_>) {
         let oldest_kept = TransactionId { began: self.clock.last().minus(RETENTION), number: 0 };
         self.transactions.forget_before(oldest_kept);
+        // The group that logged the decision finishes last, so nobody will look it up again.
         self.transactions.forget(id);
 
         let Some(prepared) = self.transactions.finish(id) else { return };
@@ -355,8 +363,9 @@ impl Store {
         }
     }
 
-    /// Assigns the partitions to these groups. If the table is newer than `after`, the request is a
-    /// duplicate, or it has lost a race with another one.
+    /// Assigns the partitions to these groups. `after` is the epoch of the table that the
+    /// coordinator saw. If the table has changed since, a request that changes nothing succeeds as
+    /// a duplicate. Any other one has lost a race.
     fn place(
         &mut self,
         groups: &[GroupId],
@@ -402,6 +411,8 @@ impl Store {
     }
 }
 
+/// Tells the checkers the owner of each partition. The claim takes a node, so a group's number
+/// stands in for one.
 fn claim_placed(table: &FixedPartitions<GroupId>, machine: &mut Machine<'_>) {
     for (partition, owner) in (0..).zip(&table.owners) {
         machine.claim(Ownership::Placed { partition, on: NodeId(owner.0), epoch: table.epoch });

@@ -110,8 +110,9 @@ impl Transaction {
         self.phase = phase;
     }
 
-    /// Call this when all awaited groups have finished; `last` responded last. From now on, only
-    /// the group that logged the decision is awaited. Returns whether it must still finish.
+    /// Moves on to the *decider*, the group that logged the decision, which finishes a commit after
+    /// all others. Call this when all awaited groups have finished; `last` responded last. Returns
+    /// whether the decider must still finish.
     pub fn advance_to_decider(&mut self, last: GroupId) -> bool {
         let decider = self.steps.keys().next().copied();
         let is_decider_left = matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(last);

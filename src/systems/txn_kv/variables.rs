@@ -11,6 +11,7 @@ use crate::txn_kv::transaction::{Phase, Transaction};
 use crate::txn_kv::{TxnGroup, TxnKv};
 
 impl TxnKv {
+    /// The node's variables by name. Those of the groups that it leads are merged.
     pub(super) fn shown_variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let mut all: SortedMap<&'static str, Vec<String>> = SortedMap::new();
         all.insert("coordinator", self.transactions.values().map(progress).collect());

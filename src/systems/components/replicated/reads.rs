@@ -65,7 +65,8 @@ where
         self.rules.read_servers == ReadServers::AllNodes || self.leader == Some(me)
     }
 
-    /// Redirects a reader to the leader, under [`ReadServers::LeaderOnly`].
+    /// Redirects a reader to the leader, under [`ReadServers::LeaderOnly`]. The note says that this
+    /// node could have served the read.
     pub(super) fn redirect_read(&self, request: &Request, ctx: &mut Ctx<'_, E, S>) {
         ctx.note_if(|| {
             let key = &request.operation.key;
@@ -75,7 +76,8 @@ where
         ctx.reply(request.token, Reply::NotLeader(self.leader));
     }
 
-    /// Handles a linearizable read: requests a read index from the engine.
+    /// Handles a linearizable read: requests a read index from the engine. An ablation may skip
+    /// that (`ReadPath::LocalState`), and serve a state that may be stale.
     pub(super) fn read(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let read = self.client_read(request, ctx);
         let is_leader = self.leader == Some(ctx.id());
@@ -102,7 +104,8 @@ where
         ClientRead { client: request.token, key: request.operation.key, deadline }
     }
 
-    /// Handles the engine's response to [`Engine::read_index`].
+    /// Handles the engine's response to [`Engine::read_index`]. The read now waits until `index` is
+    /// applied. Without an index, it is refused.
     pub(super) fn on_read_index(
         &mut self,
         read_id: u64,

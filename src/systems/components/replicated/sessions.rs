@@ -115,7 +115,8 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// Checks for a duplicate, and returns the saved outcome if there is one.
+    /// Checks whether a request is a duplicate. Returns its status, which an ablation may have
+    /// changed, and the saved outcome if there is one.
     fn deduplicate(&self, request: RequestId) -> (RequestStatus<()>, Option<Outcome>) {
         let (status, outcome) = match self.table.status(request) {
             RequestStatus::Duplicate(outcome) => (RequestStatus::Duplicate(()), Some(outcome)),
@@ -144,8 +145,10 @@ impl<S: StateMachine> Sessions<S> {
         };
         let executed = outcome.is_ok().then_some(request);
 
-        // A client sends one request at a time, so it has the responses to all earlier ones.
-        self.table.record(request, request.sequence, self.clock.time, outcome.clone());
+        // A client sends one request at a time, so it has the responses to all earlier ones. The
+        // table drops the outcomes below this floor.
+        let floor = request.sequence;
+        self.table.record(request, floor, self.clock.time, outcome.clone());
         Ok(ApplyResult { reply: to_reply(outcome), executed })
     }
 
@@ -181,6 +184,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         }
     }
 
+    /// Opens a session, or executes a request unless it has been executed before.
     fn apply(
         &mut self,
         index: LogIndex,
@@ -198,6 +202,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         let applied = match self.deduplicate(request) {
             (RequestStatus::New, _) => self.execute(index, request, command, machine)?,
             (RequestStatus::UnknownSession, _) => Reply::SessionExpired.into(),
+            // A retry. If the client has sent a later request since, the outcome is gone.
             (_, outcome) => {
                 machine.cover("client.duplicate-suppressed");
                 outcome.map_or(Reply::Unknown("the result is forgotten"), to_reply).into()
@@ -211,6 +216,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         self.state.query(key, machine)
     }
 
+    /// The variables of the wrapped state machine, and the saved outcomes, for animations.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let mut saved = Vec::new();
         for (id, session) in self.table.sessions() {

@@ -34,6 +34,7 @@ impl<S: StateMachine> PendingUpdates<S> {
         }
     }
 
+    /// The batched updates and the waiting clients, as short texts for animations.
     pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let batch = self.batch.items().map(|(command, ..)| {
             // The id of the request, in parentheses, is too long for a picture.
@@ -86,11 +87,13 @@ where
         };
 
         let acknowledge = (self.rules.acknowledge)(&request.operation);
+        // Batching is off. The note lets a report name that as the cause of slow updates.
         if self.options.batch_max == 1 {
             let text = "puts each update into a batch of its own, instead of sharing one fsync";
             ctx.note(|| Note::from(text).kind(NoteKind::Routine));
         }
 
+        // While a sync is in progress, the update may wait for others to share the next one.
         let pipe = if self.engine.is_syncing() { Pipe::Busy } else { Pipe::Idle };
         match self.updates.batch.add((command, request.token, acknowledge), pipe) {
             SendTime::Now => self.flush_batch(ctx),
@@ -116,6 +119,7 @@ where
             commands.push(command);
             clients.push((client, acknowledge));
         }
+        // The position of the first new entry; `None` if the engine does not accept proposals.
         let proposed =
             with_engine::<E, _>(ctx, &mut self.outbox, |ctx| self.engine.propose(commands, ctx))?;
 
@@ -130,6 +134,7 @@ where
                 Acknowledge::WhenApplied => {
                     self.updates.waiting.add((index, first.generation), deadline, client);
                 }
+                // Only an ablation acknowledges an update that is not committed.
                 Acknowledge::WhenAppended => {
                     ctx.note(|| {
                         Note::from(format!("acknowledges {index} without waiting for its commit"))
@@ -174,6 +179,8 @@ where
         self.call_engine(ctx, |engine, ctx| engine.reconfigure(members, ctx))
     }
 
+    /// Answers the client that requested a change of members. `result` has the log index of the
+    /// change, or the reason why the engine refused it.
     pub(super) fn on_reconfigured(
         &mut self,
         result: Result<LogIndex, &'static str>,

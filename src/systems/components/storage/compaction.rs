@@ -2,6 +2,9 @@
 //!
 //! Every replacement of the whole log goes through `begin_log`, with a single write of the
 //! superblock.
+//!
+//! The *superblock* is the file with the hard state and the id of the current log. After a fatal
+//! disk error the store is *poisoned*: all later operations return that error.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::DiskError;
@@ -66,7 +69,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Deletes all but the latest segments, even without a snapshot.
+    /// Deletes all but the latest segments, even without a snapshot. Only an ablation does this. A
+    /// note records the loss if entries after the snapshot are deleted.
     pub(super) fn rotate(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         let deleted_before = self.boundary().index;
         let covered = self.snapshot.index;
@@ -82,9 +86,10 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of a log
-    /// without segments or without a low-water mark, the note mentions it, because the missing
-    /// pattern would have let the node delete that part.
+    /// Adds a note that the log does not fit on the disk.
+    ///
+    /// Without segments or without a low-water mark, the node cannot delete even the part of the
+    /// log that a snapshot covers. The note then mentions that snapshot.
     pub(super) fn note_disk_full(&self, disk: &mut Disk<'_>) {
         let covered = self.snapshot.index;
         let first_index = self.first_index();
@@ -143,7 +148,8 @@ impl Storage {
         self.begin_log(disk, self.snapshot)
     }
 
-    /// Deletes unneeded segments up to `through`, oldest first. Returns their number.
+    /// Deletes the segments that end at or before `through` and that a snapshot covers, oldest
+    /// first. Returns their number.
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -180,6 +186,7 @@ impl Storage {
         self.poison_on_error(result)
     }
 
+    /// Does the work of `reset`. A disk without a valid superblock is formatted first.
     fn start_empty_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         if self.superblock.is_none() {
             self.superblock = Some(recovery::format(disk, &self.options.directory)?);
@@ -203,8 +210,8 @@ impl Storage {
         self.create_pending_log(disk)
     }
 
-    /// Creates the log that the superblock names: deletes all other files, and creates the first
-    /// segment.
+    /// Creates the log that the superblock names. It deletes the old segments, and all snapshots
+    /// except the one that the new log follows. Then it creates the first segment.
     pub(super) fn create_pending_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         if let Some(log) = self.log.take() {
             log.close(disk);

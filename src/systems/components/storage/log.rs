@@ -3,6 +3,9 @@
 //!
 //! Every record is written at a known offset, not "at the end of the file": after a failed write,
 //! the file may be longer than the log.
+//!
+//! Records are appended to the last segment, the *active* one. To *roll* is to close that segment
+//! and start the next.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
@@ -142,6 +145,8 @@ impl SegmentFiles {
         result
     }
 
+    /// Writes the bytes of the batch to the active file. It first cuts off the bytes that an
+    /// earlier failed write may have left.
     fn try_write_batch(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         if self.batch.bytes.is_empty() {
             return Ok(());
@@ -183,8 +188,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Syncs the active file, after all background syncs. If one of them fails, its records are
-    /// lost, although another sync would succeed.
+    /// Waits for all background syncs, and then syncs the active file. Their errors must not be
+    /// missed: the records of a failed sync are lost, although another sync would succeed.
     fn sync_active(&self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         for &(ticket, _) in &self.syncing {
             disk.finish_sync(ticket)?;
@@ -203,6 +208,7 @@ impl SegmentFiles {
         Some(ticket)
     }
 
+    /// Records that a background sync has succeeded: the records that it covered are durable.
     pub(super) fn sync_ended(&mut self, ticket: DiskTicket) {
         // An unknown ticket belongs to a log that was replaced.
         if let Some(position) = self.syncing.iter().position(|&(pending, _)| pending == ticket) {

@@ -119,6 +119,8 @@ fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStor
     Ok(report_recovered(disk, storage, snapshot, records))
 }
 
+/// The result of a recovery that found no damage. A replica that lost its state earlier is still
+/// rejoining, until the others readmit it.
 fn report_recovered(
     disk: &mut Disk<'_>,
     storage: Storage,
@@ -137,12 +139,14 @@ fn report_recovered(
     OpenedStorage { storage, hard_state, snapshot, boundary, records, condition }
 }
 
+/// The result if the hard state is lost, so that the replica does not know how it has voted.
 fn report_amnesia(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
     disk.cover("storage.amnesia");
     let hard_state = HardState { voting_rights: VotingRights::Rejoining, ..HardState::default() };
     without_log(storage, hard_state, StorageCondition::Amnesia(reason))
 }
 
+/// The result if the hard state is intact, but durable records are lost.
 fn report_damage(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
     disk.cover("storage.damage-found");
     let hard_state = storage.hard_state();
@@ -260,6 +264,8 @@ fn link_segments(
 
     let count = files.len();
     for (index, file) in files.into_iter().enumerate() {
+        // A file without a valid header is damage, unless a later segment shows that the snapshot
+        // covers it. Replaying that segment then replaces `chain.end`.
         let Some(header) = file.header else {
             chain.end = Some(LogEnd::Damaged);
             chain.obsolete.push(file.name);
@@ -323,7 +329,7 @@ impl SegmentChain {
         self.bytes = bytes;
     }
 
-    /// Checks that no durable record is missing.
+    /// Checks that no durable record is missing. `covered` is the last index of the snapshot.
     fn validate(self, superblock: &Superblock, covered: LogIndex) -> Result<Self, &'static str> {
         let Some(first) = self.segments.first() else {
             return Err("the log is gone");
@@ -341,8 +347,9 @@ impl SegmentChain {
     }
 }
 
-/// The offset after the record `known_durable`. Returns 0 if that record is in an earlier segment,
-/// because then the header may not be durable either.
+/// The offset in the file from which `segment` may exist only in the cache: the end of the record
+/// `known_durable`. Returns 0 if that record is in an earlier segment, because then the header may
+/// not be durable either.
 fn offset_after(segment: &Segment, known_durable: LogIndex) -> u64 {
     if known_durable < segment.first() { 0 } else { segment.offset_of(known_durable.next()) }
 }
@@ -366,6 +373,7 @@ fn install_chain(
         disk.note(|| {
             format!("truncates its log after {last}, because the next record is incomplete")
         });
+        // Some records after the incomplete one have reached the disk. They are cut off too.
         if stranded > 0 {
             disk.cover("wal.unsynced-survived");
         }
@@ -414,6 +422,7 @@ fn delete_unneeded_files(
     let names = disk.list(directory)?;
     if names.iter().any(|name| is_other_snapshot(name)) {
         // The last process may have crashed before the name of the latest snapshot was durable.
+        // Sync it first, or a power failure could leave no snapshot at all.
         disk.sync_directory(directory)?;
     }
 

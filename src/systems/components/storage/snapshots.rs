@@ -68,7 +68,7 @@ pub(super) fn publish(
     Ok(())
 }
 
-/// Reads the latest intact snapshot among `names`.
+/// Reads the latest intact snapshot among `names`, the sorted file names of the directory.
 ///
 /// # Errors
 /// Disk errors. An unreadable snapshot is skipped when no retries are left.

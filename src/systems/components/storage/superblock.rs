@@ -76,6 +76,7 @@ impl Superblock {
         durable: LogIndex(0),
     };
 
+    /// Encodes one copy, with the fields at the offsets that the `*_AT` constants give.
     fn encode(&self) -> [u8; SECTOR] {
         let mut bytes = Vec::with_capacity(SECTOR);
         bytes.extend_from_slice(&MAGIC);
@@ -168,13 +169,10 @@ impl SuperblockFile {
 
     /// Reads the latest valid copy.
     ///
-    /// If a slot has no valid copy and one of its copies is unreadable, it may contain the latest
-    /// version.
-    ///
     /// # Errors
-    /// `Read` in that case, while retries are left: the error may be transient, and the version in
-    /// the other slot may lack a vote. When no retries are left, the superblock counts as invalid
-    /// instead.
+    /// `Read` if a slot has an unreadable copy and no valid one. That slot may hold the latest
+    /// version, and the version in the other slot may lack a vote. The error may be transient, so
+    /// it is returned while retries are left. After that, the superblock counts as invalid.
     pub(super) fn read(
         disk: &mut Disk<'_>,
         path: &str,

@@ -104,6 +104,7 @@ impl TestDisk {
         let (survival, tearing, seed) = match unsynced {
             UnsyncedData::StaysCached => return self.disk.crash(NOW),
             UnsyncedData::StaysUnwritten => {
+                // Let a sync of each file fail, which marks its pages as clean.
                 for path in self.files() {
                     let opened = self.disk.open(NOW, &path, OpenMode::Existing);
                     let file = opened.result.expect("it is listed");
@@ -155,7 +156,8 @@ impl TestDisk {
         listed.is_ok_and(|entries| entries.iter().any(|entry| entry == name))
     }
 
-    /// Calls the simulated disk with `fault` in effect.
+    /// Calls the simulated disk with `fault` in effect. A fault begins and ends only at the start
+    /// of a handler, hence `begin_handler`.
     fn with_fault<T>(&mut self, fault: DiskFault, call: impl FnOnce(&mut SimulatedDisk) -> T) -> T {
         self.disk.begin_fault(0, 0, fault, Instant::MAX);
         self.disk.begin_handler();
@@ -176,7 +178,8 @@ impl TestDisk {
         }
     }
 
-    /// Fails after the power failure, or with the configured error.
+    /// Counts a change, and records the disk before it if a test has asked for that. Returns an
+    /// error if power has failed, or if it is the turn of `next_error`.
     fn count_operation(&mut self) -> Result<(), DiskError> {
         if self.operations_max.is_some_and(|max| self.operations >= max) {
             return Err(DiskError::Write);
@@ -224,6 +227,7 @@ const fn timed<T>(result: Result<T, DiskError>) -> TimedResult<T> {
 
 impl DiskDriver for TestDisk {
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
+        // Only creating a file counts as a change.
         if matches!(mode, OpenMode::Existing) || self.exists(path) {
             return self.disk.open(now, path, mode);
         }
@@ -276,6 +280,7 @@ impl DiskDriver for TestDisk {
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
+        // A background sync reports its result later, so a fault of the disk must produce it.
         let fault = if self.skips_sync(file) {
             DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() }
         } else if self.count_operation().is_err() {
@@ -291,6 +296,7 @@ impl DiskDriver for TestDisk {
     }
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        // This call fails without a change, so it is not counted.
         if self.exists(path) {
             return self.disk.create_directory(now, path);
         }
@@ -316,6 +322,7 @@ impl DiskDriver for TestDisk {
     }
 
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        // This call fails without a change, so it is not counted.
         if !self.exists(path) {
             return self.disk.remove(now, path);
         }

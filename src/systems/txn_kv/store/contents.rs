@@ -103,6 +103,7 @@ impl Store {
 /// The bounds of a range, as the numbers that lie at its points
 /// ([`point_in_order`](crate::txn_kv::ownership::point_in_order)).
 fn bounds(range: &KeyInterval) -> String {
+    // Flipping the sign bit again reverses `point_in_order`.
     let key = |point: u64| (point ^ (1 << 63)).cast_signed();
     match (range.first, range.last) {
         (0, u64::MAX) => "min to max".into(),

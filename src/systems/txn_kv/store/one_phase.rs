@@ -7,6 +7,7 @@ use crate::txn_kv::command::{TransactionId, TransactionStep};
 use crate::txn_kv::store::{ALREADY_FINISHED, CommandResult, Store};
 
 impl Store {
+    /// Prepares and commits this group's part in a single command.
     pub(super) fn execute_at_once(
         &mut self,
         id: TransactionId,
@@ -17,6 +18,7 @@ impl Store {
             return ALREADY_FINISHED;
         }
 
+        // No participants are listed, because nobody will have to recover this transaction.
         let executed = self.lock_and_execute(steps, &[], machine);
         match self.record_vote(id, executed) {
             CommandResult::Yes(at, results) => {
