@@ -17,6 +17,9 @@
 //! return only a part of it. A segment for each packet would make large transfers expensive. So
 //! only the first segment of a flight is that small, and the later ones double.
 //!
+//! A *request* is a SYN. A *probe* is a segment that the peer must acknowledge at once. A *step* is
+//! one event handler of the node. An *orphan* is a connection whose program has closed its socket.
+//!
 //! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and
 //! simultaneous opening.
 
@@ -186,6 +189,7 @@ impl Connection {
             phase: Phase::HalfOpen,
             incarnation: Incarnation { acceptor: Some(number), ..request.incarnation },
             echo: request.sent_at,
+            // The number 0 is not used: the `incarnation` above replaces it.
             ..Self::open(request.route.reversed(), 0, settings, now)
         }
     }
@@ -241,7 +245,8 @@ impl Connection {
         self.sender.abandon();
     }
 
-    /// The program has read bytes.
+    /// Drops the `count` bytes that the program has read. If that frees enough of the buffer, a
+    /// window update is due.
     pub fn consume(&mut self, count: usize) {
         self.receiver.consume(count);
         self.must_send |= self.phase == Phase::Open
@@ -258,14 +263,16 @@ impl Connection {
     /// The next segment to send, if there is one.
     pub fn next(&mut self, now: LocalTime) -> Option<TcpSegment> {
         let must_probe = std::mem::take(&mut self.must_probe);
-        // New writes get a segment even if the window is closed: it marks the end of their step.
+        // New writes get a segment even if the window is closed. If the process ends before that
+        // segment is sent, the writes are undone: see `orphan.rs`.
         let writes_from = self.sender.writes_from.take();
         let must_send = std::mem::take(&mut self.must_send) || must_probe || writes_from.is_some();
 
         self.start_timers(now);
 
-        // Between machines, a segment is at most as large as the data in flight before it.
+        // A probe starts again at the first unacknowledged byte.
         let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
+        // Between machines, a segment is at most as large as the data in flight before it.
         let in_flight = (sequence - self.sender.acknowledged).max(PACKET_BYTES) as usize;
         let limit = if self.settings.is_remote { in_flight.min(SEGMENT_MAX) } else { SEGMENT_MAX };
 
@@ -364,18 +371,22 @@ impl Connection {
             self.on_data(segment, now);
         }
 
+        // Both directions are closed and acknowledged. The end that closed first enters TIME-WAIT.
         if self.phase == Phase::Open && self.sender.is_finished() && self.receiver.is_finished() {
             self.phase = if self.has_closed_first { Phase::TimeWait } else { Phase::Closed };
             self.expires_at = Some(now + LINGER);
         }
     }
 
+    /// Handles a reset with this sequence number. The state decides which error the program gets.
     fn on_reset(&mut self, sequence: u64) {
         match self.phase {
             Phase::Opening => self.end(Some(ErrorKind::ConnectionRefused)),
             Phase::TimeWait => self.end(None),
-            // It has overtaken data, or is older than the last data (RFC 5961, section 3.2).
+            // The reset has overtaken data, or is older than the last data. It gets only a
+            // challenge ACK (RFC 5961, section 3.2).
             _ if sequence != self.receiver.next => self.must_send = true,
+            // In CLOSE-WAIT, Linux reports `EPIPE`.
             _ if self.receiver.is_finished() && !self.sender.is_closed() => {
                 self.end(Some(ErrorKind::BrokenPipe));
             }
@@ -383,6 +394,8 @@ impl Connection {
         }
     }
 
+    /// Handles the acknowledgement and the window in a segment, and adjusts the retransmission
+    /// timer.
     fn on_acknowledgement(&mut self, segment: &TcpSegment, now: LocalTime) {
         let was_window_closed = !self.sender.has_window();
         let is_new = self.sender.acknowledge(segment.received, segment.window_end);
@@ -398,17 +411,19 @@ impl Connection {
                 self.sender.next = self.sender.acknowledged;
             }
         } else if was_window_closed && self.sender.has_window() {
+            // The window has opened, so stop probing it.
             self.retry = None;
         } else if let Some(retry) = &mut self.retry
             && was_window_closed
             && self.settings.user_timeout.is_none()
             && !self.is_orphan
         {
-            // A peer that does not read is alive all the same.
+            // The peer responds, but its program does not read. It is alive, so postpone giving up.
             retry.since = now;
         }
     }
 
+    /// Stores the data or the FIN of a segment, and decides when to acknowledge it.
     fn on_data(&mut self, segment: TcpSegment, now: LocalTime) {
         let Content::Data { bytes, is_last } = segment.content else { return };
         let is_in_order = segment.sequence == self.receiver.next;

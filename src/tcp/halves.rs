@@ -21,7 +21,8 @@ fn copy(buffer: &VecDeque<u8>, start: usize, count: usize) -> Vec<u8> {
     [in_front, in_back].concat()
 }
 
-/// Drops the first bytes. An idle connection keeps little memory.
+/// Drops the first `count` bytes. A buffer that is now mostly empty shrinks, so that an idle
+/// connection keeps little memory.
 fn discard(buffer: &mut VecDeque<u8>, count: usize) {
     buffer.drain(..count);
     if buffer.capacity() > 4 * buffer.len().max(1_024) {
@@ -66,7 +67,8 @@ impl Sender {
         self.end.get_or_insert(self.acknowledged + self.buffer.len() as u64);
     }
 
-    /// Takes back a segment that was never sent, and the writes that it was the first to follow.
+    /// Takes back a segment that was never sent, because its process ended first. If it was the
+    /// first segment after some writes, those are undone too, and a FIN moves up to the new end.
     pub(crate) fn withdraw(&mut self, segment: &TcpSegment) {
         self.next = self.next.min(segment.sequence).max(self.acknowledged);
         let Some(length) = segment.writes_from else { return };
@@ -118,7 +120,8 @@ impl Sender {
         (bytes, is_last)
     }
 
-    /// Returns whether the acknowledgement is new. Old ones may arrive at any time.
+    /// Handles the peer's acknowledgement of all sequence numbers below `received`, and the end of
+    /// its window. Returns whether the acknowledgement is new. Old ones may arrive at any time.
     pub(crate) fn acknowledge(&mut self, received: u64, window_end: u64) -> bool {
         self.window_end = self.window_end.max(window_end);
         if received <= self.acknowledged {
@@ -179,7 +182,7 @@ impl Receiver {
         self.next + capacity.saturating_sub(self.buffer.len()) as u64
     }
 
-    /// Whether the window can grow enough that this is worth a segment.
+    /// Whether the window can grow by half of the buffer's `capacity`, which is worth a segment.
     pub(crate) fn has_window_update(&self, capacity: usize) -> bool {
         self.room_end(capacity) >= self.window_end + capacity as u64 / 2
     }
@@ -190,7 +193,8 @@ impl Receiver {
         self.window_end
     }
 
-    /// Stores the data of a segment, which may be a duplicate or out of order.
+    /// Stores the data of a segment, which may be a duplicate or out of order. `is_last` is its FIN
+    /// flag.
     pub(crate) fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
         let end = sequence + bytes.len() as u64;
         assert!(bytes.is_empty() || end <= self.window_end, "no segment exceeds the window");
@@ -198,7 +202,7 @@ impl Receiver {
             self.end = Some(end);
         }
 
-        // A retransmitted segment may contain more than the original.
+        // A retransmitted segment may contain more than the original, so keep the longer one.
         if self.out_of_order.get(&sequence).map_or(0, Vec::len) < bytes.len() {
             self.out_of_order.insert(sequence, bytes);
         }

@@ -82,6 +82,7 @@ fn segment_of(message: &impl CarriesPacket) -> Option<&TcpSegment> {
 }
 
 impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
+    /// Handles a message for the machine. Returns whether it belongs to this connection.
     fn receive(&mut self, message: &M, now: Instant) -> bool {
         let Some(segment) = segment_of(message) else { return false };
         let now = self.local_time(now);
@@ -104,6 +105,7 @@ impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
         true
     }
 
+    /// Takes back a segment that the process created but never sent, if it is of this connection.
     fn withdraw(&mut self, message: &M) {
         if let Some(segment) = segment_of(message)
             && segment.route == self.connection.route
@@ -114,6 +116,7 @@ impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
         }
     }
 
+    /// Handles the timeouts that have passed, and returns the packets to send now.
     fn poll(&mut self, now: Instant) -> Vec<(NodeId, M)> {
         let now = self.local_time(now);
         let segments = match self.closing {
@@ -133,6 +136,7 @@ impl<M: CarriesPacket> Orphan<M> for OrphanedConnection {
             return None;
         }
         let timeout = self.connection.next_timeout().expect("an orphan does not wait for ever");
+        // Convert the deadline back to true time: see `local_time`.
         Some(self.adopted_at.expect("it has been polled") + timeout.since(self.ended_at))
     }
 }

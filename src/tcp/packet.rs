@@ -71,6 +71,7 @@ impl Message for Packet {
         }
     }
 
+    /// The response of a machine whose process is down: a TCP reset, or "port unreachable".
     fn refusal(&self) -> Option<Self> {
         match &self.0 {
             IpPayload::Segment(segment) if segment.is_refused() => {

@@ -25,6 +25,8 @@ impl Connection {
             self.retry.get_or_insert(started);
         }
 
+        // The program has closed its socket, and the FIN is acknowledged. The wait for the peer's
+        // FIN is limited, as by `tcp_fin_timeout`.
         if self.is_orphan && self.sender.is_finished() {
             self.expires_at.get_or_insert(now + LINGER);
         }
@@ -60,8 +62,8 @@ impl Connection {
         }
     }
 
-    /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has
-    /// returned `None`.
+    /// When to call [`on_timeout`](Self::on_timeout). First call [`next`](Self::next) until it
+    /// returns `None`, because that starts the timers.
     #[must_use]
     pub fn next_timeout(&self) -> Option<LocalTime> {
         if self.phase == Phase::Closed {
@@ -90,6 +92,7 @@ impl Connection {
         }
 
         self.must_send |= is_due(self.acknowledge_at);
+        // Retransmit the first unacknowledged segment, with exponential backoff.
         if let Some(retry) = &mut self.retry
             && retry.at <= now
         {
@@ -103,6 +106,7 @@ impl Connection {
             && is_due(self.keepalive_at())
         {
             let count = self.probes.map_or(0, |(count, _)| count);
+            // As on Linux, `TCP_USER_TIMEOUT` replaces the limit on the number of probes.
             let is_dead = match self.settings.user_timeout {
                 Some(timeout) => count > 0 && now.since(self.heard_at) >= timeout,
                 None => count >= keepalive.probes,
