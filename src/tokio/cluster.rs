@@ -1,4 +1,8 @@
 //! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
+//!
+//! A *traced* cluster runs its nodes as real processes on elara's kernel. Otherwise they are tokio
+//! runtimes in this process. Most builder methods call `definition.edit()`, which discards the
+//! cached description, and panics if the cluster is traced already.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -70,6 +74,7 @@ pub fn service<S: 'static>(
     start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
 ) -> Cluster<S> {
     let mut definition = Definition::new("async", &DEFAULT_FAULTS);
+    // At least and at most three nodes, until `nodes` changes that.
     definition.add_kind(NodeKind::new("node", 3, 3));
 
     Cluster {
@@ -329,8 +334,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// Three clients if there is a [`client`](Self::client), and ten seconds of a swarm's random
-    /// faults unless there is a [`script`](Self::script).
+    /// Builds the default scenario. It has three clients if there is a [`client`](Self::client),
+    /// and ten seconds of random faults unless there is a [`script`](Self::script).
     fn try_scenario(&self) -> std::result::Result<Scenario, ScenarioError> {
         let name = self.definition.statements().name;
         let mut scenario = json!({
@@ -420,6 +425,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             return;
         }
 
+        // A service is identified by its closures. Other threads that test it wait for this run.
         let mut first_runs = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
         let first_run = Arc::clone(
             first_runs.entry(self.closures.clone()).or_insert_with(|| Once::new().into()),
@@ -460,6 +466,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
                 }
             }
 
+            // Invariants can see a node only after its service has returned a state.
             let watched = if self.invariants().is_empty() { 0 } else { nodes };
             checkers.push(Box::new(MainReturns::new(scripts, watched)));
         }

@@ -6,6 +6,8 @@
 //!
 //! Other tasks run during the fsync of a file. All other operations block the node for as long as
 //! the disk takes. As on tokio's thread pool, concurrent operations finish in any order.
+//!
+//! A simulated operation is a *job*, which the node runs on its disk once all its tasks wait.
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
 
@@ -105,6 +107,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
         }
 
         let moves_directory = is_directory(disk, &from)?;
+        // A directory can neither move into itself nor replace one of its ancestors.
         require(!to.starts_with(&format!("{from}/")), ErrorKind::InvalidInput)?;
         require(!from.starts_with(&format!("{to}/")), ErrorKind::DirectoryNotEmpty)?;
         if from != to && is_directory(disk, &to) == Ok(true) {
@@ -124,6 +127,7 @@ pub async fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Resu
     let to = on_disk(to)?;
 
     let job = process.submit(move |disk| {
+        // Linux refuses a hard link to a directory with `EPERM`.
         require(!is_directory(disk, &from)?, ErrorKind::PermissionDenied)?;
         with_file(disk, &from, File::options().read(true), |disk, file| Ok(disk.link(file, &to)?))
     });
@@ -160,6 +164,7 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
                 disk.create_directory(directory)?;
             }
         }
+        // The path may have existed as a file.
         require(is_directory(disk, &path)?, ErrorKind::AlreadyExists)
     });
     job.await
@@ -200,6 +205,7 @@ fn read_whole(disk: &mut Disk<'_>, path: &str) -> Result<Vec<u8>, JobError> {
     Ok(disk.read_all(path)?)
 }
 
+/// The options of `File::create`.
 fn overwriting() -> OpenOptions {
     OpenOptions { write: true, create: true, truncate: true, ..OpenOptions::new() }
 }
@@ -208,6 +214,7 @@ fn is_directory(disk: &mut Disk<'_>, path: &str) -> DiskResult<bool> {
     Ok(disk.metadata(DiskTarget::Path(path))?.is_directory)
 }
 
+/// Fails the job with the error `otherwise`, unless `condition` holds.
 const fn require(condition: bool, otherwise: ErrorKind) -> Result<(), JobError> {
     if condition { Ok(()) } else { Err(JobError::Other(otherwise)) }
 }

@@ -6,6 +6,8 @@
 //!
 //! A job is late only for as long as others overtake it. So a service that awaits one job after the
 //! other takes the same time with every seed.
+//!
+//! A *step* is the node's handling of one input: its tasks run until all wait, and then its jobs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::mpsc;
@@ -94,6 +96,7 @@ impl JobQueue {
         while let Some(job) = self.take_next(machine) {
             let fsyncs_before = self.fsyncs.len();
             (job.work)(&mut machine.disk(), &mut self.fsyncs);
+            // A job that has started an fsync is not complete. Every other one is.
             has_completed |= self.fsyncs.len() == fsyncs_before;
 
             // A job may submit a follow-up job. In FIFO order, that one runs next.
@@ -117,7 +120,7 @@ impl JobQueue {
         jobs
     }
 
-    /// Takes a job that is not late, and that is the first of its sequence.
+    /// Takes a random job among those that are not late, and are the first of their sequence.
     fn take_next(&mut self, machine: &mut Machine<'_>) -> Option<Job> {
         if self.is_fifo {
             return self.waiting.pop_front().map(|waiting| waiting.job);

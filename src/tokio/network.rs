@@ -1,7 +1,8 @@
 //! The sockets of a simulated node. They use the same TCP implementation as elara's kernel.
 //!
 //! Packets within the node arrive at once. Those for other nodes are made at the end of the step,
-//! so that the writes of a step and the acknowledgement share one segment.
+//! so that the writes of a step and the acknowledgement share one segment. A *step* is the node's
+//! handling of one input, such as a packet or a timer.
 
 pub(crate) mod connections;
 mod ports;
@@ -89,6 +90,7 @@ impl Network {
         self.output.drain(..)
     }
 
+    /// Queues a packet for the node with the address `to`, which may be this one.
     fn transmit(&mut self, to: SocketAddr, payload: IpPayload) {
         match self.host.node_at(to.ip()).expect("a route leads to a node") {
             node if node == self.host.node => self.loopback.push_back(payload),

@@ -174,6 +174,7 @@ impl AsyncNode {
             next
         };
 
+        // The time of tokio's next timer or a panic, and the first *escape*: see `run_code`.
         let outcome = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
         let mut next = match outcome {
             // An escape also fails its call, so a panic or an error may only be its consequence.
@@ -210,6 +211,7 @@ impl Node for AsyncNode {
     /// Spawns the host's main function, and runs the tasks until all of them wait.
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         self.process.network().seed(ctx.random().word());
+        // Let test scripts read this node's state.
         script::show_state(ctx.id(), Some(&self.state));
         let main = (self.code.main)(self.process.host.clone(), Rc::clone(&self.state));
         self.step(ctx, |_| drop(spawn_local(main)));
@@ -328,8 +330,8 @@ impl Drop for AsyncNode {
 }
 
 /// Runs code of a process with these clock readings. Returns its result or its first panic, and a
-/// description of its first attempt to use the real machine, if any. Once the process has exited,
-/// nothing that its code does counts, and the result is `None`.
+/// description of its first *escape*, an attempt to use the real machine. Once the process has
+/// exited, nothing that its code does counts, and the result is `None`.
 fn run_code<R>(
     process: &Arc<Process>,
     (now, wall): (LocalTime, WallTime),
@@ -341,6 +343,8 @@ fn run_code<R>(
         return (panics::take().map_or(Ok(None), Err), None);
     }
 
+    // tokio catches the panics of tasks, so ask our panic hook first. If the service has replaced
+    // that hook, only the sandbox has seen the stack unwind.
     let result = match (panics::take(), result) {
         (Some(message), _) => Err(message),
         (None, Err(panic)) => Err(panic_text(&*panic).to_owned()),

@@ -76,6 +76,7 @@ pub(crate) fn install_hook() {
     panic::set_hook(Box::new(move |panic| {
         // The hook owns the guard, so dropping the hook clears `IS_INSTALLED`.
         let _owned = &installed;
+        // Pass on all panics outside nodes, but of a node only the one that fails the run.
         if Process::current().is_none_or(|process| record(panic, &process)) {
             previous(panic);
         }
@@ -87,6 +88,7 @@ pub(crate) fn install_hook() {
 fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
     let message = panic_text(panic.payload());
     let latest = LATEST_PANIC.replace(panic.to_string().replace('\n', " "));
+    // Rust is about to abort the whole program, so explain why first.
     if message == DOUBLE_PANIC {
         let name = process.host.name();
         sandbox::abort_tests(&match FIRST_PANIC.take() {
@@ -98,6 +100,7 @@ fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
         });
     }
 
+    // The destructors of a process that has ended may panic. A real crash would not run them.
     if process.has_exited() {
         return false;
     }

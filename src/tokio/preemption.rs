@@ -56,6 +56,7 @@ pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
     builder.on_before_task_poll(move |_| {
         let mut random = random.lock().expect("the hook does not panic");
         if random.below(rate) == 0 {
+            // A random power of two as the limit makes small numbers of operations more likely.
             let limit = 2 << random.below(OPERATIONS_POWER_MAX);
             preempt_after(random.below(limit));
         }

@@ -150,8 +150,8 @@ impl Process {
         !self.has_exited.swap(true, Ordering::Relaxed)
     }
 
-    /// Ends the running process with an error. That is a violation, unless its disk has failed. An
-    /// escape, which is an attempt to use the real machine, is reported in its place.
+    /// Ends the running process with an error. That is a violation, unless its disk has failed. If
+    /// the process has tried to use the real machine (an *escape*), the node reports that instead.
     pub fn exit(&self, error: &str) {
         // The error may only be the consequence of an escape, which the node reports.
         if sandbox::has_escaped() || !self.end() {

@@ -61,6 +61,7 @@ impl Checker for MainReturns {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::Recovery(Milestone::LimitPassed), _) => self.is_complete = true,
+            // The faults of scripts have the indices from `FIRST_SCRIPT_FAULT` on.
             (&Fact::FaultBegan { index: index @ FIRST_SCRIPT_FAULT.., .. }, _) => {
                 self.active_faults.insert(index);
             }
@@ -70,6 +71,7 @@ impl Checker for MainReturns {
                     return Err(late_fault_violation(event.at, script));
                 }
             }
+            // A script has asked for a fault after the recovery phase began.
             (Fact::Covered(LATE_FAULT), Some(script)) => {
                 return Err(late_fault_violation(event.at, script));
             }
@@ -92,6 +94,8 @@ impl Checker for MainReturns {
         is_running.then_some(Awaited::Nodes)
     }
 
+    /// An unfinished script is a violation, if the run has had its full time. A service that is
+    /// still starting only makes the verdict unknown.
     fn finish(&mut self, end: Instant) -> Verdict {
         match (self.scripts.first(), self.starting.first()) {
             (None, None) => Verdict::Ok,

@@ -88,6 +88,7 @@ impl SteppedRuntime {
     /// Calls `input`, which may wake or spawn tasks, and runs the tasks until all of them wait.
     /// Returns the time before which no timer of tokio fires.
     pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
+        // If tokio's clock is paused, it must advance by the time since the last step.
         let elapsed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
 
         IDLE_FOR.set(None);

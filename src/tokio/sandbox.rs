@@ -7,6 +7,9 @@
 //!
 //! The overrides also make idle time free. tokio does not reveal its next deadline, but it sleeps
 //! until then, and the sleep ends up here: see [`on_timed_wait`].
+//!
+//! A *step* runs a node's tasks until all of them wait. An *escape* is a call by which a node tries
+//! to use the real machine. It fails the test.
 
 #![cfg_attr(
     not(all(
@@ -211,7 +214,8 @@ pub(crate) fn has_unwound() -> bool {
 }
 
 /// Notes that a task has used up tokio's cooperative budget. Busy loops are detected by counting
-/// clock readings, but a loop around a closed socket makes none, so this counts as many.
+/// clock readings, but a loop around a closed socket reads no clock. So this counts as
+/// `READINGS_PER_BUSY_TURN` readings.
 #[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "only a hook of tokio calls it"))]
 pub(crate) fn count_busy_turn() {
     count_readings(READINGS_PER_BUSY_TURN);
@@ -240,6 +244,7 @@ fn count_readings(count: u32) -> Option<Clocks> {
 
     if clocks.readings >= CLOCK_READINGS_MAX {
         forbid(SPINS);
+        // The tasks will never all wait, so force the step to end.
         runtime::end_step(Duration::ZERO);
     }
     Some(clocks)
@@ -261,7 +266,7 @@ fn forbid(reason: &'static str) -> bool {
     let Some(mut clocks) = CLOCKS.get() else { return false };
     ESCAPE.set(ESCAPE.get().or(Some(reason)));
 
-    // The step must still end, even if the code goes on trying until some deadline.
+    // Let the clocks advance, so that code which retries until a deadline still ends its step.
     clocks.monotonic += Duration::from_millis(1);
     clocks.wall += Duration::from_millis(1);
     CLOCKS.set(Some(clocks));
@@ -270,6 +275,7 @@ fn forbid(reason: &'static str) -> bool {
 
 /// Fails the whole program, because the running node has made a call that cannot return.
 pub(crate) fn abort_tests(reason: &str) -> ! {
+    // Leave the node first, so that the overrides let the following calls through.
     CLOCKS.set(None);
     watchdog::abort(SEED.get(), reason)
 }

@@ -157,6 +157,7 @@ impl<S: 'static> ScriptContext<S> {
         ActiveFault(number)
     }
 
+    /// The ids of these hosts, sorted and without duplicates.
     fn ids(&self, hosts: impl Hosts) -> Vec<NodeId> {
         let mut ids = hosts.ids(self.host.config.node_names());
         ids.sort_unstable();

@@ -72,6 +72,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// rebuild the cluster by running the test again with `command`, and must get the same
     /// definition.
     fn why_not_traceable(&self, command: &str) -> Option<&'static str> {
+        // For each command, the closures of its first cluster: the one that the nodes will run.
         static DEFINED: Mutex<BTreeMap<String, Vec<Closure>>> = Mutex::new(BTreeMap::new());
         let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);
         let description = self.description();

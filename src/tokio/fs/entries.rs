@@ -85,7 +85,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     if let Some(process) = Process::current() {
         let directory = on_disk(&path)?;
         let mut names = process.submit(move |disk| Ok(disk.list(&directory)?)).await?;
-        // ext4 also lists them by their hashes.
+        // Sort the names by their hashes, as ext4 does.
         names.sort_by_key(elara_base::primitives::digest::Digest::of);
         entries.extend(names.iter().map(|name| DirEntry(path.join(name))));
     } else {

@@ -1,4 +1,5 @@
-//! An open file on the simulated disk. Each operation is a job.
+//! An open file on the simulated disk. Each operation is a *job*, which the node runs once all its
+//! tasks wait. The jobs of one handle form a *sequence*, and keep their order.
 //!
 //! As in tokio, the operations of one handle wait for its write in progress. Only `metadata` does
 //! not.
@@ -142,6 +143,7 @@ impl SimulatedFile {
     }
 
     pub async fn duplicate(&self) -> io::Result<Self> {
+        // An empty job, to wait for this handle's write in progress.
         self.submit(|_, _| Ok(())).await?;
         Ok(Self::new(Arc::clone(&self.descriptor)))
     }
@@ -243,6 +245,7 @@ impl SimulatedFile {
         finish(&mut self.write, context).map_ok(drop)
     }
 
+    /// Queues a seek, and drops an unfinished read. `poll_complete` returns the new position.
     pub fn start_seek(&mut self, to: SeekFrom) -> io::Result<()> {
         if self.seek.is_some() {
             return Err(io::Error::other("another seek is in progress"));

@@ -154,6 +154,8 @@ impl TcpStream {
         (OwnedReadHalf(Arc::clone(&stream)), OwnedWriteHalf(stream))
     }
 
+    /// `poll_read` through a shared reference, so that the halves of a stream can use it too. A
+    /// real socket may be reported as ready although it is not, hence the loop.
     pub(super) fn poll_receive(
         &self,
         context: &mut Context<'_>,
@@ -168,6 +170,7 @@ impl TcpStream {
         }
     }
 
+    /// `poll_write` through a shared reference, like `poll_receive`.
     pub(super) fn poll_send(
         &self,
         context: &mut Context<'_>,

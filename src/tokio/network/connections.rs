@@ -1,4 +1,6 @@
 //! The table of a node's TCP connections, and the routing of segments to and from them.
+//!
+//! A socket's *key* is its index in the table, and a *route* is a pair of addresses with ports.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
@@ -90,6 +92,7 @@ impl Network {
                 && routes.get(route).is_none_or(|&key| sockets[key].connection.has_ended())
         };
         let with_port = |port| Route { from: (route.from.ip(), port).into(), ..route };
+        // The number also decides at which ephemeral port the search begins.
         let route = ephemeral(number).map(with_port).find(is_free);
         let route = route.ok_or(ErrorKind::AddrNotAvailable)?;
 
@@ -143,6 +146,7 @@ impl Network {
 
         let route = socket.connection.route;
         if socket.connection.phase == Phase::Closed {
+            // A newer connection may have taken over the route.
             if routes.get(&route) == Some(&key) {
                 routes.remove(&route);
             }
@@ -199,6 +203,7 @@ impl Network {
         self.connections.timers.first().map(|&(at, _)| at)
     }
 
+    /// Fires the TCP timers that are due.
     pub(super) fn handle_timeouts(&mut self) {
         while let Some(&(at, key)) = self.connections.timers.first()
             && at <= self.now
@@ -271,7 +276,7 @@ impl Network {
         }
     }
 
-    /// Resets the open connections to other nodes at both ends. Returns their number.
+    /// Resets the open connections to other nodes at both ends, as a fault. Returns their number.
     pub fn reset_connections(&mut self) -> u64 {
         let mut count = 0;
         for (Route { to, .. }, key) in self.connections.routes.clone() {

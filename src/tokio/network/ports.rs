@@ -38,6 +38,7 @@ impl<T: Default> Ports<T> {
         }
 
         let is_free = |port: &u16| {
+            // Two sockets may share a port only if no packet could be meant for both.
             let mut others = self.0.iter().filter(|(other, _)| other.port() == *port);
             !others.any(|(other, _)| covers(other.ip(), ip) || covers(ip, other.ip()))
         };

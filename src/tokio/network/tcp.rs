@@ -55,6 +55,7 @@ impl SimulatedListener {
 impl Drop for SimulatedListener {
     fn drop(&mut self) {
         let mut network = self.process.network();
+        // Reset the connections that nobody has accepted.
         for key in network.listeners.release(self.address).backlog {
             network.close(key);
         }
@@ -86,6 +87,7 @@ impl SimulatedStream {
 
     pub async fn connect(process: &Arc<Process>, to: SocketAddr) -> io::Result<Self> {
         let key = process.network().connect(canonical(to))?;
+        // If the peer is on this node, the whole handshake happens here.
         process.network().deliver_local();
 
         let stream = Self::new(process, key, to.is_ipv6());
@@ -162,6 +164,8 @@ impl SimulatedStream {
         })
     }
 
+    /// Queues the bytes that fit into the send buffer. If the connection has ended, the first write
+    /// reports its error, and later ones `BrokenPipe`.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         // The task that has called `exit` runs on until it waits, but nothing that it does counts.
         if self.process.has_exited() {

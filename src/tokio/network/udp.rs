@@ -111,6 +111,8 @@ impl SimulatedUdp {
         Ok(to_socket_family(route.to, self.address.is_ipv6()))
     }
 
+    /// Sends a datagram at once. As on Linux, it fails instead if the connected peer has refused an
+    /// earlier one, and no call has reported that yet.
     pub fn try_send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
         if bytes.len() > DATAGRAM_BYTES_MAX {
             return Err(io::Error::other("message too long"));

@@ -3,6 +3,9 @@
 //!
 //! This is the only `unsafe` code in elara. Keep decisions in the parent module.
 //!
+//! `forbid` returns true in a simulated node, and then fails the test with its argument as the
+//! reason. Elsewhere it returns false, so the real call goes ahead.
+//!
 //! # Safety
 //!
 //! Each function has the name, the signature and the contract of the one that it replaces, so its

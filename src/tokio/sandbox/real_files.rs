@@ -39,7 +39,7 @@ pub(super) fn allow(fixtures: &[PathBuf]) {
 /// allowed. Files that reveal the number of processors are only hidden. Any other path also fails
 /// the test. A relative path starts at the open `directory`, as in openat(2).
 pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
-    // An empty path stands for a file that is open.
+    // An empty path stands for a file that is open. A panic may read files for its backtrace.
     if path.as_os_str().is_empty() || thread::panicking() {
         return true;
     }
@@ -51,7 +51,7 @@ pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
         return false;
     }
 
-    // A project may be in /usr/src.
+    // The project's files are not system files, even if it is in a folder such as /usr/src.
     let is_in_project =
         env::current_dir().is_ok_and(|root| root != Path::new("/") && absolute.starts_with(root));
     let is_of_system =
