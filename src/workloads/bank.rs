@@ -1,6 +1,8 @@
 //! A bank: transfers between accounts, and reads of all balances. A lost update changes the total
 //! for good, and a read skew for one read.
 //!
+//! A *probe* is an update that the recovery phase repeats until it succeeds.
+//!
 //! Source: `jepsen.tests.bank`.
 
 use elara_base::history::{
@@ -118,13 +120,15 @@ impl OperationGenerator for BankClient {
         }
 
         let from = choices.stream.below(accounts);
+        // Any account except `from`.
         let to = (from + 1 + choices.stream.below(accounts - 1)) % accounts;
         let amount = 1 + choices.stream.below(AMOUNT_MAX);
         let value = Value::list([from, to, amount].map(|number| Value::Int(number as i64)));
         Operation::new(function, Value::Nil, value)
     }
 
-    /// The new transfer is between the same accounts, because a script may read only those.
+    /// A probe like `example`: a transfer of 1 in a random direction. It is between the same
+    /// accounts, because a script may read only those.
     fn renew(&mut self, example: &Operation, choices: &mut Choices<'_>) -> Operation {
         let mut arguments: Vec<Value> = example.value.elements().iter().take(2).cloned().collect();
         choices.stream.shuffle(&mut arguments);
@@ -192,6 +196,7 @@ impl Checker for TotalChecker {
         Interest::HISTORY
     }
 
+    /// Checks each successful read of the balances. If no total is known, the first read sets it.
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         let Fact::History(read) = &event.fact else { return Ok(()) };
         if read.phase != Phase::Ok || !read.operation.function.is(&BALANCES) {

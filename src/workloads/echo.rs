@@ -67,6 +67,7 @@ impl Checker for Echo {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        // After a fault, a stop or a lost message, a request may rightly get no answer.
         self.has_started |= matches!(event.fact, Fact::Started { .. });
         self.has_fault |=
             matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Lost { .. });
@@ -76,6 +77,7 @@ impl Checker for Echo {
             return Ok(());
         }
 
+        // An invocation stores its argument, and the end of the operation takes it out.
         let expected = match history.phase {
             Phase::Invoke => self.requests.insert(history.process, history.operation.value.clone()),
             _ => self.requests.remove(&history.process),

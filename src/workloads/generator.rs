@@ -2,6 +2,9 @@
 //!
 //! A client draws from its own stream, so that its operations do not depend on other clients. Only
 //! keys that retire are shared: see `keys.rs`.
+//!
+//! After the faults, the recovery phase tests the system with *probes*, updates that must succeed.
+//! Its *final reads* then show which updates have survived.
 
 pub(crate) mod keys;
 mod mix;
@@ -39,6 +42,7 @@ pub trait OperationGenerator {
     /// An update of the same keys as `example`, with fresh values.
     #[doc(hidden)]
     fn renew(&mut self, example: &Operation, choices: &mut Choices<'_>) -> Operation {
+        // Draw another call, and take only its argument.
         match self.draw(example.function, choices).value {
             Value::Nil => example.clone(),
             value => Operation { value, ..example.clone() },

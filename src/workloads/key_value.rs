@@ -189,6 +189,7 @@ pub fn has_registers(workload: &Workload) -> bool {
     workload.drawn_functions().any(|function| FunctionName::from(function).is(&READ))
 }
 
+/// The consistency levels of registers. The `weak` ones can check only reads and writes.
 fn levels() -> Vec<Level> {
     let [linearizable, sequential, bounded] = Level::searches(&KeyValue::ALL);
     let weak = |name, checker, about, method| Level {
@@ -295,6 +296,7 @@ impl KeyClient {
 impl OperationGenerator for KeyClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         let offset = choices.key_number();
+        // An update stays in the range of its function. A read picks any range that is written.
         let first = if !functions::is_read(&function) {
             first_key(function, choices.plan)
         } else if let [only] = self.ranges[..] {
@@ -319,11 +321,13 @@ impl OperationGenerator for KeyClient {
         }
 
         let has_writes = choices.plan.functions.iter().any(|(function, _)| function.is(&WRITE));
+        // With a stated range, a CAS never expects nil, so reading an empty key would not help.
         let needs_write = choices.plan.range(functions::CAS).is_some();
         let function = if has_writes || needs_write { &WRITE } else { &READ };
         Some(self.call(function.into(), failed.key.clone(), choices))
     }
 
+    /// Remembers the key's value for the next CAS, and the version for the next session read.
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, key, value } = &ended.operation;
         self.version = self.version.max(ended.version);
@@ -339,6 +343,7 @@ impl OperationGenerator for KeyClient {
         None
     }
 
+    /// Gives a session read the newest version that this client has seen.
     fn complete(&mut self, operation: &mut Operation) {
         if operation.function.is(&READ_SESSION) {
             operation.value = Value::Int(self.version as i64);

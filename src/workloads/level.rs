@@ -186,6 +186,7 @@ impl Level {
             (Method::Isolation(..) | Method::Offsets, _) => {
                 registry::entry(self.property.name).expect("it is registered").into()
             }
+            // The other methods need the whole history. The first of their verdicts counts.
             _ => {
                 let checker = HistoryChecker::new(move |history| {
                     let (_, verdict) = self.check(history, &conditions).remove(0);
@@ -242,8 +243,8 @@ impl Level {
         vec![(self.property.name, verdict)]
     }
 
-    /// Whether a part of the history of a run violates it; `None` if a short search does not decide
-    /// that. For linearizability, the part must have a single key.
+    /// Whether `history`, a part of the history of a run, violates this level; `None` if a short
+    /// search does not decide that. For linearizability, the part must have a single key.
     #[must_use]
     #[doc(hidden)]
     pub fn is_violated_by(&self, history: &[HistoryEvent]) -> Option<bool> {
@@ -253,6 +254,7 @@ impl Level {
                 linearizability::holds(history, model, search).map(|holds| !holds)
             }
             (Method::Isolation(_, level), _) => {
+                // Only the verdict counts here, so all transactions get the index 0.
                 is_violation(&simplest_anomaly(history, level, &|_| 0))
             }
             _ => {
@@ -264,6 +266,8 @@ impl Level {
     }
 
     /// The [`simplest_anomaly`] in a part of a history, if this is a level of transactions.
+    /// `index_of` maps a position in `history` to the number by which the anomaly names its
+    /// transaction.
     #[doc(hidden)]
     pub fn anomaly(
         &self,
@@ -311,7 +315,8 @@ pub(crate) const GUARANTEES: [(Guarantee, &str, &str); 4] = [
     ),
 ];
 
-/// The verdict on one guarantee; for all, the violated ones, or else the combined verdict.
+/// Checks the session guarantees. Returns the verdict on `only`, if that is given. Otherwise it
+/// returns the verdict on each violated guarantee, or the combined verdict if none is violated.
 fn check_session(
     history: &[HistoryEvent],
     only: Option<Guarantee>,

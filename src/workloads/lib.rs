@@ -182,11 +182,12 @@ impl PartialEq for Workload {
 
 impl Eq for Workload {}
 
-/// The workloads of these systems, and those of elara. One that has an alias comes twice, so that
-/// reports show the name that their reader has chosen.
+/// The workloads of these systems, and those of elara. A workload with an alias is listed under
+/// both names, so that reports show the name that the user has chosen.
 #[must_use]
 pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
     let declared = systems.iter().flat_map(|system| system.workloads);
+    // A description holds its workloads as trait objects, because its crate lacks `Workload`.
     let custom = declared.filter_map(|workload| (*workload as &dyn Any).downcast_ref());
 
     let mut known = Vec::new();
@@ -211,5 +212,6 @@ pub fn resolve(kind: Option<&Workload>, name: &str) -> (Workload, FunctionName) 
             return (*workload, function.into());
         }
     }
+    // A nameless workload supplies the default generator.
     (Workload::new("", ""), interned(name).into())
 }

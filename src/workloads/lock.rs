@@ -119,12 +119,14 @@ struct LockClient {
 
 impl OperationGenerator for LockClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
-        // The holder of a probe must not outlast its lease.
+        // A probe of the recovery phase does not pause, so that it cannot outlast its lease.
         let pause = if choices.is_probe() { None } else { choices.argument(function) };
         let argument = [choices.unique(), pause.unwrap_or_default()];
         Operation::new(function, Value::Nil, Value::list(argument.map(Value::Int)))
     }
 
+    /// Returns the next call of the critical section. The lock is also released after a failed read
+    /// or write, and after an acquisition of unknown outcome.
     fn learn(&mut self, argument: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, value, .. } = &ended.operation;
         // The second element is the pause of an acquisition, and the token of any other call.
@@ -152,6 +154,7 @@ impl OperationGenerator for LockClient {
         Vec::new()
     }
 
+    /// One acquisition in each round of final operations, to show that the lock is free again.
     fn next_final(&mut self) -> Option<Operation> {
         if !self.must_try {
             return None;
@@ -224,6 +227,7 @@ impl CriticalSections {
         Box::new(Self { name, lease, visibility, ..Self::default() })
     }
 
+    /// Checks a successful acquisition against the other holders and tokens, and records it.
     fn on_acquired(&mut self, owner: &Value, call: ClientCall) -> Result<(), Violation> {
         // A lease begins no earlier than its request, so it certainly lasts until this time.
         let lease_end = |owner: &Value| self.requested[owner] + self.lease;
@@ -295,6 +299,7 @@ impl CriticalSections {
              then wrote"
         );
 
+        // Attach the other calls of both owners as evidence.
         let mut violation = proof.violation(text);
         let calls = self.acquisitions.iter().chain(self.reads.values()).chain(self.writes.values());
         for call in calls {
@@ -307,6 +312,7 @@ impl CriticalSections {
         Err(violation.with_signature("lost update"))
     }
 
+    /// Checks a successful read of the resource, and records it.
     fn on_read(&mut self, owner: &Value, call: &ClientCall) -> Result<(), Violation> {
         let value = call.result();
         if *value != Value::Nil && !self.writes.contains_key(value) {
@@ -323,7 +329,8 @@ impl CriticalSections {
 
     /// Checks that nobody has read the value of a write that fails.
     fn on_write_failed(&mut self, owner: &Value, write: &ClientCall) -> Result<(), Violation> {
-        // If it repeats a write of unknown outcome, the first write stays, and explains any read.
+        // Forget the failed write. If it repeats a write of unknown outcome, that first write
+        // stays, and explains any read.
         self.writes.retain(|_, first| first.invoked != write.invoked);
         if self.writes.contains_key(owner) {
             return Ok(());
@@ -340,6 +347,7 @@ impl CriticalSections {
     fn stuck(&self) -> Option<Violation> {
         let refusal = self.refusal.as_ref()?;
         let last = self.acquisitions.last()?;
+        // A refusal proves nothing until the lock has had the whole recovery time to become free.
         if !self.visibility.must_show(last.end.at, &refusal.ended, refusal.invoked.at) {
             return None;
         }
@@ -375,6 +383,7 @@ impl Checker for CriticalSections {
             ("acquire", Phase::Info) => self.is_unanswered = true,
             ("acquire", Phase::Ok) if self.reads.contains_key(&owner) => self.is_ambiguous = true,
             ("acquire", Phase::Ok) => self.on_acquired(&owner, call)?,
+            // The lock was refused although nobody holds it, so it may be stuck.
             ("acquire", Phase::Fail)
                 if self.holders.is_empty() && call.invoked.event > self.released =>
             {
@@ -398,6 +407,8 @@ impl Checker for CriticalSections {
         Ok(())
     }
 
+    /// Keeps the final acquisitions going while the lock may still be held, until it is seen to be
+    /// free or stuck.
     fn awaits(&self, _: Instant) -> Option<Awaited> {
         let may_be_held = self.refusal.is_some() || self.is_unanswered;
         (may_be_held && self.stuck().is_none()).then_some(Awaited::Data)

@@ -78,8 +78,9 @@ static POLL: Function = Function {
             "polls log $key from offset $value on",
         ),
     },
-    result_words: words::result,
-    // A poll of no logs stays, because it stands for a crash of the consumer.
+    result_words: words::result_in_words,
+    // A script leaves out a consumer's offsets, which come from earlier answers. But it keeps an
+    // empty list of logs, which stands for a crash of the consumer.
     scripted: |call| {
         let has_offsets = logs::is_consumer_poll(call) && !call.value.elements().is_empty();
         Some(if has_offsets { Value::Nil } else { call.value.clone() })
@@ -114,7 +115,7 @@ static LIST_COMMITTED: Function = Function {
     }),
     decode: Some(messages::committed),
     words: COMMIT.words,
-    result_words: words::result,
+    result_words: words::result_in_words,
     ..Function::new(
         functions::LIST_COMMITTED_OFFSETS,
         "Returns the committed offsets of logs, which the client then polls.",

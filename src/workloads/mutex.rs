@@ -79,7 +79,8 @@ impl OperationGenerator for MutexClient {
         Operation::new(function, Value::Nil, choices.unique())
     }
 
-    /// A delayed acquisition may have arrived after its own release, so that nobody frees the lock.
+    /// Frees the lock, whoever holds it, after an acquisition of the recovery phase has failed. A
+    /// delayed acquisition may have arrived after its own release, so that nobody else frees it.
     fn unblock(&mut self, failed: &Operation, _: &mut Choices<'_>) -> Option<Operation> {
         let release = if failed.function.is(&ACQUIRE) { &RELEASE } else { &RELEASE_TOKEN };
         Some(Operation::new(release, Value::Nil, Value::Nil))

@@ -3,6 +3,9 @@
 //! Most checkers name them. One that searches for an order of the operations, or for a cycle among
 //! them, knows only that the history fails. That history is reduced here, so only a run that is
 //! explained pays for it.
+//!
+//! An *answer* is the result of a successful operation. The *sources* of a read are the updates
+//! that stored the values that it found.
 
 mod reduction;
 mod sentences;
@@ -82,12 +85,16 @@ pub fn prove<'a>(
     let named: Vec<_> = traced.take(count).collect();
     let Some(&first) = named.first() else { return HistoryProof::default() };
 
+    // The last leader's log lacks the write, but a final read still returns it. So the headline
+    // must not call it lost.
     if checker == "durability" && is_still_read(history.lines, history.final_reads, violation) {
         let write = history.words.request(first.invoked.request);
         let headline = Some(format!("the last leader lacks {write}, which was acknowledged"));
         return HistoryProof { operations: named, headline, ..HistoryProof::default() };
     }
 
+    // `chosen` is the level of the workload that this checker belongs to, if there is one. Where a
+    // read must be fresh, a stale read is the simplest proof.
     let chosen = history.levels.iter().copied().find(|level| level.property.name == checker);
     let must_be_fresh = match (checker, &*first.invoked.operation.function) {
         ("linearizability", _) => true,
@@ -115,14 +122,15 @@ pub fn prove<'a>(
         return proof;
     }
 
-    // The operations that the checker has named are the proof.
+    // The operations that the checker has named are the proof. The second one was missed if the
+    // first contradicts it, and it is an update that ended before the first began.
     let contradicted = violation.contradiction.map(|(earlier, _)| earlier);
     let missed = named.get(1).copied().filter(|second| {
         let is_contradicted = second.end.map(|(end, _)| end.number) == contradicted;
         is_contradicted && is_update_before(second, first)
     });
 
-    // An operation that is only late has a right answer.
+    // An operation that is only late has a right answer, so its sources would prove nothing.
     let is_late = property.severity == Severity::NoAnswer;
     let operations = if is_late { named } else { with_sources(history, &named) };
     HistoryProof { operations, missed, ..HistoryProof::default() }
@@ -213,7 +221,7 @@ fn with_sources<'a>(
     distinct(operations.iter().copied().chain(sources))
 }
 
-/// The values that an operation has found, each after its key.
+/// The values that a successful operation has found, as pairs of a key and a value.
 fn found_values<'a>(reader: &TracedOperation<'a>) -> Vec<(&'a Value, &'a Value)> {
     let Some(ended) = reader.succeeded() else { return Vec::new() };
     let call = &reader.invoked.operation;
@@ -222,15 +230,18 @@ fn found_values<'a>(reader: &TracedOperation<'a>) -> Vec<(&'a Value, &'a Value)>
     if call.function == functions::TRANSACTION {
         steps(result, "r").collect()
     } else if let Some(expected) = replaced(reader) {
+        // A CAS that succeeds has found the value that it expected.
         vec![(&call.key, expected)]
     } else if call.is_read() || call.value == Value::Nil {
+        // A read, or a call without an argument, such as a dequeue, returns what it has found.
         vec![(&call.key, &result.value)]
     } else {
         Vec::new()
     }
 }
 
-/// Whether an update stores this value. Only a transaction may have other keys than `key`.
+/// Whether an update stores `value` at `key`. The caller has compared the update's own key, so
+/// `key` is checked only in a transaction.
 fn stores(update: &Operation, (key, value): (&Value, &Value)) -> bool {
     match &*update.function {
         functions::WRITE | "put" | "enqueue" => update.value == *value,

@@ -132,6 +132,7 @@ impl OperationGenerator for Consumer {
         draw(function, choices)
     }
 
+    /// Updates the estimate of the backlog, and returns the ack for a dequeued message.
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let Operation { function, value, .. } = &ended.operation;
         if !function.is(&DEQUEUE) {
@@ -241,7 +242,7 @@ impl DeliveryChecker {
             let count = counts.entry(message).or_default();
             *count += 1;
 
-            // Each read of the finished jobs repeats those of the one before.
+            // Each read of the finished jobs repeats the earlier ones, so count only new jobs.
             if !function.is(&DONE) || *count > deliveries.len() {
                 // Only a dequeued message waits for an ack.
                 let removal = if is_single { None } else { Some(call.clone()) };
@@ -249,6 +250,8 @@ impl DeliveryChecker {
             }
         }
 
+        // An empty dequeue, a drain or a read of the jobs shows that nothing else is left. That
+        // counts only once the time for recovery has passed.
         if !is_single && self.visibility.must_show(Instant::ZERO, &call.ended, call.invoked.at) {
             self.exhausted = Some(call.clone());
         }
@@ -279,6 +282,7 @@ impl DeliveryChecker {
         }
         let last = self.exhausted.as_ref()?;
         let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
+        // The queue gets time to recover after the enqueue, and after the last unknown dequeue.
         let visible_since = first.end.at.max(self.last_unknown);
         if !self.visibility.must_show(visible_since, &last.ended, last.invoked.at) {
             return None;
@@ -290,6 +294,7 @@ impl DeliveryChecker {
         let is_later = |enqueue: &&ClientCall| enqueue.invoked.event > first.end.event;
         let later =
             self.messages.values().flat_map(MessageHistory::enqueued).filter(is_later).count();
+        // Mention the other missing messages, and whether all later ones are among them.
         let more = match self.missing().count() as u64 - 1 {
             0 => String::new(),
             _ if later > 1 && self.missing().filter(is_later).count() == later => {
@@ -430,6 +435,7 @@ impl Checker for DeliveryChecker {
         Ok(())
     }
 
+    /// Keeps the recovery phase going while a missing message or a duplicate may still come.
     fn awaits(&self, _: Instant) -> Option<Awaited> {
         let has_missing =
             self.guarantee != DeliveryGuarantee::AtMostOnce && self.missing().next().is_some();
@@ -444,7 +450,7 @@ impl Checker for DeliveryChecker {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        // A loss may be excused as a delay, so it must not hide the others.
+        // A loss may be excused as a delay, so it comes last, where it hides no other violation.
         let found = self.unexpected().or_else(|| self.duplicated()).or_else(|| self.reordered());
         if let Some(violation) = found.or_else(|| self.lost()) {
             return Verdict::Violation(violation);
@@ -459,6 +465,7 @@ impl Checker for DeliveryChecker {
             ));
         }
 
+        // Without acks, any redelivery is allowed, so passing this level would prove nothing.
         if self.guarantee == DeliveryGuarantee::ExactlyOnce
             && !self.has_acks
             && let Some((message, _)) = self

@@ -157,6 +157,7 @@ struct TransactionClient {
 impl OperationGenerator for TransactionClient {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         let RunPlan { chooser, transaction_length, .. } = choices.plan;
+        // A probe of the recovery phase is a single write to the key that it is given.
         if choices.is_probe() {
             let key = chooser.probe(choices.key_number());
             let write = Value::list([self.write.into(), key, choices.unique().into()]);
@@ -178,6 +179,7 @@ impl OperationGenerator for TransactionClient {
         Operation::new(function, Value::Nil, Value::list(steps))
     }
 
+    /// The same transaction, with a fresh value in each write.
     fn renew(&mut self, example: &Operation, choices: &mut Choices<'_>) -> Operation {
         let steps = example.value.elements().iter().map(|step| match step.elements() {
             [function, key, _] if !is_read(step) => {

@@ -192,6 +192,7 @@ impl OperationGenerator for Watcher {
         *value = Value::list([self.next.into(), value.clone()]);
     }
 
+    /// Learns the latest revision from an answer, and moves the watch past the events that it got.
     fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         if ended.phase != Phase::Ok {
             return None;
@@ -215,8 +216,8 @@ struct Gap {
     watch: Rc<ClientCall>,
 }
 
-/// The updates of one change whose revision is unknown, and its revisions whose update is unknown.
-/// Both are in the order of the history.
+/// For one change: the updates whose revision is unknown, and the revisions whose update is
+/// unknown. Both are in the order of the history.
 #[derive(Default)]
 struct Unmatched {
     /// The invocation events of the updates that are pending, or have an unknown outcome.
@@ -226,7 +227,8 @@ struct Unmatched {
 }
 
 impl Unmatched {
-    /// Removes a revision that no update can have made: each needs its own, invoked before it.
+    /// Removes and returns a *phantom*: a revision that no update can have made. Each revision
+    /// needs its own update, which was invoked before a watch showed the revision.
     fn take_phantom(&mut self) -> Option<i64> {
         let mut updates = self.invoked.iter();
         let index = self.shown.iter().position(|(_, shown_at)| {
@@ -252,6 +254,7 @@ struct GaplessWatches {
 }
 
 impl GaplessWatches {
+    /// Handles the invocation or the end of a put or a delete, and checks its revision.
     fn on_update(&mut self, change: Change, call: &Rc<ClientCall>) -> Result<(), Violation> {
         let unmatched = self.unmatched.entry(change.clone()).or_default();
         let revision = match call.ended.phase {
@@ -285,6 +288,7 @@ impl GaplessWatches {
             "{} has more revisions than calls that can have made it",
             change_in_words(change)
         );
+        // The evidence is the call that showed the phantom, or else another call with this change.
         let shown = self
             .changes
             .get(&phantom)
@@ -300,7 +304,8 @@ impl GaplessWatches {
         }
     }
 
-    /// A read is not older than any answer before its invocation, and an update is newer.
+    /// Checks the revision in an answer against real time. A read must not be older than any answer
+    /// before its invocation, and an update must be newer.
     fn on_answer(&mut self, revision: i64, call: &Rc<ClientCall>) -> Result<(), Violation> {
         self.record(revision, call);
 
@@ -416,6 +421,7 @@ impl GaplessWatches {
             let revisions = next..revision + i64::from(ends_with_progress);
             match event {
                 WatchEvent::Compacted => {
+                    // The store has deleted all earlier revisions, so skipping them is no gap.
                     self.record(revision.saturating_sub(1), watch);
                     next = next.max(revision);
                     continue;

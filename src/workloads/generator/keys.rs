@@ -58,6 +58,7 @@ impl KeyChooser {
         Self::Retiring(Rc::new(RefCell::new(active)))
     }
 
+    /// Draws a slot. `read` or `write` then gives the key in it.
     pub(crate) fn draw(&self, stream: &mut Stream) -> KeySlot {
         match self {
             Self::Fixed(keys) => KeySlot(stream.below(*keys)),
@@ -95,7 +96,8 @@ impl KeyChooser {
         }
     }
 
-    /// The key with this number, for a probe. It does not retire, however often the probe fails.
+    /// The key with this number, for a probe of the recovery phase. A probe does not count as a
+    /// write, so the key does not retire, however often the probe is repeated.
     pub(crate) fn probe(&self, key: u64) -> Value {
         if let Self::Retiring(active) = self {
             active.borrow_mut().used.insert(key);

@@ -53,7 +53,7 @@ pub struct Mix {
 }
 
 impl Mix {
-    /// One for each client.
+    /// Builds the mix of each client, in the order of `options.weights`.
     #[must_use]
     pub fn of_clients(options: MixOptions<'_>) -> Vec<Self> {
         let MixOptions { kind, weights, mut arguments, transaction_length, .. } = options;
@@ -96,6 +96,7 @@ impl Mix {
         let mut by_workload: Vec<_> =
             workloads.iter().map(|workload| (workload.generators)(&plan).into_iter()).collect();
         let mut mixes = Vec::new();
+        // The unique numbers of the clients start at 1, 2, 3 and so on, and so never meet.
         for (next_unique, functions) in (1..).zip(functions_by_client) {
             let generators = by_workload
                 .iter_mut()
@@ -139,6 +140,7 @@ impl Mix {
         let candidates = self.functions.iter().filter(|entry| fits(entry.function));
         let total_weight: u64 = candidates.clone().map(|entry| u64::from(entry.weight)).sum();
 
+        // Draw a point in the total weight, and find the function into whose share it falls.
         let mut rest = stream.below(total_weight.max(1));
         for &WeightedFunction { function, weight, generator } in candidates {
             let weight = u64::from(weight);

@@ -27,7 +27,7 @@ impl Probe {
 }
 
 impl Mix {
-    /// The kinds of updates that it draws, each with the number of its keys.
+    /// The update functions that this client draws, each with the number of keys to probe.
     pub fn updates(&self) -> impl Iterator<Item = (FunctionName, u64)> {
         self.functions.iter().filter_map(|entry| {
             let keys = self.generators[entry.generator].probed_keys(entry.function, &self.plan);
@@ -42,8 +42,8 @@ impl Mix {
         self.functions.iter().any(|entry| entry.function == function && entry.weight > 0)
     }
 
-    /// Makes its unique numbers greater than `highest`, and than the values of keys that retire.
-    /// All clients of a run must get the same call, so that their numbers stay disjoint.
+    /// Makes this client's unique numbers greater than `highest`, and than the values of keys that
+    /// retire. All clients of a run must get the same call, so that their numbers stay disjoint.
     pub fn skip_values(&mut self, highest: u32) {
         self.next_unique += i64::from(highest).max(self.plan.chooser.value_max() as i64);
     }
@@ -57,8 +57,8 @@ impl Mix {
         }
     }
 
-    /// An operation after which a probe may succeed. `failed` is its last attempt, which the state
-    /// did not allow.
+    /// An operation after which a probe may succeed. `failed` is the probe's last attempt, which
+    /// failed on a precondition, as a CAS does on another value.
     pub fn unblock(
         &mut self,
         probe: &Probe,
@@ -85,7 +85,7 @@ impl Mix {
         probe: &Probe,
         stream: &'a mut Stream,
     ) -> (&'a mut dyn OperationGenerator, Choices<'a>) {
-        // Two workloads may have functions of the same name.
+        // Two workloads may have functions of the same name, so compare the definitions too.
         let wanted = probe.function();
         let mut entries = self.functions.iter().chain(self.scripted.iter());
         let entry = entries

@@ -12,8 +12,8 @@
 //!   unknown.
 //! - In the end, each polls all logs from 0 until it has caught up or makes no more progress.
 //!
-//! A script has neither their offsets nor their commits. So any part of a script still gives
-//! requests that follow these rules.
+//! A script, which replays operations during shrinking, has neither their offsets nor their
+//! commits. So any part of a script still gives requests that follow these rules.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -138,11 +138,13 @@ impl OperationGenerator for LogPositions {
     fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
         if function.is(&POLL) && self.is_consumer {
             let crashes = choices.stream.below(POLLS_PER_CRASH) == 0;
+            // An empty list stands for the crash. For nil, `complete` fills in the offsets.
             let logs = if crashes { Value::list([]) } else { Value::Nil };
             return Operation::new(function, Value::Nil, logs);
         }
 
         let chooser = &choices.plan.chooser;
+        // A probe of the recovery phase sends to the log that it is given.
         if choices.is_probe() {
             return Operation::new(function, chooser.probe(choices.key_number()), choices.unique());
         }
@@ -182,6 +184,8 @@ impl OperationGenerator for LogPositions {
         }
     }
 
+    /// Updates the positions from the end of an operation. Returns the commit that must follow a
+    /// consumer's poll.
     fn learn(&mut self, argument: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
         let function = &*ended.operation.function;
         let is_final = self.final_polls.as_ref().is_some_and(|polls| polls.has_begun);
@@ -201,6 +205,7 @@ impl OperationGenerator for LogPositions {
                     |log: &Value| (log.clone(), self.next.get(log).copied().unwrap_or(0));
                 self.next = argument.elements().iter().map(position).collect();
             }
+            // The assignment stays, even if the outcome is unknown.
             (functions::LIST_COMMITTED_OFFSETS, _) => {}
             // After an unknown outcome, a consumer crashes and loses its assignment.
             (_, Phase::Info) if self.is_consumer && !is_final => self.next.clear(),
@@ -222,8 +227,8 @@ impl OperationGenerator for LogPositions {
         Some((Duration::ZERO, commit))
     }
 
-    /// A consumer polls all logs from 0. For any other client, somebody polls each log from the
-    /// last event that this one sent or saw.
+    /// Begins the final reads. A consumer will poll all logs from 0: see `next_final`. Any other
+    /// client returns a poll for each log, from the last event that it sent or saw there.
     fn begin_final(&mut self) -> Vec<Operation> {
         if !self.is_consumer {
             let polls =
@@ -236,6 +241,7 @@ impl OperationGenerator for LogPositions {
         Vec::new()
     }
 
+    /// A consumer's next final poll; `None` once it has caught up or given up.
     fn next_final(&mut self) -> Option<Operation> {
         if self.final_polls_left() == 0 {
             return None;

@@ -45,8 +45,9 @@ fn pair_list(pairs: Vec<(Value, Value)>) -> Value {
     Value::list(pairs.into_iter().map(|(log, value)| Value::list([log, value])))
 }
 
-/// The entries of a map, sorted by log. It may be `null`, as Go writes an empty one, and may have
-/// logs that were not requested.
+/// The entries of the `map` in the reply's `field`, sorted by log. `read` converts one value, given
+/// its name for error messages. The map may be `null`, as Go writes an empty one, and may have logs
+/// that were not `requested`.
 fn by_log<'a>(
     map: &Json,
     field: &str,

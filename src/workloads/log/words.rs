@@ -7,7 +7,8 @@ use elara_base::words::{count_of, join_list};
 /// The maximum number of logs that a sentence names.
 const LOGS_NAMED_MAX: usize = 3;
 
-/// The words for a consumer's call; `None` for any other operation.
+/// The words for a consumer's call; `None` for any other operation. A consumer's call has no key,
+/// because its argument lists the logs.
 pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
     if operation.key != Value::Nil {
         return None;
@@ -46,10 +47,13 @@ pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
     Some(Phrases { noun: format!("{noun} {object}"), clause: format!("{verb} {object}"), short })
 }
 
-/// The result of a consumer's poll or of its request for committed offsets: in full, and in few
-/// words.
-pub(super) fn result(completed: &Operation) -> Option<(String, String)> {
+/// Describes the result of a consumer's poll, or of its request for committed offsets; `None` for
+/// any other operation.
+///
+/// Returns a long text and a short one, such as `offset 4 for log 1` and `k1 4`.
+pub(super) fn result_in_words(completed: &Operation) -> Option<(String, String)> {
     if logs::is_consumer_poll(completed) {
+        // The result pairs each log with its events. Logs without events are not mentioned.
         let non_empty =
             || logs::by_log(completed).filter(|(_, events)| !events.elements().is_empty());
         let total = non_empty().map(|(_, events)| events.elements().len() as u64).sum();

@@ -39,9 +39,9 @@ fn answer_of(operation: &TracedOperation<'_>) -> Option<u64> {
     operation.succeeded().and(operation.end).map(|(end, _)| end.number)
 }
 
-/// Whether a search shows that the history passes. If the updates of unknown outcome make the
-/// search too hard, it is repeated without them. An order that exists is usually found long before
-/// all orders are refuted.
+/// Whether a search shows that the history passes. If the updates with withheld answers make the
+/// search too hard, it is repeated without them. That is sound, because they need not have taken
+/// effect.
 fn certainly_passes(mut history: Vec<HistoryEvent>, fails: HistoryTest<'_>) -> bool {
     let verdict = fails(&history).or_else(|| {
         history.retain(|line| line.process < WITHHELD_PROCESSES);
@@ -72,6 +72,7 @@ impl<'a> Reduction<'a> {
         let mut reduction = Self { lines, needed: Vec::new(), earlier: answers };
         let position = reduction.earlier.partition_point(|&last| match wrong {
             Some(wrong) => Some(last) < answer_of(wrong),
+            // The prefix from the first event to `last`, with all its answers.
             None => fails(&reduction.part(0, last, &|answer| answer <= last)) != Some(true),
         });
         reduction.needed.push(*reduction.earlier.get(position)?);
@@ -118,7 +119,7 @@ impl<'a> Reduction<'a> {
             if answer.is_none_or(is_kept) {
                 part.push(line.clone());
             } else if !operation.invoked.operation.is_read() {
-                // A process ends with an unknown outcome, so the update gets one of its own.
+                // A process cannot go on after an unknown outcome, so the update gets a new one.
                 let process = WITHHELD_PROCESSES + operation.begin.number;
                 let phase = if ended.is_some() { Phase::Info } else { Phase::Invoke };
                 part.push(HistoryEvent {
@@ -153,8 +154,9 @@ impl<'a> Reduction<'a> {
         self.earlier.pop()
     }
 
-    /// Whether the needed answers also fail without all that came before them, and only together.
-    /// Going further back would then only show that each older update was over by their time.
+    /// Whether the needed answers are a complete proof: they fail without the history before them,
+    /// and pass if any one of them is withheld. Going further back would then only show that each
+    /// older update was over by their time.
     fn stands_alone(&self, fails: HistoryTest<'_>) -> bool {
         let [last, .., first] = self.needed[..] else { return false };
         let fails_without = |withheld: Option<u64>| {

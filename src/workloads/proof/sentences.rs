@@ -111,8 +111,10 @@ pub(super) fn stale_read(
     Some(format!("{finds}, {after} {writer}'s {update_noun} was acknowledged{allowed}"))
 }
 
-/// Whether a final read, from the time `final_reads` on, still returns a write that the final log
-/// lacks, and none shows the loss. Its node then does not follow the last leader.
+/// Whether clients can still read the updates that a durability `violation` reports as lost.
+///
+/// That is so if a final read, from the time `final_reads` on, shows one of them, and no final read
+/// shows the loss. The node that answered then does not follow the last leader.
 #[must_use]
 pub fn is_still_read(
     history: &[HistoryEvent],
@@ -148,6 +150,7 @@ pub fn is_still_read(
                 if shows(result, &update.operation, answer, is_last) {
                     is_shown = true;
                 } else if is_last {
+                    // No later update explains why the read lacks this one, so it shows the loss.
                     return false;
                 }
             }
@@ -156,8 +159,9 @@ pub fn is_still_read(
     is_shown
 }
 
-/// Whether the result of a read shows an update that had this answer. Sums and deletions are not
-/// unique, so they show only the last update of a key.
+/// Whether the result `read` shows an update that returned `answer`. `is_last` says whether it is
+/// the last successful update of its key. Sums and deletions are not unique, so they count only
+/// then.
 fn shows(read: &Value, update: &Operation, answer: &Value, is_last: bool) -> bool {
     match &*update.function {
         functions::CAS => update.value.elements().last() == Some(read),

@@ -130,8 +130,8 @@ impl<'a> StaleRead<'a> {
                 sources.push(witness);
             }
             _ if sources.iter().all(|source| ends_before(source, missed)) => {
-                // Show one source. Prefer one that cannot produce any other value: a function
-                // that can may not be about this register at all.
+                // Show one source. Prefer one that can produce only this value, because
+                // `may_produce` accepts any value from a function that it does not know.
                 let other_value = Value::List([value.clone()].into());
                 let writer = sources.iter().rfind(|source| !may_produce(source, &other_value));
                 sources = Vec::from_iter(writer.or(sources.last()).copied());

@@ -14,6 +14,7 @@ pub(super) fn of<'a>(
     all: impl Iterator<Item = &'a TracedOperation<'a>>,
     level: &Level,
 ) -> Option<HistoryProof<'a>> {
+    // Reduce the history to the answers that the anomaly needs. `lines` has no other answers.
     let reduction = Reduction::of(all, None, &|part| level.is_violated_by(part))?;
     let needed = reduction.operations();
     let lines = reduction.history(0);
@@ -25,6 +26,7 @@ pub(super) fn of<'a>(
     let involved = level.anomaly(&lines, &|line| line as u64)?.operations.into_iter();
     let proof = distinct(needed.into_iter().chain(involved.map(|line| at_line(line as usize))));
 
+    // Prefer the simplest explanation: the wrong answer lacks one acknowledged append.
     let wrong = proof[0];
     for &update in &proof[1..] {
         if let Some(headline) = missed_append(history, wrong, update, level) {
@@ -37,6 +39,8 @@ pub(super) fn of<'a>(
         }
     }
 
+    // Find the anomaly again, now with the names `T1`, `T2` and so on. Its evidence lists the
+    // transactions first, and then the reason for each dependency.
     let anomaly = level.anomaly(&lines, &|line| transaction_number(&proof, at_line(line)))?;
     let reasons = &anomaly.evidence[anomaly.operations.len()..];
     let sentences = [std::slice::from_ref(&anomaly.message), reasons].concat().join("; ");
@@ -45,7 +49,8 @@ pub(super) fn of<'a>(
     Some(HistoryProof { operations: proof, missed: None, headline, dependencies })
 }
 
-/// The headline, if a transaction lacks an append that it had to see. No anomaly is simpler.
+/// The headline, if the transaction `read` lacks an append of `update` that it had to see under
+/// `level`. No anomaly is simpler.
 fn missed_append(
     history: &TracedHistory<'_>,
     read: &TracedOperation<'_>,
@@ -53,6 +58,7 @@ fn missed_append(
     level: &Level,
 ) -> Option<String> {
     let is_own = read.invoked.process == update.invoked.process;
+    // Elle's names for this anomaly, within one process and across processes.
     let name = if is_own { "G-single-process" } else { "G-single-realtime" };
     let is_forbidden =
         matches!(level.method, Method::Isolation(_, consistency) if consistency.forbids(name));

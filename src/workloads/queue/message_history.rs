@@ -56,7 +56,8 @@ impl MessageHistory {
         self.attempts.iter().filter(|call| call.invoked.event < delivery.end.event).count()
     }
 
-    /// The first delivery for which no copy of the message was left.
+    /// The first delivery for which no copy of the message was left. Each enqueue adds a copy. A
+    /// delivery uses one up if it is acked, or if the queue never redelivers.
     pub fn surplus(&self, redelivery: Redelivery) -> Option<Surplus<'_>> {
         let mut allowed: Vec<&Delivery> = Vec::new();
         for delivery in &self.deliveries {
@@ -109,10 +110,11 @@ pub(super) fn overtakings<'a>(
     for message in &messages {
         let Some(enqueue) = message.enqueued().next() else { continue };
 
-        // The answer of the first delivery may come after that of a later one.
+        // Take the delivery that was invoked first: its answer may come after that of a later one.
         let calls = message.deliveries.iter().map(|delivery| &delivery.call);
         let Some(delivery) = calls.min_by_key(|call| call.invoked.event) else { continue };
 
+        // Among the messages that were certainly enqueued later, was one certainly delivered first?
         let first_later =
             messages.partition_point(|other| other.attempts[0].invoked.event < enqueue.end.event);
         if let Some(&fast) = fastest.get(first_later)
