@@ -327,7 +327,13 @@ pub mod scenario {
 /// use elara::run::{RunOptions, RunVerdict, run_on};
 ///
 /// let raft = elara::book::system("raft-kv");
-/// let json = r#"{ "elara": 1, "system": { "kind": "raft-kv" }, "duration": "1s" }"#;
+/// let json = r#"{
+///   "elara": 1,
+///   "name": "no-faults",
+///   "system": { "kind": "raft-kv" },
+///   "cluster": { "nodes": 3 },
+///   "duration": "1s"
+/// }"#;
 /// let scenario = elara::scenario::parse(raft, json)?;
 ///
 /// let report = run_on(raft, &scenario, &RunOptions::default())?;
@@ -354,7 +360,9 @@ pub mod run {
 /// let raft = elara::book::system("raft-kv");
 /// let json = r#"{
 ///   "elara": 1,
+///   "name": "stale-reads",
 ///   "system": { "kind": "raft-kv" },
+///   "cluster": { "nodes": 3 },
 ///   "without": ["read-index"],
 ///   "workload": { "clients": [{ "count": 3 }], "keys": 1 },
 ///   "duration": "1s"

@@ -90,7 +90,8 @@ mod tests {
     fn violated_with(nodes: usize) -> Vec<String> {
         let cluster = Cluster::of(nodes, |_| Limiter::default()).clients(&RATE_LIMIT);
         let json = r#"{
-          "elara": 1, "workload": { "kind": "rate-limit", "routing": "fixed" }, "duration": "2s"
+          "elara": 1, "name": "limiters", "duration": "2s",
+          "workload": { "kind": "rate-limit", "routing": "fixed" }
         }"#;
         let scenario = elara::scenario::parse(&cluster, json).expect("it is valid");
 

@@ -104,7 +104,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     let seed = *seeds.take().last().expect("a case has failed");
     assert!(message.contains("\ncounterexample: 3 nodes, "), "{message}");
 
-    let guide = include_str!("../../../docs/guides/property-tests.md");
+    let guide = include_str!("../../../guides/property-tests.md");
     let (_, sample) = guide.split_once("```text\nTest failed: ").expect("it shows a failure");
     let (sample, _) = sample.split_once("\nreplay: ").expect("it shows the command");
     assert!(sample.split("...\n").all(|quote| message.contains(quote)), "{message}");
@@ -124,7 +124,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
             .env(variable, value)
             .env("RUST_BACKTRACE", "0")
             .output();
-        crate::common::stderr(&replay.expect("it starts"))
+        String::from_utf8(replay.expect("it starts").stderr).expect("it is text")
     };
     let (explanation, _) = message.split_once("\ncounterexample: ").expect("it was shrunk");
     let printed = rerun("replay", "ELARA_RECORD", saved_file(&message));

@@ -245,7 +245,8 @@ fn a_program_that_hangs_after_a_restart_is_not_excused_by_faults_that_are_over()
     // The nodes that the recovery phase switches off are no excuse either.
     for seed in 1..=3 {
         let options = format!(
-            "-w echo --node-count 3 --time-limit 2 --rate 2 --seed {seed} --set recovery-heals=majority \
+            "-w echo --node-count 3 --time-limit 2 --rate 2 --seed {seed} \
+             --set recovery-heals=majority \
              --set faults=[{crash}]"
         );
         let (_, text) = run("after_faults.py stale-lock", &options);
