@@ -45,10 +45,9 @@ impl Placeholders<'_> {
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             filled += before;
-            let (value, after) = match self.expand_first(after, depth)? {
-                Some(found) if !before.ends_with('$') => found,
-                _ => ("{".to_owned(), after),
-            };
+            let is_of_shell = before.ends_with('$');
+            let expanded = if is_of_shell { None } else { self.expand_first(after, depth)? };
+            let (value, after) = expanded.unwrap_or_else(|| ("{".to_owned(), after));
             filled += &value;
             rest = after;
         }
@@ -188,6 +187,7 @@ mod tests {
         {
             assert_eq!(fill(0, text).as_deref(), Ok(text));
         }
+        assert_eq!(fill(0, "${each x:1}").as_deref(), Ok("${each x:1}"));
         assert_eq!(fill(0, "a { b: {name} }").as_deref(), Ok("a { b: db1 }"));
     }
 
