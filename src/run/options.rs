@@ -92,8 +92,7 @@ impl RunOptions {
     }
 
     /// The options for repeating a run to write its HTML report. The nodes' states are expensive to
-    /// keep, so they are skipped before and between the `moments` of interest, which must be
-    /// sorted.
+    /// keep, so they are skipped before and between the `moments` of interest.
     #[must_use]
     pub fn showing(self, run: &RunReport, moments: &[Instant]) -> Self {
         // The time that `EVENTS_AROUND_MOMENT` events take, on average.
@@ -101,6 +100,8 @@ impl RunOptions {
         let before = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_sub(margin_ns));
         let after = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_add(margin_ns));
 
+        let mut moments = moments.to_vec();
+        moments.sort_unstable();
         let between = moments.windows(2).map(|pair| after(&pair[0])..before(&pair[1]));
         Self {
             keep_trace: true,
