@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use elara::run::{RunReport, RunVerdict};
 use elara_base::history::{Operation, Value};
-use elara_base::node::Reply;
+use elara_base::node::context::Context;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::time::LocalTime;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use proptest::option::of;
 use proptest::sample::{Index, select};
@@ -110,6 +112,18 @@ impl Store {
             }
             _ => argument,
         }))
+    }
+}
+
+impl Node for Store {
+    type Message = ();
+    type Timer = ();
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let now = ctx.now().since(LocalTime::ZERO);
+        if let Some(reply) = self.execute(&request.operation, now) {
+            ctx.reply(request.token, reply);
+        }
     }
 }
 

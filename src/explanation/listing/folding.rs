@@ -43,7 +43,8 @@ pub(super) fn fold_routine_steps(
     let count = listing.steps.partition_point(|step| step.first_event <= listing.selection.last);
     let mut steps: Vec<_> = (0..count).map(|position| listing.step(position)).collect();
 
-    // Key steps are never folded: the wrong ones, the last ones, and those with essential events.
+    // The key steps are the wrong ones, the last ones, and those with essential events. They are
+    // folded only if they repeat their neighbours exactly, and have no effect.
     let mut is_key: Vec<bool> = steps.iter().map(ExplanationStep::is_wrong).collect();
     is_key[count.saturating_sub(LAST_STEPS_UNSHRUNK)..].fill(true);
     let essential = selected.iter().filter(|step| step.relevance == Relevance::Essential);

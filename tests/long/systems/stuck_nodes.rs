@@ -15,20 +15,6 @@ use support::stuck::{Store, assert_none_passes, settings};
 
 use crate::sample::sample;
 
-impl Node for Store {
-    type Message = ();
-    type Timer = ();
-
-    fn on_start(&mut self, _: &mut Context<'_, Self>) {}
-
-    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        if let Some(reply) = self.execute(&request.operation, ctx.now().since(LocalTime::default()))
-        {
-            ctx.reply(request.token, reply);
-        }
-    }
-}
-
 #[test]
 fn no_stuck_node_passes() {
     let text = br#"{ "elara": 1, "name": "stuck", "system": { "kind": "own" },
