@@ -91,21 +91,22 @@ pub(crate) fn events(
     events
 }
 
-/// The [`events`] of a run, with the further ones of its trace. With `shows_owners`, a node that
-/// takes over a partition counts as a new leader.
+/// The [`events`] of a run and the further ones of its trace, if `is_wanted` accepts their time and
+/// topic. With `shows_owners`, a node that takes over a partition counts as a new leader.
 pub(crate) fn events_with_trace(
     run: &RunReport,
     words: &Words<'_>,
     shows_owners: bool,
+    is_wanted: impl Fn(Instant, Topic) -> bool,
 ) -> Vec<NotableEvent> {
     let mut events = events(run, words, Durations::Hidden);
-    events.extend(traced::of(run, words, shows_owners));
+    events.retain(|event| is_wanted(event.at, event.topic));
+    events.extend(traced::of(run, words, shows_owners, is_wanted));
+
     events.sort_by_key(|event| event.at);
     events
 }
 
-/// A sentence for each fault, and for each power failure that a fault repeats. `end` is the end of
-/// the run.
 fn fault_events(overview: &Overview, end: Instant, durations: Durations) -> Vec<NotableEvent> {
     // A sentence has no duration if its fault lasts beyond the time that the reader knows.
     let known_until = |at| if durations == Durations::Shown { end } else { at };

@@ -8,6 +8,7 @@
 use std::ops::Range;
 
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
 use elara_run::report::{RunVerdict, StateView};
 
 use crate::animation::Script;
@@ -99,16 +100,16 @@ fn automatic(script: &Script<'_>) -> Vec<TimedCaption> {
 fn notable(script: &Script<'_>, span: Range<u64>, topics: &[Topic]) -> Vec<TimedCaption> {
     let views = script.lesson().map_or(&script.scene.views, |lesson| &lesson.views);
     let shows_owners = views.contains(&StateView::Owners);
+    let is_wanted = |at: Instant, topic| span.contains(&at.as_nanos()) && topics.contains(&topic);
 
     let mut captions: Vec<TimedCaption> = Vec::new();
     let mut counts = SortedMap::new();
-    for event in narrative::events_with_trace(script.run, &script.words, shows_owners) {
+    for event in narrative::events_with_trace(script.run, &script.words, shows_owners, is_wanted) {
         let at_ns = event.at.as_nanos();
         // A fault and its results share one limit.
         let topic = if event.topic == Topic::FaultResults { Topic::Faults } else { event.topic };
         let count = counts.entry(topic).or_insert(0);
-        if !span.contains(&at_ns) || !topics.contains(&event.topic) || *count == TOPIC_CAPTIONS_MAX
-        {
+        if *count == TOPIC_CAPTIONS_MAX {
             continue;
         }
 

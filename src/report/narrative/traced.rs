@@ -11,10 +11,19 @@ use elara_run::report::{
 
 use crate::narrative::{NotableEvent, Topic};
 
-pub(super) fn of(run: &RunReport, words: &Words<'_>, shows_owners: bool) -> Vec<NotableEvent> {
+/// Describes only the events that `is_wanted` accepts, because a trace may have millions.
+pub(super) fn of(
+    run: &RunReport,
+    words: &Words<'_>,
+    shows_owners: bool,
+    is_wanted: impl Fn(Instant, Topic) -> bool,
+) -> Vec<NotableEvent> {
     let mut events = Vec::new();
     for event in &run.recording.trace {
         let Some(topic) = topic(event, words, shows_owners) else { continue };
+        if !is_wanted(event.at, topic) {
+            continue;
+        }
         let Some(text) = text(&run.overview, event, words) else { continue };
 
         // The replay of its log follows the start of a node in the same instant.
