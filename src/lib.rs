@@ -295,6 +295,7 @@ pub mod checker {
 ///   "name": "isolated-leader",
 ///   "system": { "kind": "raft-kv" },
 ///   "cluster": { "nodes": 3 },
+///   "workload": { "clients": [{ "count": 2 }] },
 ///   "faults": [{ "at": "1s", "partition": { "isolate": "leader" }, "for": "1s" }],
 ///   "duration": "3s"
 /// }"#;
@@ -332,6 +333,7 @@ pub mod scenario {
 ///   "name": "no-faults",
 ///   "system": { "kind": "raft-kv" },
 ///   "cluster": { "nodes": 3 },
+///   "workload": { "clients": [{ "count": 2 }] },
 ///   "duration": "1s"
 /// }"#;
 /// let scenario = elara::scenario::parse(raft, json)?;
