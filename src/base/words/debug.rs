@@ -98,9 +98,12 @@ impl Words<'_> {
         let variant = if is_tuple_variant { composite.name } else { "" };
 
         let parts = composite.parts.iter().map(|&(label, value)| match label {
-            PartLabel::Field(field) | PartLabel::Key(field) => {
-                let name = self.plain_value(field, inner).replace('_', " ");
-                format!("{name} {}", self.plain_value(value, Enclosing { field, ..inner }))
+            PartLabel::Field(field) => {
+                let value = self.plain_value(value, Enclosing { field, ..inner });
+                format!("{} {value}", field.replace('_', " "))
+            }
+            PartLabel::Key(key) => {
+                format!("{} {}", self.plain_value(key, inner), self.plain_value(value, inner))
             }
             PartLabel::Member(member) => self.plain_value(member, inner),
             // The value of a wrapper is still that of the field around it.
@@ -209,6 +212,7 @@ mod tests {
             (r#"Unknown("Some(\"é\") is lost")"#, r#"unknown "Some(\"é\") is lost""#),
             ("Executed(new session (s1.0))", "executed new session (s1.0)"),
             (r#"Cut(Part { text: "in the mid..."#, r#"cut part (text "in the mid..."#),
+            (r#"Put({"user_id": 1})"#, r#"put {"user_id" 1}"#),
             ("Votes({NodeId(0): true}, [(1, Yes)])", "votes {n1 true}, [(1, yes)]"),
             (r#"{"type": "Some(1)"}"#, r#"{"type": "Some(1)"}"#),
             ("GET / HTTP/1.1", "GET / HTTP/1.1"),
