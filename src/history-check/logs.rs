@@ -95,6 +95,7 @@ const fn is_offset(value: &Value) -> bool {
     value.as_int().is_some()
 }
 
+/// Whether it is nil, or a list of only `[offset, event]` pairs. `logs::events` skips all others.
 fn is_event_list(value: &Value) -> bool {
     match value {
         Value::List(events) => logs::events(value).count() == events.len(),

@@ -139,6 +139,7 @@ impl Checker for AssertionsHold {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.has_checked |= matches!(event.fact, Fact::Covered(CHECKED));
+        // This tracks damaged disks, and also returns the incident that the event reports, if any.
         match self.damaged.observe(event) {
             Some(incident) if incident.kind == IncidentKind::Assertion => {
                 // On a node with a damaged disk, the failure may be excused: `mark` records that.

@@ -281,7 +281,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
 
 /// Counts the failures that were grouped without being shrunk, and names one that fits no group.
 fn unshrunk(sweep: &SweepReport, page: &mut Page) {
-    // Only a shrunk failure has `needs`: the classes of faults that remained.
+    // Only a failure in a sample has `needs`: the classes of faults that remained after shrinking.
     let mut others = sweep
         .failures
         .iter()

@@ -251,6 +251,7 @@ fn balances(result: &Value) -> impl Iterator<Item = (&Value, i64)> {
     })
 }
 
+/// The answer to a read, as the end of a sentence: `5 for account 1 and nothing else`.
 fn balances_in_words(result: &Value) -> String {
     let mut parts: Vec<String> = balances(result)
         .map(|(account, balance)| format!("{balance} for account {account}"))

@@ -1,7 +1,8 @@
 //! Picks the operations of a proof, and what happened while nodes handled them.
 //!
-//! A *proof* is the client operations that show a violation. Its `missed` operation is the
-//! acknowledged update that the wrong answer lacks. A *note* is a remark of a node in the trace.
+//! A *proof* is the client operations that show a violation. Its `missed` operation, if any, is the
+//! acknowledged update that the wrong answer lacks, or an earlier read that saw a newer version.
+//! A *note* is a remark of a node in the trace.
 //! `self.touched` has the events that the proof depends on, even if they get no step.
 
 use std::time::Duration;
@@ -223,6 +224,7 @@ impl<'a> Selection<'a> {
     /// not report their votes, commits and the like, only messages show their protocol.
     fn pick_messages(&mut self, operation: &TracedOperation<'_>) {
         let size = self.run.overview.cluster.size();
+        // Clients are numbered after the nodes. The path has its last event first.
         let between_nodes = self.causal_path(operation).into_iter().filter(|event| {
             event.node.is_some()
                 && matches!(event.fact, Fact::Delivered { from, .. } if (from.0 as usize) < size)

@@ -35,8 +35,8 @@ pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
         edit(remove_loss),
         edit(constant_network_delay),
     ]);
-    // A liveness failure keeps its loss rate: on a lossier network, even correct nodes may be
-    // stuck.
+    // The loss rate of a liveness failure is never raised: on a lossier network, even correct nodes
+    // may be stuck.
     let may_raise = !shrinker.violation().property.is_liveness();
     (may_raise && raise_loss(shrinker)) || changed
 }

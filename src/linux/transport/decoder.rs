@@ -112,11 +112,15 @@ fn operand_length(code: &[u8]) -> Option<usize> {
 impl Instruction<'_> {
     /// In bytes, for an opcode whose default is 4.
     pub fn operand_size(&self) -> usize {
-        match self.rex {
-            // The bit W is set. Otherwise, the prefix `66` selects 16 bits.
-            8.. => 8,
-            _ if self.prefixes.contains(&0x66) => 2,
-            _ => 4,
+        const REX_W: u8 = 0b1000;
+        const OPERAND_SIZE_PREFIX: u8 = 0x66;
+
+        if self.rex & REX_W != 0 {
+            8
+        } else if self.prefixes.contains(&OPERAND_SIZE_PREFIX) {
+            2
+        } else {
+            4
         }
     }
 

@@ -93,8 +93,8 @@ impl Tracer {
         Ok(format!("/proc/thread-self/fd/{LOADER_FD}"))
     }
 
-    /// Maps a real file into a thread's process. In an executable mapping, it patches `rdrand` and
-    /// similar instructions, so that they fault.
+    /// Maps a real file into a thread's process. In a private executable mapping, it patches
+    /// `rdrand` and similar instructions, so that they fault.
     pub fn map(
         &mut self,
         tracee: &mut Tracee,

@@ -199,6 +199,7 @@ impl Painter for FileRecords {
         PanelHeader { name: "files", title: "Files on disk (dashed: not synced yet)", height }
     }
 
+    /// Updates the files from an event, and returns whether the picture may have changed.
     fn observe(&mut self, event: &Event) -> bool {
         match &event.fact {
             _ if event.node != Some(self.node) => return false,

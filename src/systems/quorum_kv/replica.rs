@@ -16,7 +16,8 @@ use elara_patterns::lamport_clock::Timestamp;
 use crate::components::codec::{Reader, Writer};
 use crate::quorum_kv::object::{Key, Object, contents, decode, encode, items};
 
-/// A note if one of two versions of a cart has an item that the merged one lacks.
+/// A note for the explanation of a lost update, if one of two versions of a shopping cart has an
+/// item that the merged one lacks. Reports print its second text after "though".
 fn note_on_lost_item(merged: &Object, versions: [&Object; 2]) -> Option<Note> {
     let merged = contents(Some(merged));
     let mut all = versions.into_iter().flat_map(|version| items(&contents(Some(version))).to_vec());

@@ -125,8 +125,8 @@ impl Reachability {
         has_no_source && !classes.may_reach(current, state)
     }
 
-    /// Whether a step can make a state unreachable besides the one that it leaves. That is possible
-    /// only if some updates depend on the state.
+    /// Whether to look for states that a step makes unreachable, besides the one that it leaves.
+    /// True if some updates depend on the state, unless there are too many pairs of states.
     pub const fn needs_lookahead(&self) -> bool {
         self.sources.is_some()
     }

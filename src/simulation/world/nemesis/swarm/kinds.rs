@@ -1,5 +1,5 @@
-//! The table of fault kinds. A *round*, a short sequence of faults, decides a fault's victims,
-//! start and length; the kind's function in [`KINDS`] samples all other parameters.
+//! The table of fault kinds. A *round*, a short sequence of faults, decides a fault's start, its
+//! length and, for most kinds, its victims. The kind's function in [`KINDS`] samples the rest.
 //!
 //! `sampler.doubled(x, n)` is `x`, doubled 0 to `n` times. A *black box* is a host that elara knows
 //! only by its packets, its files and its log.
