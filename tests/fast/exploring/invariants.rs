@@ -240,3 +240,43 @@ fn a_node_that_cannot_restart_makes_the_run_unknown() {
     let report = run_on(&system, &crash, &RunOptions::default()).unwrap();
     assert_eq!(report.unknown_because, ["n3 cannot start again: the journal is not empty"]);
 }
+
+/// Syncs its disk at each request, and then gives out the id 0.
+#[derive(Debug, Default)]
+struct SlowGenerator {
+    has_answered: bool,
+}
+
+impl Node for SlowGenerator {
+    type Message = ();
+    type Timer = ();
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        self.has_answered = true;
+        let file = ctx.disk().open("log", OpenMode::Any).unwrap();
+        ctx.disk().append(file, b"entry").unwrap();
+        ctx.disk().sync(file).unwrap();
+        ctx.reply(request.token, Reply::ok(0));
+    }
+}
+
+#[test]
+fn an_invariant_that_breaks_after_the_fsync_of_a_step_is_listed_once() {
+    let cluster = Cluster::of(2, |_| SlowGenerator::default())
+        .clients(&workload::UNIQUE_IDS)
+        .always("one-answers", |nodes| nodes.iter().any(|node| !node.has_answered));
+    let json = r#"{
+      "elara": 1, "name": "s", "duration": "1s", "disk": { "sync": "2ms" },
+      "steps": [
+        { "request": "n1", "client": 0, "do": "generate" },
+        { "request": "n2", "client": 1, "do": "generate" }
+      ]
+    }"#;
+    let scenario = elara::scenario::parse(&cluster, json).unwrap();
+
+    let run = run_on(&cluster, &scenario, &RunOptions::default().explained()).unwrap();
+    let text = elara_explanation::Explanation::of_first(&scenario, &run).unwrap().lines().concat();
+
+    assert!(text.contains("(unique-ids)"), "{text}");
+    assert_eq!(text.matches("violation of one-answers").count(), 1, "{text}");
+}
