@@ -63,7 +63,7 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use elara::run::{RunOptions, run_on};
+    use elara::run::{RunOptions, RunVerdict, run_on};
 
     use super::*;
 
@@ -96,6 +96,7 @@ mod tests {
         let scenario = elara::scenario::parse(&cluster, json).expect("it is valid");
 
         let run = run_on(&cluster, &scenario, &RunOptions::default()).expect("it can be run");
+        assert_ne!(run.verdict, RunVerdict::Unknown, "{run}");
         run.violations.into_iter().map(|violation| violation.checker).collect()
     }
 
