@@ -63,7 +63,7 @@ pub(crate) fn guess(entries: &[HistoryEntry], known: &[Workload]) -> Result<Work
     }
 
     // If only registers fit, take the first, which is the smallest: they agree on the functions
-    // that they share. Transactions are told apart by whether they write or append.
+    // that they share. The model of transactions depends on whether they write or append.
     if fitting.iter().all(has_registers) {
         fitting.truncate(1);
     } else if functions == [functions::TRANSACTION] {

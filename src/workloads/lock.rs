@@ -327,7 +327,7 @@ impl CriticalSections {
         self.on_written(value, call)
     }
 
-    /// Checks that nobody has read the value of a write that fails.
+    /// Checks that no client has read the value of a write that fails.
     fn on_write_failed(&mut self, owner: &Value, write: &ClientCall) -> Result<(), Violation> {
         // Forget the failed write. If it repeats a write of unknown outcome, that first write
         // stays, and explains any read.

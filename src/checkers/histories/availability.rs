@@ -115,7 +115,7 @@ struct Calls {
 
 impl Calls {
     /// The end of a call that shows the function to be broken, if it has never succeeded. If calls
-    /// fail by conflicts, as a CAS does, it takes `FAILURES_MIN` failures to rule out bad luck.
+    /// fail by conflicts, as a CAS does, it takes `FAILURES_MIN` failures to rule out chance.
     fn proof(&self) -> Option<&(Event, RequestId)> {
         if self.has_conflict && self.unexplained_failures < FAILURES_MIN {
             return None;

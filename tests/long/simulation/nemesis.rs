@@ -111,7 +111,7 @@ fn a_swarm_that_cannot_draw_its_kinds_is_refused() {
     }
 }
 
-/// Who has chosen a fault. Only a drawn fault can be held back.
+/// The source of a fault. Only a random fault can be held back.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
     Drawn,

@@ -141,7 +141,7 @@ impl EventLog {
         Err(contradiction(&earlier.witness, answer, message))
     }
 
-    /// Whether nobody has sent this value to the log. After an eviction that cannot be known, so
+    /// Whether no client sent this value to the log. After an eviction that cannot be known, so
     /// the result is false.
     pub fn is_foreign(&self, value: &Value) -> bool {
         self.evicted.is_none() && !self.has_send_of(value)
