@@ -29,6 +29,9 @@ const OTHER_FLAGS: i32 = libc::CSIGNAL
     | libc::CLONE_DETACHED
     | libc::CLONE_IO;
 
+/// The flags that exclude `CLONE_PIDFD`.
+const NOT_WITH_PIDFD: i32 = libc::CLONE_THREAD | libc::CLONE_PARENT_SETTID | libc::CLONE_DETACHED;
+
 pub(crate) fn fork(call: &mut Call<'_>) -> Result<Pid> {
     clone(call, libc::SIGCHLD, Pointer::NULL, Pointer::NULL, Pointer::NULL, Pointer::NULL)
 }
@@ -65,7 +68,8 @@ pub(crate) fn clone(
         return Err(call.refuse("`clone` that shares only a part of a process", EINVAL));
     }
     let is_thread = has(libc::CLONE_THREAD);
-    ensure(!is_thread || has(libc::CLONE_VM) && !has(libc::CLONE_PIDFD), EINVAL)?;
+    ensure(!is_thread || has(libc::CLONE_VM), EINVAL)?;
+    ensure(!has(libc::CLONE_PIDFD) || !has(NOT_WITH_PIDFD), EINVAL)?;
     ensure(flags & libc::CSIGNAL <= SIGNAL_MAX, EINVAL)?;
 
     let zombies = call.kernel.processes.values().filter(|process| process.end.is_some()).count();

@@ -165,7 +165,8 @@ fn setting(call: &Call<'_>, id: TimerId) -> Option<Setting> {
     Some(Setting { value, interval: timer.interval })
 }
 
-/// Arms a timer, or disarms it if `value` is zero.
+/// Arms a timer, or disarms it if `value` is zero. For an absolute timer, `value` is a reading of
+/// its clock, which may be in the past.
 fn arm(call: &mut Call<'_>, id: TimerId, Setting { value, interval }: Setting) {
     let now = call.kernel.timer_time(call.pid, &call.process().timers[&id]);
     let timer = call.process_mut().timers.get_mut(&id).expect("the caller has found it");
@@ -173,7 +174,7 @@ fn arm(call: &mut Call<'_>, id: TimerId, Setting { value, interval }: Setting) {
         timer.at = None;
         timer.interval = Duration::ZERO;
     } else {
-        timer.at = Some(now + value);
+        timer.at = Some(if timer.is_absolute { value } else { now + value });
         timer.interval = interval;
     }
 }
@@ -304,7 +305,7 @@ pub(crate) fn timer_settime(
     ensure(call.process().timers.contains_key(&TimerId::Posix(id)), EINVAL)?;
     let new = call.memory.structure(new, SETTING_SIZE)?;
     let interval = new.timespec(IT_INTERVAL)?;
-    let mut value = new.timespec(IT_VALUE)?;
+    let value = new.timespec(IT_VALUE)?;
     if let Some(at) = old.optional() {
         timer_gettime(call, id, at)?;
     }
@@ -312,12 +313,6 @@ pub(crate) fn timer_settime(
     let id = TimerId::Posix(id);
     let is_absolute = flags & libc::TIMER_ABSTIME != 0;
     call.process_mut().timers.get_mut(&id).expect("it was found above").is_absolute = is_absolute;
-    if is_absolute && !value.is_zero() {
-        // A time in the past must expire the timer, and not disarm it.
-        let now = call.kernel.timer_time(call.pid, &call.process().timers[&id]);
-        value = value.saturating_sub(now).max(Duration::from_nanos(1));
-    }
-
     arm(call, id, Setting { value, interval });
     Ok(())
 }

@@ -134,10 +134,10 @@ pub(crate) fn timerfd_settime(
 
     let clocks = &call.kernel.clock;
     let previous = timer.schedule.get().encode(clocks);
-    // A relative time counts on the monotonic clock. An absolute time in the past expires now.
+    // A relative time counts on the monotonic clock. An absolute time may be in the past.
     let (clock, first) = match flags & libc::TFD_TIMER_ABSTIME {
         0 => (ClockKind::Monotonic, clocks.read(ClockKind::Monotonic).saturating_add(value)),
-        _ => (timer.clock, value.max(clocks.read(timer.clock))),
+        _ => (timer.clock, value),
     };
 
     let can_be_canceled = clock == ClockKind::Wall && flags & libc::TFD_TIMER_CANCEL_ON_SET != 0;

@@ -111,6 +111,7 @@ pub(crate) fn link(call: &mut Call<'_>, inode: &Rc<Inode>, resolved: &ResolvedPa
 
     inode.may_get_first_name.set(false);
     resolved.directory.attach(&resolved.name, inode);
+    inode.notify_link_count();
     resolved.directory.notify_entry(libc::IN_CREATE, &resolved.name, inode, NO_COOKIE);
     resolved.directory.touch(call);
     inode.update_change_time(call);

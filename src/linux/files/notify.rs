@@ -143,13 +143,17 @@ impl Inode {
         }
     }
 
+    /// Reports to its own watches that its number of names, which is an attribute, has changed.
+    pub(super) fn notify_link_count(&self) {
+        self.notify_entry(libc::IN_ATTRIB, &[], self, NO_COOKIE);
+    }
+
     /// Reports to its own watches that one of its names was removed. The events have no name,
     /// because they are about the watched inode itself.
     pub(super) fn notify_unlinked(&self) {
-        // A file's link count has changed, which is an attribute. Linux reports that for `unlink`,
-        // but not for `rmdir`.
+        // Linux reports the new link count for `unlink`, but not for `rmdir`.
         if !self.is_directory() {
-            self.notify_entry(libc::IN_ATTRIB, &[], self, NO_COOKIE);
+            self.notify_link_count();
         }
         if !self.is_linked() {
             self.notify_entry(libc::IN_DELETE_SELF, &[], self, NO_COOKIE);

@@ -176,6 +176,20 @@ static void probe_timerfd_interval(void) {
     say_result("the next one", epoll_wait(epoll, &event, 1, TIMEOUT_MS));
 }
 
+// A timer that starts in the past has expired once for each interval since then, and keeps its phase. timerfd_create(2)
+static void probe_timerfd_past(void) {
+    const int fd = MUST(timerfd_create(CLOCK_REALTIME, 0));
+    struct itimerspec setting = {.it_interval.tv_sec = 100};
+    MUST(clock_gettime(CLOCK_REALTIME, &setting.it_value));
+    setting.it_value.tv_sec -= 250;
+    MUST(timerfd_settime(fd, TFD_TIMER_ABSTIME, &setting, NULL));
+    uint64_t count;
+    MUST(read(fd, &count, sizeof count));
+    say("%ld expirations", (long)count);
+    MUST(timerfd_gettime(fd, &setting));
+    say_whether("the next one is at most 50 s away", setting.it_value.tv_sec <= 50);
+}
+
 // A terminal edits and echoes lines, unless it is raw. pty(7), termios(3)
 static void probe_terminal(void) {
     const int master = MUST(posix_openpt(O_RDWR | O_NOCTTY));
@@ -244,6 +258,7 @@ const struct probe descriptor_probes[] = {
     SOLO(epoll_nested),
     SOLO(poll_closed),
     SOLO(timerfd_interval),
+    SOLO(timerfd_past),
     SOLO(terminal),
     SOLO(shared_memory),
     {0},

@@ -155,6 +155,16 @@ static void probe_seals(void) {
     say_status("another seal", fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE));
 }
 
+static void say_events(int events) {
+    _Alignas(struct inotify_event) char bytes[4096];
+    const long length = MUST(read(events, bytes, sizeof bytes));
+    for (const char *at = bytes; at < bytes + length;) {
+        const struct inotify_event *event = (const void *)at;
+        say("%#x %s", event->mask, event->len > 0 ? event->name : "itself");
+        at += sizeof *event + event->len;
+    }
+}
+
 // The life of a file, as a watch of its directory sees it. inotify(7)
 static void probe_inotify_events(void) {
     MUST(mkdir("watched", 0700));
@@ -168,13 +178,20 @@ static void probe_inotify_events(void) {
     MUST(rename("watched/new", "watched/old"));
     MUST(unlink("watched/old"));
     MUST(rmdir("watched"));
-    _Alignas(struct inotify_event) char bytes[4096];
-    const long length = MUST(read(events, bytes, sizeof bytes));
-    for (const char *at = bytes; at < bytes + length;) {
-        const struct inotify_event *event = (const void *)at;
-        say("%#x %s", event->mask, event->len > 0 ? event->name : "itself");
-        at += sizeof *event + event->len;
-    }
+    say_events(events);
+}
+
+// The number of names is an attribute, but only a watch of the file itself sees it change. inotify(7)
+static void probe_inotify_links(void) {
+    MUST(mkdir("watched", 0700));
+    MUST(close(create("watched/first")));
+    const int events = MUST(inotify_init());
+    MUST(inotify_add_watch(events, "watched", IN_ALL_EVENTS));
+    MUST(inotify_add_watch(events, "watched/first", IN_ALL_EVENTS));
+    MUST(link("watched/first", "watched/second"));
+    MUST(unlink("watched/first"));
+    MUST(unlink("watched/second"));
+    say_events(events);
 }
 
 const struct probe path_probes[] = {
@@ -188,5 +205,6 @@ const struct probe path_probes[] = {
     SOLO(size_limit),
     SOLO(seals),
     SOLO(inotify_events),
+    SOLO(inotify_links),
     {0},
 };

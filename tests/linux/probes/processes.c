@@ -122,6 +122,21 @@ static void probe_shared_semaphore(void) {
     say_status("sem_wait", sem_wait(semaphore));
 }
 
+static void say_clone(const char *name, long flags) {
+    int id_or_pidfd;
+    const long child = syscall(SYS_clone, flags | SIGCHLD, NULL, &id_or_pidfd, NULL, NULL);
+    if (child == 0) _exit(0);
+    say_status(name, child);
+    if (child > 0) join_child(child);
+}
+
+// The child's id and its pidfd are stored at the same address, so a call cannot ask for both. clone(2)
+static void probe_clone_pidfd(void) {
+    say_clone("a pidfd", CLONE_PIDFD);
+    say_clone("with the id", CLONE_PIDFD | CLONE_PARENT_SETTID);
+    say_clone("detached", CLONE_PIDFD | CLONE_DETACHED);
+}
+
 const struct probe process_probes[] = {
     SOLO(wait_status),
     SOLO(wait_for_all),
@@ -134,5 +149,6 @@ const struct probe process_probes[] = {
     SOLO(futex_timeout),
     SOLO(cond_timeout),
     SOLO(shared_semaphore),
+    SOLO(clone_pidfd),
     {0},
 };

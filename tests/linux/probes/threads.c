@@ -215,6 +215,25 @@ static void probe_timer_overrun(void) {
     MUST(timer_delete(timer));
 }
 
+// A timer that starts in the past counts the intervals since then, and keeps its phase. timer_settime(2)
+static void probe_timer_past(void) {
+    sigset_t set;
+    sigfillset(&set);
+    MUST(sigprocmask(SIG_BLOCK, &set, NULL));
+    timer_t timer;
+    MUST(timer_create(CLOCK_REALTIME, &(struct sigevent){.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGRTMIN}, &timer));
+    struct itimerspec setting = {.it_interval.tv_sec = 100};
+    MUST(clock_gettime(CLOCK_REALTIME, &setting.it_value));
+    setting.it_value.tv_sec -= 250;
+    MUST(timer_settime(timer, TIMER_ABSTIME, &setting, NULL));
+    siginfo_t information;
+    MUST(sigwaitinfo(&set, &information));
+    say("%d overruns", information.si_overrun);
+    MUST(timer_gettime(timer, &setting));
+    say_whether("the next expiry is at most 50 s away", setting.it_value.tv_sec <= 50);
+    MUST(timer_delete(timer));
+}
+
 // Even a poll that does not wait takes a signal that its mask lets in. ppoll(2)
 static void probe_mask_without_waiting(void) {
     sigset_t set;
@@ -229,6 +248,7 @@ static void probe_mask_without_waiting(void) {
 
 const struct probe thread_probes[] = {
     SOLO(timer_overrun),
+    SOLO(timer_past),
     SOLO(mask_without_waiting),
     SOLO(spin_lock),
     SOLO(spin_without_any_call),
