@@ -1,39 +1,8 @@
 //! `elara sweep` from outside, with few runs. `tests/long/command_line/sweep_cli.rs` has the rest.
 
-use std::path::MAIN_SEPARATOR;
-
 use serde_json::Value;
 use support::folder::{SPLIT, TestFolder};
 use support::program::out;
-
-#[test]
-fn a_saved_failure_replays_in_another_folder() {
-    let place = TestFolder::new();
-    place.write("calm.json", &place.read("calm.json").replace("20ms", "100ms"));
-
-    let sweep = "sweep calm.json --seeds 2 --without majority-quorum --keep found --format json";
-    let (document, code) = place.document(sweep);
-    assert_eq!(code, Some(1));
-
-    let failure = &document["failures"][0];
-    let file = format!("found{MAIN_SEPARATOR}calm-seed-1-without-majority-quorum.json");
-    assert_eq!(failure["file"], file);
-    let replay = "elara replay calm.json --without majority-quorum --seed 1";
-    assert_eq!(failure["replay"], replay, "it needs no artifact");
-    assert_eq!(place.files("found").len(), 2, "one for each failure, and no drafts");
-    assert_eq!(document["causes"][0]["shrunk"], format!("elara replay {file}"));
-
-    // The first failure is the example, so its file has the shrunk run.
-    let failure = &document["failures"][1];
-    let elsewhere = TestFolder::new();
-    let record = place.read(failure["file"].as_str().expect("a name"));
-    elsewhere.write("moved.json", &record);
-
-    let (replayed, code) = elsewhere.document("replay moved.json --format json");
-    assert_eq!((&replayed["digest"], code), (&failure["digest"], Some(1)));
-    let mut violations = replayed["violations"].as_array().expect("a list").iter();
-    assert!(violations.any(|found| found["checker"] == failure["checker"]), "{replayed}");
-}
 
 #[test]
 fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {

@@ -3,5 +3,4 @@
 mod explanations;
 mod invariants;
 mod shrinking;
-mod shrinking_sweeps;
 mod states;

@@ -9,6 +9,5 @@ mod hosting;
 mod limits;
 mod maintenance;
 mod roles;
-mod steps;
 mod targets;
 mod triggers;

@@ -1,8 +1,5 @@
 //! Whole systems, elara's and your own, and the verdicts on their runs.
 
-mod background_sync;
-mod background_work;
-mod clusters;
 mod convergence;
 mod descriptions;
 mod false_accusations;

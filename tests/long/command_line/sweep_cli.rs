@@ -2,7 +2,7 @@
 //! write.
 
 use std::fs;
-use std::path::Path;
+use std::path::{MAIN_SEPARATOR, Path};
 use std::process::{Child, Stdio};
 
 use serde_json::Value;
@@ -13,6 +13,35 @@ use support::stderr;
 /// A document without the one field that differs from sweep to sweep.
 pub fn without_wall_time(text: &str) -> String {
     text.lines().filter(|line| !line.contains("\"wall-ns\"")).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_saved_failure_replays_in_another_folder() {
+    let place = TestFolder::new();
+    place.write("calm.json", &place.read("calm.json").replace("20ms", "100ms"));
+
+    let sweep = "sweep calm.json --seeds 2 --without majority-quorum --keep found --format json";
+    let (document, code) = place.document(sweep);
+    assert_eq!(code, Some(1));
+
+    let failure = &document["failures"][0];
+    let file = format!("found{MAIN_SEPARATOR}calm-seed-1-without-majority-quorum.json");
+    assert_eq!(failure["file"], file);
+    let replay = "elara replay calm.json --without majority-quorum --seed 1";
+    assert_eq!(failure["replay"], replay, "it needs no artifact");
+    assert_eq!(place.files("found").len(), 2, "one for each failure, and no drafts");
+    assert_eq!(document["causes"][0]["shrunk"], format!("elara replay {file}"));
+
+    // The first failure is the example, so its file has the shrunk run.
+    let failure = &document["failures"][1];
+    let elsewhere = TestFolder::new();
+    let record = place.read(failure["file"].as_str().expect("a name"));
+    elsewhere.write("moved.json", &record);
+
+    let (replayed, code) = elsewhere.document("replay moved.json --format json");
+    assert_eq!((&replayed["digest"], code), (&failure["digest"], Some(1)));
+    let mut violations = replayed["violations"].as_array().expect("a list").iter();
+    assert!(violations.any(|found| found["checker"] == failure["checker"]), "{replayed}");
 }
 
 #[test]

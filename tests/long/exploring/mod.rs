@@ -10,6 +10,7 @@ mod proofs;
 mod random_shrinks;
 mod shrink;
 mod shrink_causes;
+mod shrinking_sweeps;
 mod explanation;
 mod true_explanations;
 mod sweep;

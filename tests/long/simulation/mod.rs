@@ -4,6 +4,7 @@ mod laws;
 mod nemesis;
 mod ordered_links;
 mod own_nodes;
+mod steps;
 mod swarms;
 mod equal_conditions;
 mod explicit;

@@ -2,6 +2,9 @@
 
 mod ablations;
 mod assumptions;
+mod background_sync;
+mod background_work;
+mod clusters;
 mod gossip_membership;
 mod options;
 mod raft_properties;

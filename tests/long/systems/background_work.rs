@@ -189,7 +189,7 @@ fn a_counterexample_shows_stalls_and_single_pieces_of_work() {
     let scenario = listed(&cluster, &steps.join(","));
     let message = failure_of(|| expect_ok_on(&cluster, &scenario, 1..=1));
     let shown: Vec<&str> = message.lines().take_while(|line| !line.starts_with("replay")).collect();
-    expect_test::expect_file!["golden/stalled-work.txt"].assert_eq(&shown.join("\n"));
+    expect_test::expect_file!["snapshots/stalled-work.txt"].assert_eq(&shown.join("\n"));
 }
 
 #[test]

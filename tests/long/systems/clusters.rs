@@ -135,7 +135,7 @@ fn an_invalid_cluster_is_refused_before_any_run() {
         }),
     ];
 
-    expect_test::expect_file!["golden/senseless_clusters.txt"]
+    expect_test::expect_file!["snapshots/senseless_clusters.txt"]
         .assert_eq(&(messages.join("\n") + "\n"));
 }
 
@@ -187,7 +187,7 @@ fn a_sweep_reports_what_it_has_tested() {
 
     let lines = report.exposure.summary(&report.faults_off);
     let lines: Vec<_> = lines.iter().map(|(label, text)| format!("{label}: {text}\n")).collect();
-    expect_test::expect_file!["golden/tested.txt"].assert_eq(&lines.concat());
+    expect_test::expect_file!["snapshots/tested.txt"].assert_eq(&lines.concat());
 }
 
 #[test]

@@ -309,7 +309,7 @@ fn each_setting_that_rules_out_stepped_runs_is_named() {
             sentences += &(off + "\n");
         }
     }
-    expect_test::expect_file!["golden/searches_off.txt"].assert_eq(&sentences);
+    expect_test::expect_file!["snapshots/searches_off.txt"].assert_eq(&sentences);
 }
 
 #[test]
