@@ -252,7 +252,7 @@ impl Meter {
     pub fn finish(self, end: Instant, totals: &RunTotals, health: &Health) -> Metrics {
         let invocations = self.service.invocations();
         let load_end = self.service.recovery_phase.unwrap_or(end);
-        let Metrics { mut service, mut groups, functions, .. } = self.service.finish(end);
+        let Metrics { mut service, mut groups, mut functions, .. } = self.service.finish(end);
         let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, load_end);
 
         // The recovery phase heals faults that would never end. An outage that lasted until that
@@ -260,7 +260,8 @@ impl Meter {
         let services = groups.values_mut().chain([&mut service]);
         let outages = services
             .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);
-        for span in outages.chain([&mut failover]).flatten() {
+        let of_functions = functions.values_mut().map(|function| &mut function.longest_outage);
+        for span in outages.chain(of_functions).chain([&mut failover]).flatten() {
             span.is_unfinished |=
                 totals.forced_healing.is_some_and(|at| span.start() < at && at <= span.end());
         }

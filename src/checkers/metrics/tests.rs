@@ -28,7 +28,7 @@ fn unfinished(from: u64, to: u64) -> TimeSpan {
 }
 
 /// The clients 0 and 1 are in the east, and 2 is in the west.
-fn measure_with(script: &Script, has_rate: bool) -> Metrics {
+fn measure_with(script: &Script, has_rate: bool, totals: &RunTotals) -> Metrics {
     let groups = vec![("east".into(), 2), ("west".into(), 1)];
     let mut meter =
         Meter::new(MeasuredClients { groups, timeout: Duration::from_millis(50), has_rate });
@@ -38,11 +38,11 @@ fn measure_with(script: &Script, has_rate: bool) -> Metrics {
         health.observe(event);
         meter.observe(event, &health);
     }
-    meter.finish(at(END), &RunTotals::default(), &health)
+    meter.finish(at(END), totals, &health)
 }
 
 fn measure(script: &Script) -> Metrics {
-    measure_with(script, false)
+    measure_with(script, false, &RunTotals::default())
 }
 
 /// A cluster that gives its first answer after 100 ms.
@@ -82,6 +82,20 @@ fn an_outage_without_an_end_is_a_lower_bound() {
 }
 
 #[test]
+fn an_outage_that_only_the_recovery_phase_has_ended_is_a_lower_bound() {
+    let script = started().invoke(1, write(2)).at(500).recovery_phase().at(520).ok(1, 2);
+    let healed = RunTotals { forced_healing: Some(at(500)), ..RunTotals::default() };
+
+    for (totals, outage) in [(healed, unfinished(100, 520)), (RunTotals::default(), span(100, 520))]
+    {
+        let Metrics { service, groups, functions, .. } = measure_with(&script, false, &totals);
+        assert_eq!(service.longest_outage, Some(outage));
+        assert_eq!(groups["east"].longest_write_outage, Some(outage));
+        assert_eq!(functions["write"].longest_outage, Some(outage));
+    }
+}
+
+#[test]
 fn reads_of_other_clients_do_not_hide_an_outage_of_writes_or_of_a_group() {
     let script = (0..50).fold(started().invoke(2, write(2)), |script, _| call(script, read(), 1));
     let Metrics { service, groups, .. } = measure(&script.ok(2, 2));
@@ -94,7 +108,8 @@ fn reads_of_other_clients_do_not_hide_an_outage_of_writes_or_of_a_group() {
 #[test]
 fn at_a_fixed_rate_an_abandoned_operation_lasts_until_the_next_answer() {
     let script = call(started().at(200).invoke(1, read()).at(250).info(1).at(599), read(), 1);
-    let Latency { count, max, .. } = measure_with(&script, true).service.latency_ns;
+    let Latency { count, max, .. } =
+        measure_with(&script, true, &RunTotals::default()).service.latency_ns;
     assert_eq!((count, max), (2, 400 * MILLION));
 }
 
@@ -113,7 +128,8 @@ fn an_early_read_does_not_make_the_first_election_an_outage() {
 #[test]
 fn at_a_fixed_rate_a_read_does_not_end_the_wait_of_a_write() {
     let script = call(started().at(200).invoke(1, write(2)).at(250).info(1), read(), 1);
-    let functions = measure_with(&call(script.at(599), write(3), 3), true).functions;
+    let functions =
+        measure_with(&call(script.at(599), write(3), 3), true, &RunTotals::default()).functions;
     assert_eq!(functions["write"].latency_ns.max, 400 * MILLION);
     assert_eq!(functions["read"].latency_ns.max, MILLION);
 }
