@@ -242,12 +242,22 @@ pub(crate) fn slave_status(number: usize) -> Status {
 }
 
 #[derive(Debug)]
-struct TerminalEnd {
+pub(crate) struct TerminalEnd {
     terminal: Rc<Terminal>,
     is_master: bool,
 }
 
 impl TerminalEnd {
+    /// Opens its device again, as through `/proc/self/fd`. For a master, that is `/dev/ptmx`, which
+    /// makes a new terminal.
+    pub fn reopen(&self, call: &mut Call<'_>, flags: i32) -> Result<Rc<Description>> {
+        if self.is_master {
+            call.kernel.terminals.open_master(flags)
+        } else {
+            call.kernel.terminals.open_slave(self.terminal.number, flags)
+        }
+    }
+
     /// Whether the other side is closed. A master is not hung up before its first slave was opened.
     fn is_hung_up(&self) -> bool {
         if self.is_master {

@@ -10,6 +10,7 @@ use crate::descriptors::Description;
 use crate::errno::{EEXIST, EINVAL, EISDIR, ELOOP, ENAMETOOLONG, ENXIO, Result, ensure};
 use crate::files::{self, Body, Device, Follow, Generated, Inode, OpenFile, Volume, names};
 use crate::pipes::{self, PipeEnd};
+use crate::terminals::TerminalEnd;
 
 /// The kernel's `O_LARGEFILE`, which it adds to the flags of every file. The C library defines it
 /// as 0.
@@ -102,8 +103,12 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
     inode.check_access(read_permission | write_permission)?;
 
     match (&inode.body, inode.kind()) {
-        // A link in `/proc/self/fd` to an object without a name. Only a pipe can be opened again.
+        // A link in `/proc/self/fd` to an object without an inode. Only a terminal or a pipe can be
+        // opened again.
         (Body::Generated(Generated::Object(object)), _) => {
+            if let Some(terminal) = object.downcast::<TerminalEnd>() {
+                return terminal.reopen(call, flags);
+            }
             object.downcast::<PipeEnd>().ok_or(ENXIO)?.reopen(call, flags)
         }
         (Body::Generated(Generated::Device(Device::Terminal)), _) | (_, libc::S_IFSOCK) => {

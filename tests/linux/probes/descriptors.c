@@ -213,6 +213,25 @@ static void probe_terminal(void) {
     say_result("without a slave", take(master));
 }
 
+static int reopen(int fd) {
+    char path[32];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    return open(path, O_RDWR | O_NOCTTY);
+}
+
+// A slave can be opened again through its descriptor, as by `> /dev/stdout`. For a master, that makes a new terminal. proc(5)
+static void probe_terminal_reopened(void) {
+    const int master = MUST(posix_openpt(O_RDWR | O_NOCTTY));
+    MUST(unlockpt(master));
+    const int slave = MUST(open(ptsname(master), O_RDWR | O_NOCTTY));
+    put(MUST(reopen(slave)), "a");
+    say_bytes("through the second slave", master);
+    int first, second;
+    MUST(ioctl(master, TIOCGPTN, &first));
+    MUST(ioctl(MUST(reopen(master)), TIOCGPTN, &second));
+    say_whether("the second master has another terminal", first != second);
+}
+
 static void say_attachments(int id) {
     struct shmid_ds status;
     say_result("attachments", shmctl(id, IPC_STAT, &status) < 0 ? -1 : (long)status.shm_nattch);
@@ -260,6 +279,7 @@ const struct probe descriptor_probes[] = {
     SOLO(timerfd_interval),
     SOLO(timerfd_past),
     SOLO(terminal),
+    SOLO(terminal_reopened),
     SOLO(shared_memory),
     {0},
 };
