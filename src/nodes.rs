@@ -262,7 +262,6 @@ impl<N: Node, S, H> Nodes<N, S, H> {
             let mut processes = Processes::new(move |node| factory(&config(node)));
             processes.role_of = role_of;
             processes.group = group;
-            // `None` if no node has a twin.
             processes.twins = Some(system.twins().clone()).filter(|all| !all.originals.is_empty());
 
             if !actions.is_empty() {

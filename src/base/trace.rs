@@ -270,7 +270,7 @@ impl Fact {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LossReason {
-    /// Random loss, or a rule in the scenario's `network.messages`.
+    /// Random loss, a rule in the scenario's `network.messages`, or the step `lose`.
     Loss,
     /// The link was cut when the message was sent.
     Cut,

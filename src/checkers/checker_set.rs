@@ -170,8 +170,8 @@ impl Check {
         Self::new(property, Losses::INTEREST, Box::new(checker))
     }
 
-    /// Passes an event to the checker. If each group has its own instance, that instance is built
-    /// at the group's first claim. `run.group` is the index of the event's group.
+    /// Passes an event to the checker. If each group has its own instance, a claim builds the
+    /// missing ones up to that of its group. `run.group` is the index of the event's group.
     #[inline]
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Build::ForEachGroup(build) = self.build else {

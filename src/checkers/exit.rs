@@ -46,12 +46,12 @@ struct ProgramStatus {
     lifetime: Duration,
     /// The reason for the stop that comes next.
     incident: Option<Incident>,
-    /// The last fault that has stopped it, as a phrase such as ` after a power failure`.
+    /// The fault to blame for a crash loop, as a phrase such as ` after a power failure`.
     fault_phrase: &'static str,
     exits: Option<ConsecutiveExits>,
 }
 
-/// The latest exits of a server.
+/// The latest exits of a server, however long it has run between them.
 #[derive(Debug)]
 struct ConsecutiveExits {
     count: u32,

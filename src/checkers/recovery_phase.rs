@@ -304,8 +304,8 @@ impl RecoveryPhase {
         is_after_faults && known <= invoked && !self.is_any_node_away()
     }
 
-    /// Whether a read that lacks this update proves that it is lost: the limit `recovery` has
-    /// passed between the two.
+    /// Whether a read that lacks this update proves that it is lost: it should show the update, and
+    /// the limit `recovery` has passed between the two.
     pub(crate) fn must_show(&self, known: Instant, invoked: Instant) -> bool {
         let is_late = self.limit_passed.is_some_and(|limit| known < limit && limit <= invoked);
         is_late && self.should_show(known, invoked)

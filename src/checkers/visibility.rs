@@ -32,8 +32,8 @@ impl VisibilityDeadline {
     }
 
     /// Whether it is a violation if `read` lacks an update. The read was invoked at `invoked`, and
-    /// the update has been known since `known`. While a node is down, it never is: that node may be
-    /// the only one with the update.
+    /// the update has been known since `known`. Without a stated rule, it never is while a node is
+    /// down, paused or cut off: that node may be the only one with the update.
     #[must_use]
     pub fn must_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
         match &self.stated {

@@ -3,9 +3,9 @@
 //! The program `elara` has the systems that come with elara, and your own program has yours. This
 //! is the only difference, so commands must take all names from here.
 //!
-//! A command can get the system that runs a scenario only from [`Program::admit`], so it cannot
-//! skip asking the user about the shell commands in a file. The playground never asks: it refuses
-//! all shell commands.
+//! A command must get the system that runs a user's scenario from [`Program::admit`], which asks
+//! the user about the shell commands in a file. The playground never asks: it refuses all shell
+//! commands.
 
 use std::env;
 use std::path::Path;

@@ -114,7 +114,7 @@ fn run_each(
     let mut exit = Exit::AsExpected;
 
     let result = jobs.iter().try_for_each(|job| {
-        // The first job always runs, so that there is a report. Skipped jobs make it unknown.
+        // The first job always runs, so that there is a report. A skipped job counts as unknown.
         if interrupt::is_interrupted() && !reports.is_empty() {
             exit = exit.more_severe(Exit::Unknown);
             return Ok(());
@@ -388,7 +388,7 @@ fn build_explanation(
         _ => false,
     });
     let effort = if lists_losses { Effort::Whole } else { Effort::Brief };
-    // Rerun the failure in changed forms to find its cause, and add the results.
+    // Find by reruns whether the failure needs a loss of unsynced data, and add the results.
     let diagnosed = add_diagnosis(
         job.system,
         &job.scenario,

@@ -29,7 +29,7 @@ pub fn describe(workload: &Workload, program: &str, width: usize) -> String {
     for (index, level) in levels.iter().enumerate() {
         let bound = if level.bound.is_some() { "=DURATION" } else { "" };
         let is_default_of_runs = Some(*level) == default_of_runs;
-        // The first level is the default for recorded histories. Runs may have another default.
+        // Recorded histories default to the first level if it suits them. Runs may have another.
         let default = match (is_default_of_runs, index) {
             (true, 0) => " (the default)",
             (true, _) => " (the default of runs)",

@@ -297,7 +297,7 @@ impl LoneMachine<'_> {
     }
 
     /// Adds an acknowledgement as a step. Of those between two disk operations, only the first, the
-    /// last, and any before a pause remain steps.
+    /// last, and any before a pause remain steps. So does one before an end that adds no output.
     fn acknowledge(&mut self, clause: String, printed: usize) {
         let previous_at = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
         let last_two = self.steps.last_chunk::<2>();

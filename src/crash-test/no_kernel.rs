@@ -1,4 +1,4 @@
-//! Replaces the module `kernel` on platforms where elara cannot trace a program.
+//! Replaces the module `kernel` without the feature `programs`, or where elara cannot trace.
 
 use std::path::PathBuf;
 

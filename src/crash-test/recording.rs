@@ -43,9 +43,9 @@ const STEPS_AFTER_STOP: u32 = 1000;
 /// The time of a sync. Other threads run meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(1);
 
-/// The greatest number of checkpoints: copies of the disk from which replays start.
+/// The greatest number of evenly spaced checkpoints: copies of the disk from which replays start.
 const CHECKPOINTS_MAX: u64 = 16;
-/// The least number of calls between two checkpoints.
+/// The least number of calls between two of those checkpoints.
 const CHECKPOINT_CALLS_MIN: usize = 500;
 
 /// The memory for those copies, in bytes, if they share nothing.

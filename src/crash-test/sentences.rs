@@ -212,7 +212,7 @@ impl Evidence<'_> {
         }
     }
 
-    /// Two entries: the steps that matter, and the crash with its outcome.
+    /// An entry for the steps that matter, if there are any, and one for the crash and its outcome.
     pub fn explanation(&self) -> Vec<String> {
         let Some(last) = self.steps.last() else {
             return vec!["Power failed before the first step.".to_owned()];

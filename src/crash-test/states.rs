@@ -100,7 +100,7 @@ impl<'a> StateSequence<'a> {
         let count = space.count();
         let lists_max = (wanted + 1).saturating_mul(LISTS_PER_STATE);
 
-        // After the combinations, random states alternate with enumerated ones.
+        // After the combinations come random states. If all are enumerated, the two alternate.
         let mut stream = Stream::new(0, Purpose::Power, self.steps.len() as u64, 0);
         let combinations = self.combinations(&mut stream);
         let is_enumerated = count <= ENUMERATED_MAX;

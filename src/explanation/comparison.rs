@@ -87,8 +87,8 @@ fn with_shared_events(
 }
 
 /// Explains a run without a violation. `failed` is the other run and its explanation, if that run
-/// has a violation. This explanation then stops when the operations of that violation have ended
-/// here. Otherwise it covers the whole run.
+/// has a violation. This explanation then stops at that violation, or when its operations have
+/// ended here. Otherwise it covers the whole run.
 fn without_violation(
     scenario: &Scenario,
     run: &RunReport,

@@ -282,7 +282,7 @@ fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a Vi
         return found;
     }
 
-    // If a stepped run breaks a rule before its recovery phase, later violations are ignored.
+    // If a stepped run fails before its recovery phase, violations in that phase are ignored.
     let recovery = run.overview.health.recovery_since().map_or(u64::MAX, Instant::as_nanos);
     let is_among_steps = run.overview.played.steps.is_some() && found.at_ns <= recovery;
 

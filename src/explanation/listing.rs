@@ -85,7 +85,7 @@ pub(crate) fn list_inputs(
         Some(&event) => event > end,
         None => step.at >= last_time,
     };
-    // A finding has no event, and its time may be after that of the step that has caused it.
+    // A finding that is later than its decisive event has no event, but may be listed already.
     let is_listed = |step: &ExplanationStep| {
         let sentence = step.sentence();
         step.events.is_empty() && steps.iter().any(|listed| listed.effects.contains(&sentence))

@@ -240,7 +240,7 @@ impl<'a> Selection<'a> {
     /// Picks up to two of the `rules` that broke before the violation. One is the first rule that
     /// broke at an event on which the violation depends. The other is the first rule of the whole
     /// run; it is left out if the former already blames a node's decision. The violation itself is
-    /// picked too, if it blames a decision.
+    /// picked too, if it blames a decision and is not excused.
     fn pick_findings(
         &mut self,
         violation: &'a ViolationReport,

@@ -10,7 +10,7 @@
 //!
 //! The branch drops all later faults, because they were chosen for the original run. The action's
 //! fault lasts until another action undoes it, or until the *horizon* ends: the few seconds for
-//! which the branch goes on. The final recovery phase then heals all faults.
+//! which the branch goes on. Only `PullPlug` ends by itself. The recovery phase heals the rest.
 
 use std::mem::take;
 use std::time::Duration;

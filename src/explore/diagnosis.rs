@@ -208,8 +208,8 @@ fn outage_of<'a>(run: &'a RunReport, loss: &ListedLoss) -> Option<&'a NodePowerL
 
 /// Whether any of these losses of unsynced data can have caused the violation. If the explanation
 /// marks a step as the first mistake, the loss must come by `until`. The loss must also hit that
-/// step's node, or follow the first claim (such as a vote) that the explanation shows: a node can
-/// forget only what it has already claimed.
+/// step's node, or follow the first claim (such as a vote) that the explanation shows, if any: a
+/// node can forget only what it has already claimed.
 fn may_explain(
     explanation: &Explanation,
     run: &RunReport,

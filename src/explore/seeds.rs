@@ -44,7 +44,7 @@ impl Seeds {
     /// `A..=B` with it.
     ///
     /// # Errors
-    /// If it is neither, if the range is empty, or if it has more than 10¹² seeds.
+    /// If it is neither, or if the range is empty, includes `u64::MAX`, or has over 10¹² seeds.
     pub fn parse(text: &str) -> Result<Self, String> {
         let number = |text: &str| {
             text.trim().parse::<u64>().map_err(|_| format!("expected {SEEDS_EXPECTED}"))

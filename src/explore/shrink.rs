@@ -294,7 +294,8 @@ impl SmallestFailure {
         let (original, mut run) = original_run(system, scenario, options)?;
         let violated = violated_checkers(&run);
 
-        // Shrink for the requested checker, or else for the first one whose violation repeats.
+        // Shrink for the requested checker, or else for that of a shrunk record if it still fails,
+        // or else for the first one whose violation repeats.
         let shrunk_record = scenario.failure.as_ref().filter(|failure| failure.shrunk);
         let recorded =
             shrunk_record.map(|failure| &failure.id.checker).filter(|name| violated.contains(name));

@@ -324,8 +324,8 @@ impl SweepReport {
         }
     }
 
-    /// Notes why a run is unknown or not deterministic, if it is. Reasons that differ only in
-    /// numbers and names count once per run.
+    /// Notes why a run is unexpectedly unknown, or not deterministic, if it is. Reasons that differ
+    /// only in numbers and names count once per run.
     pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let mut templates = SortedSet::new();

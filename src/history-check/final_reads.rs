@@ -19,13 +19,14 @@ impl Recording {
     /// Decides which reads must show all updates. The history of a run states its own rule. Other
     /// tools mark their final reads. Without marks, only the successful read that began last is
     /// final, as in Jepsen's `set-full`: any other may come from a node that is still catching up.
+    /// For logs, `logs::final_poll` decides instead.
     pub(crate) fn visibility(&self, history: &[HistoryEvent], level: &Level) -> VisibilityDeadline {
         if let Some(settling) = &self.remarks.settling {
             return VisibilityDeadline::stated(settling.clone());
         }
 
         let mut finals = SortedSet::new();
-        // A run that states no rule had no recovery phase, or no time limit.
+        // A run states no rule if it had no recovery phase, or its model has no eventual level.
         if self.remarks.is_from_a_run || level.property.when != When::Eventually {
             return VisibilityDeadline::stated(Settling::FinalReads(finals));
         }

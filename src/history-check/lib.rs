@@ -170,7 +170,7 @@ pub struct Recording {
     remarks: Remarks,
     /// The function of each operation that is not in `events`.
     left_out: Vec<Arc<str>>,
-    /// The number of entries whose process is not a number.
+    /// The number of entries whose process is not a number, apart from the remarks.
     ignored_entries: u64,
     /// The number of invocations among the ignored entries.
     ignored_invocations: u64,

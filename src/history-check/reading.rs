@@ -79,7 +79,7 @@ pub fn read(
         invocations += u64::from(is_invocation);
 
         // A run's checker skips the functions that its model lacks, so skip them here too. In any
-        // other history, such a function shows that the model is wrong.
+        // other history, such a function shows that the model is wrong, unless it is `reconfigure`.
         let may_skip = is_declared_model || **function == *functions::RECONFIGURE;
         if may_skip && models::find_function(&model, function).is_none() {
             if is_invocation {

@@ -161,9 +161,9 @@ impl Call<'_> {
         self.block([&next_step], None, OnSignal::Wait)
     }
 
-    /// Fails the call because it needs a feature that elara does not support. If the program then
-    /// ends, the report names `what`: a noun phrase, with advice if there is any, such as
-    /// "`O_DIRECT` (use `fsync`)".
+    /// Fails the call because it needs a feature that elara does not support. If the program ends
+    /// soon afterwards, the report names `what`: a noun phrase, with advice if there is any, such
+    /// as "`O_DIRECT` (use `fsync`)".
     #[must_use]
     pub fn refuse(&mut self, what: impl Into<String>, error: Errno) -> Errno {
         self.kernel.refused = Some(what.into());

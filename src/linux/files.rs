@@ -15,7 +15,8 @@
 //! from which the next start builds the tree again. Content is only on the disk, so reads and
 //! writes take its time and suffer its faults.
 //!
-//! A *command* is the program of a crash test. A *step* is one turn of the node in the simulation.
+//! A *command* is the program of a crash test. A server starts in a real folder too. A *step* is
+//! one turn of the node in the simulation.
 
 mod cache;
 mod change;

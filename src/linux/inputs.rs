@@ -104,7 +104,7 @@ impl RunInputs {
     }
 
     /// The record of these inputs. It reads the files, for their checksums. Paths that are not
-    /// UTF-8 are left out. If the working directory has such a path, there is no record.
+    /// UTF-8 are left out. `None` if the view's working directory is unknown or not UTF-8.
     #[must_use]
     pub fn record(&self) -> Option<RecordedInputs> {
         let mut files = BTreeMap::new();
@@ -236,7 +236,8 @@ pub fn search_path() -> Option<String> {
 /// Like [`Path::canonicalize`], in the tree that programs see.
 #[must_use]
 pub fn resolve(path: &Path) -> Option<PathBuf> {
-    /// Follows `path` from the directory `at`. `None` if a file is absent, or after too many links.
+    /// Follows `path` from the directory `at`. `None` if a file is absent, a name is too long, or
+    /// there are too many links.
     fn walk(mut at: PathBuf, path: &Path, links_left: &mut u32) -> Option<PathBuf> {
         for component in path.components() {
             match component {

@@ -76,8 +76,8 @@ pub struct KernelStep {
     pub next_after: Option<Duration>,
     /// How the program has ended, if it has.
     pub end: Option<ProgramEnd>,
-    /// The last unsupported feature that it has tried to use, with advice. It may be the reason why
-    /// the program ends.
+    /// The last unsupported feature that it has tried to use in this step, with any advice. It may
+    /// be the reason why the program ends.
     pub refused: Option<String>,
 }
 

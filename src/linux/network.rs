@@ -68,7 +68,6 @@ impl Network {
     pub fn new(identity: &Identity, mut random: Stream, orphans: Orphans) -> Self {
         let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
 
-        // The protocols draw from `random` in this order.
         let udp = Udp::new(host, identity.hosts(), &mut random);
         let unix = Unix::new(&mut random);
         let tcp = Tcp::new(host, random);

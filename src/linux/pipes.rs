@@ -361,7 +361,7 @@ impl PipeEnd {
 }
 
 /// Opens an end of an existing pipe. For a FIFO, it blocks until the other side is opened too,
-/// unless `flags` has `O_NONBLOCK`. See fifo(7).
+/// unless `flags` has `O_NONBLOCK` or `O_RDWR`. See fifo(7).
 fn open(
     call: &mut Call<'_>,
     pipe: &Rc<Pipe>,

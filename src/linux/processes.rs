@@ -275,8 +275,7 @@ impl Kernel {
         self.threads.insert(thread.id, thread);
     }
 
-    /// Removes a thread, and releases the futexes that it holds. The caller must end the real
-    /// thread.
+    /// Removes a thread, and releases the futexes that it holds. The real thread does not end.
     pub(crate) fn remove_thread(&mut self, tid: Pid) -> Thread {
         self.release_futexes(tid);
         self.scheduler.remove(tid);

@@ -123,8 +123,8 @@ impl<S: Clone> Records<S> {
     /// Adopts newer records, and returns the nodes that they belong to.
     ///
     /// This node's own record may come back with a higher version. Then it is from an earlier
-    /// start, which had a higher generation, for example because generations come from a clock. The
-    /// node starts a generation above that of the record, so that its own state wins again.
+    /// start, whose generation was not lower, for example because generations come from a clock.
+    /// The node starts a generation above that of the record, so that its own state wins again.
     pub fn merge(&mut self, records: Vec<Record<S>>) -> Vec<NodeId> {
         let mut updated = Vec::new();
         for record in records {

@@ -47,7 +47,7 @@ impl MergedVersion<'_> {
         };
         let is_visible = self.newer.is_none() || self.snapshots.iter().any(sees_version);
 
-        // A tombstone must stay while an older snapshot or an older file may have the key.
+        // A visible tombstone must stay while an older snapshot or an older file may have the key.
         let is_in_all_snapshots =
             self.snapshots.first().is_none_or(|oldest| self.sequence <= *oldest);
         let hides_nothing = self.is_tombstone && is_in_all_snapshots && !self.may_hide_older;

@@ -114,7 +114,7 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
             return Some(commit);
         }
 
-        // An abort needs no record: the transaction is no longer prepared, so it cannot commit.
+        // An abort is not kept in `decided`: the transaction ends here, so it cannot commit.
         self.finish(transaction);
         None
     }

@@ -2,7 +2,7 @@
 //! back, and the nodes that were healed.
 //!
 //! A *swarm* is the random mix of faults and settings that a seed chooses. A fault is *held back*
-//! if it was due but not injected.
+//! if it was not injected because it would have broken an assumption of the system.
 
 use elara_run::report::RunReport;
 

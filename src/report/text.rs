@@ -311,7 +311,7 @@ fn notes(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Ve
     }
 
     if let Some(explanation) = explanation {
-        // The first line has the violation already, unless the verdict is unknown.
+        // The first line has the violation already, if that is the verdict.
         let already_shown = usize::from(run.verdict == RunVerdict::Violation);
         notes.extend(explanation.summary().into_iter().skip(already_shown));
     }

@@ -54,11 +54,10 @@ pub(super) fn select(
         )));
     }
 
-    // A listed checker is required: if it has nothing to check, the run is unknown.
+    // A listed checker, except a `Sometimes` one, makes the run unknown if it has nothing to check.
     for Check { property, .. } in &mut checks {
         property.is_required |= scenario.checks.lists(property) && property.when != When::Sometimes;
     }
-    // Drop the checkers that `checks` removes, and the liveness checkers that cannot apply.
     checks.retain(|Check { property, .. }| {
         let is_skipped_liveness = property.is_liveness() && !checks_liveness_of(scenario, property);
         !scenario.checks.removes(property) && !is_skipped_liveness

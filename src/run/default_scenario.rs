@@ -24,8 +24,8 @@ const USUAL_TIMES: NodeTimes = NodeTimes {
     first_reaction: Duration::ZERO,
 };
 
-/// The timeout is the longest timer, clamped to these multiples of the shortest. A longer timer is
-/// probably for background work, and a run that waited for it would consist of heartbeats.
+/// The timeout is based on the longest timer, clamped to these multiples of the shortest. A longer
+/// one is probably for background work, and a run that waited for it would consist of heartbeats.
 const TIMEOUT_TICKS_MIN: u32 = 8;
 const TIMEOUT_TICKS_MAX: u32 = 20;
 

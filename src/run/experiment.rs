@@ -67,8 +67,8 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
 
 impl Experiment {
     /// Makes the random choices that the scenario leaves to this seed: faults, settings and sizes.
-    /// Fails if its nemesis, the source of random faults, yields too many faults, or can yield
-    /// none.
+    /// Fails if its nemesis, the source of random faults, yields too many faults, can yield none,
+    /// or names a kind that the system's assumptions rule out.
     pub fn draw(stated: &Scenario, seed: u64) -> Result<Self, RunError> {
         let mut scenario = stated.clone();
         let nemesis = std::mem::take(&mut scenario.nemesis);

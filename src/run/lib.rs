@@ -119,9 +119,9 @@ pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunEr
 /// Runs a scenario once, on the given system, such as one of your own nodes.
 ///
 /// # Errors
-/// If the scenario is not valid ([`Scenario::validate`]), or is for another system; if the system
-/// does not have a pattern that should be off; if the nemesis draws too many faults; if the run
-/// should stop at a checker that does not run; or if this machine cannot run the nodes.
+/// If the scenario is not valid ([`Scenario::validate`]), or is for another system; if it or
+/// `options` names a pattern, a checker or a fault that does not apply; if the nemesis draws too
+/// many faults, or can draw none; if a listed step is impossible; or if the nodes cannot run here.
 pub fn run_on(
     system: &dyn System,
     scenario: &Scenario,
@@ -176,7 +176,7 @@ pub fn run_explained(
 /// validating a long script takes as long as a run.
 ///
 /// # Errors
-/// As [`run_on`], except for those of [`Scenario::validate`].
+/// As [`run_on`], but it skips [`Scenario::validate`] and the checks of system and checker names.
 ///
 /// # Panics
 /// May panic if the scenario is not valid.

@@ -2,8 +2,8 @@
 //!
 //! A search keeps no trace, so a run is repeated for its explanation, its page and its shrinking.
 //! Nodes that are not deterministic may behave differently then. So each such repetition goes
-//! through [`Repeater::repeat`], which guarantees two things: a violation that any of the runs has
-//! found stays in the report, and the report records any difference between the runs.
+//! through [`Repeater::repeat`], which guarantees two things: the report has a violation if any of
+//! the runs has found one, and it records any difference between the runs.
 
 use std::fmt;
 

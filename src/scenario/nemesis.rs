@@ -95,7 +95,7 @@ const SWARM: Variant = Variant::new(
 /// The faults that a swarm's list cannot give by their name alone.
 const NOT_IN_SWARMS: [&str; 5] = ["restart", "heal", "administer", "execute", "action"];
 
-/// The faults that a swarm's list can spell out, because no seed can draw their command, version or
+/// The faults that a swarm's list can spell out, to give them a certain command, version or
 /// process.
 const STATED_IN_SWARMS: [&str; 6] =
     ["administer", "execute", "upgrade", "kill-process", "pause-process", "pause-thread"];

@@ -173,8 +173,8 @@ impl Simulation {
         }
     }
 
-    /// Notifies a client that the node of its operation has stopped, unless the operation has ended
-    /// meanwhile.
+    /// Notifies a client that the node of its operation has stopped, unless it has set a new
+    /// wake-up meanwhile, as it does when the operation ends.
     pub(super) fn disconnect(&mut self, client: u32, wake_id: u32, node: NodeId) {
         if self.clients[client as usize].wake_id == wake_id {
             let cause = self.machines[node.index()].last_stop_event;

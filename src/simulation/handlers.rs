@@ -130,7 +130,7 @@ impl Simulation {
     /// Chooses when deferred work runs: work that a node has postponed with `defer`, as if to
     /// another thread. Its usual delay is a fraction of a message's. While faults happen, the delay
     /// is doubled with probability 1/2, again and again, so some work is overtaken by a whole
-    /// election. In a stepped run, only steps delay it.
+    /// election. In a stepped run, only steps delay it, until the recovery phase.
     fn schedule_work(&mut self, node: NodeId, work: TimerKey, earliest: Instant) -> Instant {
         let is_stepped =
             self.options.steps.is_some() || self.observer.outcome.played.steps.is_some();

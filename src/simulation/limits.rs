@@ -223,7 +223,7 @@ impl Simulation {
             pace.advance(self.now, events);
             (StopCause::Pace, pace.level, pace.capacity)
         });
-        // Each limit, with the amount that is used and the maximum.
+        // Each limit except that of the trace, with the amount that is used and the maximum.
         let usages = [
             Some((StopCause::Events, events, budget.events_max)),
             pace,

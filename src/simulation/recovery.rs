@@ -520,8 +520,8 @@ impl Simulation {
 /// node to which each client is bound, if any.
 ///
 /// The clients of each node together make every read, because a replica that has diverged shows
-/// that only to its own clients. Other operations are divided among all clients. Each client gets
-/// at least one read, because its own session or connection may be stuck.
+/// that only to its own clients. All clients divide other operations and reads for a named node. A
+/// client with no share gets one read, because its session or connection may be stuck.
 fn share_of(
     operations: &[ListedOperation],
     client: usize,

@@ -107,7 +107,7 @@ struct Retry {
     since: LocalTime,
     /// When to retransmit next.
     at: LocalTime,
-    /// The current timeout, which doubles with each retransmission.
+    /// The current timeout, which doubles with each retransmission, up to `TIMEOUT_MAX`.
     timeout: Duration,
     /// When the first segment was first sent again.
     repeated_at: Option<LocalTime>,
@@ -272,7 +272,7 @@ impl Connection {
 
         // A probe starts again at the first unacknowledged byte.
         let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
-        // Between machines, a segment is at most as large as the data in flight before it.
+        // Between machines, the limit is the data in flight before the segment, or one packet.
         let in_flight = (sequence - self.sender.acknowledged).max(PACKET_BYTES) as usize;
         let limit = if self.settings.is_remote { in_flight.min(SEGMENT_MAX) } else { SEGMENT_MAX };
 

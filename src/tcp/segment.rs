@@ -76,8 +76,8 @@ impl TcpSegment {
     }
 
     /// Whether a machine that does not know its connection responds with a reset. It ignores a
-    /// repeated acknowledgement of its FIN: Linux would still be in TIME-WAIT, but here an orphan
-    /// is forgotten as soon as it is closed.
+    /// reset, and a repeated acknowledgement of its FIN: Linux would still be in TIME-WAIT, but
+    /// here an orphan is forgotten as soon as it is closed.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         let only_acknowledges_fin = self.has_received_end && self.length() == 0 && !self.is_probe;

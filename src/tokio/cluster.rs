@@ -100,7 +100,7 @@ pub fn service<S: 'static>(
 /// A [`service`] on the nodes of a cluster. `S` is the value that it returns, and `V` the
 /// [view](Self::view) of it that invariants get.
 ///
-/// It has the methods of [`elara::Cluster`], and is a `System` like that one. So it goes into
+/// It has most methods of [`elara::Cluster`], and is a `System` like that one. So it goes into
 /// `elara-proptest`, `elara::testing`, `elara::explore` and `elara::cli::main`.
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
 pub struct Cluster<S = (), V = S> {

@@ -120,7 +120,8 @@ impl JobQueue {
         jobs
     }
 
-    /// Takes a random job among those that are not late, and are the first of their sequence.
+    /// Takes a random job among those that are not late, and are the first of their sequence. In
+    /// FIFO order, it takes the first job.
     fn take_next(&mut self, machine: &mut Machine<'_>) -> Option<Job> {
         if self.is_fifo {
             return self.waiting.pop_front().map(|waiting| waiting.job);

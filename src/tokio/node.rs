@@ -331,7 +331,7 @@ impl Drop for AsyncNode {
 
 /// Runs code of a process with these clock readings. Returns its result or its first panic, and a
 /// description of its first *escape*, an attempt to use the real machine. Once the process has
-/// exited, nothing that its code does counts, and the result is `None`.
+/// exited, only an earlier panic counts. Without one, the result is `None`.
 fn run_code<R>(
     process: &Arc<Process>,
     (now, wall): (LocalTime, WallTime),

@@ -61,7 +61,6 @@ impl Checker for MainReturns {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::Recovery(Milestone::LimitPassed), _) => self.is_complete = true,
-            // The faults of scripts have the indices from `FIRST_SCRIPT_FAULT` on.
             (&Fact::FaultBegan { index: index @ FIRST_SCRIPT_FAULT.., .. }, _) => {
                 self.active_faults.insert(index);
             }

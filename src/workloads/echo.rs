@@ -67,8 +67,8 @@ impl Checker for Echo {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        // After a fault, a stop or a lost message, a request may rightly get no answer.
         self.has_started |= matches!(event.fact, Fact::Started { .. });
+        // After a fault, a stop or a lost message, a request may rightly get no answer.
         self.has_fault |=
             matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Lost { .. });
 

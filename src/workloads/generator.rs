@@ -79,8 +79,8 @@ pub trait OperationGenerator {
         None
     }
 
-    /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
-    /// the pause before the next one. The bound falls while they make progress.
+    /// An estimate of the number of remaining [`next_final`](Self::next_final) operations, and the
+    /// pause before the next one. The estimate falls while they make progress.
     #[doc(hidden)]
     fn final_operations_left(&self) -> (usize, Duration) {
         (0, Duration::ZERO)

@@ -316,7 +316,8 @@ pub(crate) const GUARANTEES: [(Guarantee, &str, &str); 4] = [
 ];
 
 /// Checks the session guarantees. Returns the verdict on `only`, if that is given. Otherwise it
-/// returns the verdict on each violated guarantee, or the combined verdict if none is violated.
+/// returns the verdict on each violated guarantee, or the combined verdict if none is violated. If
+/// a read returns a value that nobody wrote, that violation is the only verdict.
 fn check_session(
     history: &[HistoryEvent],
     only: Option<Guarantee>,

@@ -106,7 +106,7 @@ pub struct Workload {
     /// Whether a recorded history may have many objects, with values `[key, value]`.
     #[doc(hidden)]
     pub has_many_objects: bool,
-    /// Whether an answer can be found wrong only by comparing it with another one.
+    /// Whether a recorded history without an initial value needs two answers not to be vacuous.
     #[doc(hidden)]
     pub needs_two_answers: bool,
 }

@@ -281,7 +281,7 @@ impl CriticalSections {
     }
 
     /// Records that the write of this owner has taken effect, as `proof` shows. It is a lost update
-    /// if another owner has replaced the same value.
+    /// if another owner has replaced the same value. The level `lease` allows that.
     fn on_written(&mut self, owner: &Value, proof: &ClientCall) -> Result<(), Violation> {
         if self.name == LEASES {
             return Ok(());

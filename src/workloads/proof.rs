@@ -147,7 +147,7 @@ fn standard_level(checker: &str, staleness: Duration) -> Option<Level> {
 }
 
 /// Reduces the history to the answers that violate `level`. `first` is the first operation that the
-/// checker has named. `None` if the checker names the whole proof itself.
+/// checker has named. `None` if the checker names the whole proof, or no violation is found.
 fn by_reduction<'a>(
     history: &TracedHistory<'a>,
     level: Level,

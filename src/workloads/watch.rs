@@ -132,7 +132,6 @@ enum WatchEvent {
     Compacted,
 }
 
-/// Parses an event in the result of a watch. Returns its revision and the event.
 fn parse_event(value: &Value) -> Option<(i64, WatchEvent)> {
     let [Value::Text(kind), Value::Int(revision), rest @ ..] = value.elements() else {
         return None;
@@ -433,7 +432,7 @@ impl GaplessWatches {
                     );
                     return Err(wrong(text, "old progress"));
                 }
-                // Progress that only repeats the start of the watch says nothing about the store.
+                // Progress that only repeats the watch's position says nothing about the store.
                 WatchEvent::Progress if revisions.is_empty() => {}
                 WatchEvent::Progress => self.record(revision, watch),
                 WatchEvent::Change(_) if revision < next => {

@@ -88,8 +88,8 @@ impl LogIndex {
 }
 
 impl Generation {
-    /// No generation: there is none yet, or the log of a server does not show it. Reports never
-    /// print it.
+    /// No generation: there is none yet, or the log of a server does not show it. Reports leave it
+    /// out when they describe a role.
     pub const NONE: Self = Self(0);
 
     /// The generation after this one.

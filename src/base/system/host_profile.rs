@@ -24,7 +24,7 @@ pub struct HostProfile {
     /// Whether the nodes usually reach each other over TCP.
     pub has_tcp: bool,
     /// Whether the nodes are async tasks on a runtime that elara builds. The seed varies their
-    /// order.
+    /// order, unless the scenario sets `cpu.fifo-tasks`.
     pub has_tasks: bool,
     /// Whether the clients are programs. Each has a machine, and so has an administrator. They
     /// reach the nodes over their own connections, not with elara's requests. Scenarios of such a

@@ -2,9 +2,9 @@
 //! time to spread, every node returns all of them.
 //!
 //! An update is *known* from its acknowledgement on, or from the first read that returns it.
-//! [`VisibilityDeadline`] decides when a read must show it. A run is *ok* only if every node has
-//! answered a read in the recovery phase that shows all. While one lacks something, the final reads
-//! are repeated.
+//! [`VisibilityDeadline`] decides when a read must show it. A run is *ok* only if every node that
+//! serves clients has answered a read that is late enough, and shows all. While one lacks
+//! something, the final reads are repeated.
 //!
 //! So there are two deadlines. A read that lacks an update which it *should* show is only
 //! incomplete. A read that lacks an update which it *must* show is a violation.
@@ -129,8 +129,8 @@ impl Reads {
         self.checked.values().any(|is_complete| !is_complete)
     }
 
-    /// The verdict if no read was a violation. It is *ok* if the last late read of every node was
-    /// complete. A read is late if it should show some update.
+    /// The verdict if no read was a violation. It is *ok* if every node that serves clients has
+    /// answered a late read (one that should show some update), and its last one was complete.
     fn verdict(&self, has_known_update: bool) -> Verdict {
         if !has_known_update {
             return Verdict::Vacuous("no update was acknowledged".into());

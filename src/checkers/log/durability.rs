@@ -145,8 +145,8 @@ impl Durability {
         }
     }
 
-    /// Forgets the writes that every node has in a snapshot, which are those up to the log's
-    /// `floor`. A write stays if nodes have applied different entries at its index.
+    /// Forgets the acknowledged writes up to the log's `floor`: every node that does not lag far
+    /// has them in a snapshot. A write stays if nodes have applied different entries at its index.
     fn settle(&mut self, run: &RunState) {
         let contested = &self.contested;
         self.records.settle(|entry| {

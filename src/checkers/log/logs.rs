@@ -311,8 +311,8 @@ impl ReplicatedLog {
         }
     }
 
-    /// Raises the floor to the oldest snapshot of any node. A node that lags by more than [`SLACK`]
-    /// entries does not hold the floor back.
+    /// Raises the floor to the oldest snapshot of any node. A node that lags holds it back by at
+    /// most [`SLACK`] entries from the newest snapshot.
     fn raise_floor(&mut self) {
         let snapshots = self.nodes.iter().filter_map(|node| node.snapshot_index);
         let lowest = snapshots.clone().min().unwrap_or_default();

@@ -56,7 +56,7 @@ struct RecoveryEquivalence {
 type Problem = (String, Evidence);
 
 impl RecoveryEquivalence {
-    /// Remembers that `entry` was appended at `index`. Evicts the indices through `floor`.
+    /// Remembers that `entry` was appended at `index`. A new index evicts those through `floor`.
     fn record_append(&mut self, index: LogIndex, entry: LogEntry, floor: LogIndex) {
         match self.appended.get_mut(index) {
             None => self.appended.set(index, vec![entry], floor),
@@ -134,7 +134,8 @@ fn different_state(
 }
 
 /// The first entry that was durable in the log `before` the restart, and is missing from the log
-/// that the node has `found`. The `base` of a log is the last index that its snapshot covers.
+/// that the node has `found`, unless a snapshot has replaced the log. The `base` of a log is the
+/// last index that its snapshot covers.
 fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Option<Problem> {
     if is_replaced_by_snapshot(before, found) {
         return None;

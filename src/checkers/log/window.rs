@@ -11,7 +11,7 @@ use elara_base::primitives::ids::LogIndex;
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;
 
-/// A window of this length or more no longer grows to span a gap between indices.
+/// A window of this length or more no longer grows to span a gap of several indices.
 const GAPS_UNTIL: usize = 1 << 20;
 
 /// At most one value for each index in a range of the log.

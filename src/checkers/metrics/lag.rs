@@ -18,7 +18,7 @@ struct Replicas {
 
 impl LagMeter {
     /// Records that a node has applied the log through `index`. A node's lag grows until the node
-    /// applies an entry, so its maximum occurs just before this call, or at the end of the run.
+    /// applies an entry, so its maximum occurs just before this call, or at the end of the load.
     pub fn on_applied(&mut self, group: GroupId, node: NodeId, LogIndex(index): LogIndex) {
         let Replicas { applied, highest } = self.groups.entry(group).or_default();
         applied.resize(applied.len().max(node.index() + 1), None);

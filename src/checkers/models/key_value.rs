@@ -129,8 +129,8 @@ impl SequentialSpecification for KeyValue {
         }
     }
 
-    /// Whether increments or appends can turn `state` into `goal`. Only these two functions have a
-    /// result that depends on the state.
+    /// Whether increments or appends may turn `state` into `goal`; `true` does not prove it. The
+    /// other updates leave a state that does not depend on the one before.
     fn may_reach(&self, state: &Value, goal: &Value) -> bool {
         match (state, goal) {
             (Value::Nil, _) | (Value::Int(_), Value::Int(_)) => true,

@@ -85,7 +85,7 @@ fn is_blocked(
         of_function.filter(|other| other.may_precede(dequeue))
     };
 
-    // The element must be in the queue, or be enqueued in time.
+    // The element must be in the queue, or be enqueued in time. Nil means an empty queue.
     let position = queued.iter().position(|other| other == element);
     if position.is_none()
         && *element != Value::Nil

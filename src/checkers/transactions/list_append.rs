@@ -252,7 +252,7 @@ impl<'a> ListAppend<'a> {
             .rfind(|&version| table.unaborted_writer(version).is_some())
     }
 
-    /// Adds a write-write dependency between the writers of consecutive elements of each list.
+    /// Adds write-write dependencies between the writers of consecutive versions of reliable keys.
     fn add_write_dependencies(&self, table: &TransactionTable<'a>, graph: &mut GraphBuilder) {
         for versions in self.keys.iter().filter(|versions| versions.is_reliable) {
             let mut last = None;

@@ -216,7 +216,7 @@ fn intern_reads(table: &mut TransactionTable<'_>) {
     }
 }
 
-/// Reduces an access to the version that it read first and the version that it wrote last.
+/// Reduces an access to the version that it read before any write, and the last that it wrote.
 fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
     let is_read = |position: u32| {
         table.operation(access.transaction, position).function == MicroFunction::Read

@@ -231,7 +231,7 @@ fn add_warnings(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     }
 }
 
-/// One sentence for each possible loss. Files that were removed or replaced are left out.
+/// One sentence for each different possible loss, except of data in removed or replaced files.
 fn at_risk(unsynced: &Unsynced) -> Vec<String> {
     struct Occurrences {
         first: usize,

@@ -21,8 +21,8 @@ pub(super) const FIRST_OF_KIND: usize = 3;
 /// The greatest share of one crash point in the budget.
 const SHARE_MAX: usize = 512;
 
-/// The greatest share of a crash point that has failed already. Most of its further states would
-/// fail for the same reason, and the user is waiting for the diagnosis.
+/// The greatest share of a crash point that has failed already, unless mistakes are known. Most of
+/// its further states would fail for the same reason, and the user is waiting for the diagnosis.
 const SHARE_AFTER_FAILURE: usize = 16;
 
 /// A crash point that may have untried states.

@@ -34,8 +34,8 @@ const SUMMARIZED_MAX: usize = 25;
 /// The number of changed fields that a fold shows of each node.
 const FIELDS_MAX: usize = 3;
 
-/// The steps of a stepped run until the violation, with the routine ones folded. A step is not
-/// folded away if it has an essential event of the heuristically `selected` steps.
+/// The steps of a stepped run until the violation, with the routine ones folded. A step with an
+/// essential event of the heuristically `selected` steps is folded only as a mere repetition.
 pub(super) fn fold_routine_steps(
     listing: &Listing<'_>,
     selected: &[ExplanationStep],

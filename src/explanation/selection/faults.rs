@@ -31,7 +31,7 @@ const DISKS_MAX: usize = 3;
 /// The number of log lines that are searched for the names of lost files.
 const COMPLAINTS_MAX: usize = 20;
 
-/// Whether a fault can destroy the state of a node.
+/// Whether a fault can destroy the state of a node. A membership change counts too.
 fn destroys_state(span: &FaultSpan) -> bool {
     let traits = span.fault.traits();
     matches!(traits.process, ProcessEffect::Stopped | ProcessEffect::Disrupted)

@@ -92,7 +92,7 @@ impl<'a> Selection<'a> {
 
     /// Picks a node's note and its background. If the note names files, the background is the note
     /// that created or removed them. If it names a data partition, the background is the latest
-    /// claim to own that partition, provided that another node has made it.
+    /// claim of an involved node to own that partition, unless it is the note's own node.
     pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
         let Some(note) = note_of(event) else { return };
         self.pick([event], if is_flagged(event) { Essential } else { relevance });

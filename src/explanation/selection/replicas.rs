@@ -199,8 +199,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the last election, and an older leader that has not stepped down, unless an election
-    /// is picked already. If nodes are stuck, also picks their last votes.
+    /// Picks the last election, and an older leader that has not stepped down, if the leader
+    /// matters and no election is picked yet. If nodes are stuck, also picks their last votes.
     pub(super) fn pick_leader(&mut self) {
         let Some(now) = self.index.event(*self.period.end()) else { return };
         let claims = self.index.select(Interest::ELECTIONS, now.number);

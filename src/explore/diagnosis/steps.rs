@@ -1,5 +1,5 @@
-//! The steps of nodes, from the trace of a run: their disk writes, their syncs, and the messages
-//! that they send.
+//! The steps of nodes, from the trace of a run: their writes, syncs and other changes of the disk,
+//! and the messages that they send.
 
 use std::panic::Location;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 //! requests and restarts. A *timed* one has faults and operations at given times.
 //!
 //! The cause of a bug in a protocol is usually in a message, and only steps show each one. So a
-//! timed failure is tried as steps too, in the order of its trace. It stays timed if it needs its
-//! times, a clock or a disk.
+//! timed failure of a user's nodes is tried as steps too, in the order of its trace, if they must
+//! survive any order. It stays timed if it needs its times, a clock or a disk.
 //!
 //! The other way round, a stepped run that loses unsynced data is tried with only its restarts,
 //! because the search for a missing fsync needs faults at times. elara's own systems prefer that
@@ -31,8 +31,8 @@ const TIMED_LENGTH_MAX: Duration = Duration::from_secs(600);
 /// This many timers do not hide the other steps, however few those are.
 const FEW_TIMERS: usize = 10;
 
-/// Continues with only the restarts of the original run, as timed faults, if that run is stepped.
-/// Returns whether these fail too. `original_run` is not cut at the violation.
+/// Continues with only the restarts of the original run, as timed faults, if that run is stepped
+/// and not too long. Returns whether these fail too. `original_run` is not cut at the violation.
 pub(super) fn try_times(shrinker: &mut Shrinker<'_>, original_run: &RunReport) -> bool {
     if shrinker.original.steps.is_none() || length_of(original_run) > TIMED_LENGTH_MAX {
         return false;

@@ -184,8 +184,8 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
     if system.is_built_by_user() && !cluster.is_uniform() {
         smaller = Cluster { regions: smaller.regions, ..cluster.resized(system.kinds, &sizes) };
     } else {
-        // Numbered names must match the ids, which appear in messages. Other names stay as they
-        // are.
+        // Numbered names must match the ids, which appear in messages. Other names stay with their
+        // nodes, unless the run is stepped or the nodes know their names.
         let first = system.host.first_node_number.unwrap_or(1);
         let numbered = Cluster::numbered_from(first, members.len()).names;
         let keeps_names = !cluster.names.starts_with(&numbered)

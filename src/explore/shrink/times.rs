@@ -105,8 +105,8 @@ fn ending_at(scenario: &Scenario, duration: Duration) -> Option<Scenario> {
     Some(shorter)
 }
 
-/// The scenario whose faults end by the time `healing`, and whose clients then go on for a moment.
-/// Some harm shows only then. `None` unless that cuts a fault short.
+/// The scenario whose faults with a length end by the time `healing`, and whose clients then go on
+/// for a moment. Some harm shows only then. `None` unless that cuts a fault short.
 fn healed_at(scenario: &Scenario, healing: Duration) -> Option<Scenario> {
     let mut shorter = ending_at(scenario, healing + LOAD_AFTER_HEALING)?;
     let healing = Instant::ZERO + healing;

@@ -46,7 +46,7 @@ impl EdnParser {
                     )));
                 }
                 (None, _) => return Ok(None),
-                // `#_` discards the next value. Any other `#` starts a tag, which is skipped.
+                // `#_` discards the next value. A set is an error here, and a tag is skipped.
                 (Some(b'#'), _) => {
                     bytes.next()?;
                     match bytes.peek()? {

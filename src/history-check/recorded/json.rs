@@ -199,7 +199,6 @@ fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineErr
             pairs.collect::<Result<_, _>>().map(sorted_list)
         }
         b'"' => parse_string(text, line),
-        // The first byte tells `null`, `true` and `false` from a number.
         b'n' => Ok(Value::Nil),
         b't' | b'f' => Ok(Value::from(text)),
         _ => Ok(number_value(text)),

@@ -1,7 +1,7 @@
 //! Linux AIO, for regular files and directories. See `io_submit`(2).
 //!
-//! A request runs the ordinary call when it is submitted, but does not wait for a sync: it
-//! completes when the sync ends. So its data is as durable as after the ordinary call.
+//! A request runs the ordinary call when it is submitted, but does not wait for the sync of a file:
+//! it completes when that ends. So its data is as durable as after the ordinary call.
 //!
 //! A handler that must wait returns the pseudo-error `BLOCKED`, and later runs again from its
 //! start. `call.progress.transferred` counts the requests or events that it has already handled.

@@ -85,8 +85,8 @@ pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::data(0..u64::MAX))
 }
 
-/// Starts a sync, and blocks until it ends. The handler then runs again, and `resume_sync` has the
-/// result. While the thread waits, the result is the pseudo-error `BLOCKED`.
+/// Syncs a file or a directory. For a file of the disk, it returns the pseudo-error `BLOCKED` until
+/// the sync ends. The handler then runs again, and `resume_sync` has the result.
 fn sync_descriptor(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     let description = call.description(fd)?;
     let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd, scope));

@@ -82,7 +82,6 @@ pub(crate) fn writev(
     transfer(call, Direction::Write, fd, UserBuffers::Vectored(vectors.0, count), None, NO_FLAGS)
 }
 
-/// Reads at `offset` into `count` buffers, whose `iovec` array is at `vectors`.
 pub(crate) fn preadv(
     call: &mut Call<'_>,
     fd: Fd,
@@ -94,7 +93,6 @@ pub(crate) fn preadv(
     transfer(call, Direction::Read, fd, buffers, Some(offset), NO_FLAGS)
 }
 
-/// Writes `count` buffers, whose `iovec` array is at `vectors`, at `offset`.
 pub(crate) fn pwritev(
     call: &mut Call<'_>,
     fd: Fd,

@@ -103,7 +103,7 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
     inode.check_access(read_permission | write_permission)?;
 
     match (&inode.body, inode.kind()) {
-        // A link in `/proc/self/fd` to an object without an inode. Only a terminal or a pipe can be
+        // A link in `/proc/self/fd` to an object outside the tree. Only a terminal or a pipe can be
         // opened again.
         (Body::Generated(Generated::Object(object)), _) => {
             if let Some(terminal) = object.downcast::<TerminalEnd>() {

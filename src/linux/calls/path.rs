@@ -192,8 +192,8 @@ enum DirentLayout {
     Legacy,
 }
 
-/// Writes as many entries of a directory as fit into `size` bytes, and returns their total length.
-/// The directory's position counts entries. `EINVAL` if not even one fits.
+/// Writes as many entries of a directory as fit into `size` and `ENTRIES_BYTES_MAX`, and returns
+/// their total length. The directory's position counts entries. `EINVAL` if not even one fits.
 fn read_entries(
     call: &mut Call<'_>,
     fd: Fd,

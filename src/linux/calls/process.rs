@@ -42,7 +42,7 @@ pub(crate) fn vfork(call: &mut Call<'_>) -> Result<Pid> {
 }
 
 /// Creates a thread or a process, and returns its id. `fourth` and `fifth` are the address for the
-/// child's id, and its thread-local storage.
+/// child's id and its thread-local storage, in an order that depends on the architecture.
 pub(crate) fn clone(
     call: &mut Call<'_>,
     flags: i32,
@@ -56,7 +56,6 @@ pub(crate) fn clone(
         return wait_for_exec(call, child);
     }
 
-    // The order of the last two arguments depends on the architecture.
     let (child_tid, tls) =
         if cfg!(target_arch = "x86_64") { (fourth, fifth) } else { (fifth, fourth) };
 

@@ -73,7 +73,7 @@ fn encode_stat(status: &Status) -> Structure {
     stat
 }
 
-/// Returns the fields of `stat`, whichever ones `mask` asks for.
+/// Returns all fields of `stat`, regardless of which ones `mask` asks for.
 pub(crate) fn statx(
     call: &mut Call<'_>,
     directory: Fd,

@@ -1,10 +1,10 @@
 //! The steps before and after a change of an inode: copying a real file, and updating the
 //! attributes.
 //!
-//! A *real* file or directory is one of the machine on which elara runs. It is durable. So its copy
-//! is installed on the simulated disk as if it had always been there, with a *whiteout*: an empty
-//! file that hides the real name for ever. From then on the copy is a file like any other, also
-//! when power fails.
+//! A *real* file or directory is one of the machine on which elara runs. It is durable. So, except
+//! in a tmpfs mount, its copy is installed on the simulated disk as if it had always been there,
+//! with a *whiteout*: an empty file that hides the real name for ever. From then on the copy is a
+//! file like any other, also when power fails.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;

@@ -39,7 +39,7 @@ impl Drop for Handle {
 }
 
 /// Performs an operation that takes time, can fail, or changes the disk. System calls perform all
-/// such operations through this function.
+/// such operations through this function, except `install` and those of `write_stores`.
 pub(super) fn perform<T>(
     call: &mut Call<'_>,
     operation: impl FnOnce(&mut Disk<'_>) -> DiskResult<T>,

@@ -157,7 +157,7 @@ impl Inode {
 
     /// Checks the user's permission for a combination of `R_OK`, `W_OK` and `X_OK`.
     pub fn check_access(&self, wanted: i32) -> Result {
-        // Root owns the generated files, so the bits for others apply. The user owns all the rest.
+        // For generated files the bits for others apply, and for all the rest those for the owner.
         let shift = if self.volume == Volume::System { 0 } else { 6 };
         let missing = wanted as u32 & !(self.attributes.borrow().mode >> shift);
         // A read-only real file is writable, unless a program has set that mode: the write goes to
@@ -237,7 +237,6 @@ impl Inode {
         }
     }
 
-    /// The result of `stat`.
     pub fn status(&self, call: &mut Call<'_>) -> Result<Status> {
         let special_device = match &self.body {
             Body::Generated(Generated::Object(description)) => {

@@ -1,5 +1,5 @@
 //! Builds the tree of a starting program from the node's disk and memory. That takes no virtual
-//! time: content is read when it is needed.
+//! time, except to pass on stores to shared mappings: content is read when it is needed.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,8 +21,8 @@ use crate::files::real::INSTALLED_AT;
 use crate::files::{GENERATED, HOME, PageCache, disk, real};
 use crate::inputs::{self, RealFile};
 
-/// Checks that a command can start in a real directory, and returns its path without symbolic
-/// links. An error is a message for the user.
+/// Checks that a server or a command can start in a real directory, and returns its path without
+/// symbolic links. An error is a message for the user.
 pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     let refusal =
         |why: &str| format!("{} cannot be the working directory: {why}", folder.display());

@@ -143,8 +143,8 @@ impl PageCache {
     }
 
     /// Passes the previous program's stores on to the files of the new tree. `inodes` has these
-    /// files, by inode number. After a power failure only some stores survive; otherwise all do,
-    /// unsynced.
+    /// files, by inode number. If the disk was altered, no stores survive, and after a power
+    /// failure only some; otherwise all do, unsynced.
     pub(super) fn end_mount(
         &self,
         machine: &mut Machine<'_>,

@@ -24,7 +24,7 @@ use crate::files::open_file::DirectoryEntry;
 use crate::inputs::{self, DIRECTORY_MODE, RealFile};
 
 /// The timestamp of the inodes that have none of their own, such as real directories: a day before
-/// each run begins.
+/// the default date of a run.
 pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
 
 /// The inode for a name in a real directory. Changes of it will go to `volume`.

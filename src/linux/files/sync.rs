@@ -104,8 +104,8 @@ pub(crate) fn sync_after_write(flags: i32, bytes: Range<u64>) -> SyncScope {
     SyncScope { bytes, has_inode: flags & libc::O_SYNC == libc::O_SYNC }
 }
 
-/// Syncs the part `scope` of a regular file, and then returns `value`. It blocks the call, whose
-/// handler then runs again from its start. So the handler must begin with [`resume_sync`].
+/// Syncs the part `scope` of a regular file, and then returns `value`. If the file is on the disk,
+/// the call blocks and runs again from its start. So its handler must begin with [`resume_sync`].
 pub(crate) fn sync_file(
     call: &mut Call<'_>,
     inode: &Inode,

@@ -118,8 +118,8 @@ pub(super) fn list(directory: &Path) -> Vec<ListedName> {
     names
 }
 
-/// The CRC-32C of a real file; `None` if the file cannot be read. Each version of a file is read
-/// once, because the shrinker replays a record thousands of times.
+/// The CRC-32C of the first `CHECKED_BYTES_MAX` of a real file; `None` if it cannot be read. Each
+/// version of a file is read once, because the shrinker replays a record thousands of times.
 pub(super) fn checksum(path: &Path) -> Option<u32> {
     static KNOWN: Mutex<BTreeMap<[u64; 5], u32>> = Mutex::new(BTreeMap::new());
     let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);

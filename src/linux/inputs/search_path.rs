@@ -76,9 +76,9 @@ pub(super) fn for_shim(pinned: &str, has_program: impl Fn(&&str) -> bool) -> Opt
     Some(folders.join(":"))
 }
 
-/// The target of the link with this name: the file that a shell would find on the pinned `PATH`.
-/// `None` if there is no such file, or if it is in a system folder and so needs no link. `real`
-/// maps a path to that of this machine.
+/// The target of the link with this name: the file that a shell would find on the pinned `PATH`,
+/// without its node-local folders. `None` if there is no such file, or if it is in a system folder
+/// and so needs no link. `real` maps a path to that of this machine.
 pub(super) fn link_target(
     pinned: &str,
     name: &OsStr,

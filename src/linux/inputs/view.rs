@@ -149,7 +149,8 @@ impl View {
 
     /// Finds a recorded program that is no longer in its folder of the recorded `PATH`, but is on
     /// the user's `PATH`. Returns its old and its new path. If its whole prefix is missing, such as
-    /// `/home/ci/.pyenv`, it returns the two prefixes: the libraries have moved with the program.
+    /// `/home/ci/.pyenv`, and both folders have the same name, it returns the two prefixes: the
+    /// libraries have moved with the program.
     fn find_program(&self, path: &Path) -> Option<(PathBuf, PathBuf)> {
         let old = path.parent()?;
         let name = path.file_name()?;

@@ -37,8 +37,8 @@ impl RunInputs {
     /// Adds the inputs of another run. Stops at the first file about which the two disagree, and
     /// returns its path.
     fn add(&mut self, other: Self) -> Option<PathBuf> {
-        // Only the folders that exist are on the `PATH`. So a difference means that a folder was
-        // created or removed.
+        // The `PATH` leaves out most folders that do not exist. So a difference means that a folder
+        // was created or removed.
         let [ours, theirs] = [&self.view, &other.view].map(|view| {
             view.search_path.iter().flat_map(|path| path.split(':')).collect::<Vec<_>>()
         });

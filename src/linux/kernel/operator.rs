@@ -90,7 +90,7 @@ impl Kernel {
         self.clock.update(machine);
 
         // Fork a real process: no flags, no new stack, and no thread pointer. Any real process will
-        // do as the parent: it is confined, and passes nothing else on.
+        // do as the parent: it is confined, and passes on only its real limits on memory.
         let parent = self.threads.values_mut().next().ok_or("the program has ended")?;
         let tracee = Tracer::clone(&mut self.tracer, &mut parent.tracee, 0, Pointer::NULL, 0)
             .map_err(|error| format!("`fork` failed: {error}"))?;

@@ -91,7 +91,7 @@ impl Kernel {
         false
     }
 
-    /// Where a call writes, sends or syncs. `None` for all other calls.
+    /// Where a call has its effect. `None` if a stall does not count this call.
     fn output_of(&self, pid: Pid, request: &Request) -> Option<Output> {
         match table::name(request)? {
             "write" | "writev" | "pwrite64" | "pwritev" | "pwritev2" => {

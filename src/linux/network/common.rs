@@ -82,7 +82,6 @@ impl SocketCommon {
         self.queues.wake_both();
     }
 
-    /// Ends reading and writing.
     pub(super) fn shut_both(&self) {
         self.is_write_shut.set(true);
         self.shut_reading();

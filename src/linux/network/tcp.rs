@@ -254,7 +254,6 @@ impl Tcp {
         self.after_change(id);
     }
 
-    /// Handles a segment that belongs to the connection of endpoint `id`.
     fn receive_known(&mut self, id: SocketId, segment: TcpSegment) {
         // The third segment of the handshake is an acknowledgement, which is `Data` without bytes.
         // If the listener cannot queue the connection, the segment is dropped.

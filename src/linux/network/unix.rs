@@ -147,8 +147,9 @@ impl Unix {
         Ok(end)
     }
 
-    /// Closes a socket, frees its name, and ends its peer's connection. The peer gets `ECONNRESET`
-    /// if messages were unread, or if `is_abrupt`: nobody has accepted this connection.
+    /// Closes a socket, and frees its abstract name. Unless it is a datagram socket, its peer's
+    /// connection ends, with `ECONNRESET` if messages were unread, or if `is_abrupt`: nobody has
+    /// accepted this connection.
     fn close(&self, end: &UnixEndpoint, is_abrupt: bool) {
         let name = end.state.borrow().name.clone();
         let mut state = end.state.replace(State { name, is_closed: true, ..State::default() });

@@ -169,7 +169,7 @@ fn patch_sites(file: BorrowedFd<'_>) -> Result<Vec<PatchSite>> {
     Ok(found.sites)
 }
 
-/// Searches the code of a file. `None` if it is not an ELF file for x86-64.
+/// Searches the code of a file. `None` if it cannot be read, or is not an ELF file for x86-64.
 fn scan(file: &File) -> Option<FileScan> {
     let header = Structure(read(file, 0, elf::HEADER_SIZE as u64)?);
     if !header.0.starts_with(b"\x7fELF") || header.get::<u16>(elf::E_MACHINE) != libc::EM_X86_64 {

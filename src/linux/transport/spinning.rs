@@ -137,7 +137,7 @@ impl Tracer {
 
     /// Makes `steps` single steps, and looks for a cycle in the registers after them. If the cycle
     /// changes no memory, the thread is *parked*: it stays at the start of the cycle until another
-    /// thread has run. `None` if the thread should go on.
+    /// thread has run or a signal arrives. `None` if the thread should go on.
     fn search_cycle(&mut self, tracee: &mut Tracee, steps: usize) -> Result<Option<Halt>> {
         let Steps { states, operands, halt } = self.single_steps(tracee, steps)?;
 

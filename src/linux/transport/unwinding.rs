@@ -155,7 +155,7 @@ impl Module<'_> {
         self.tables.get_or_init(|| self.read_tables(memory)).as_ref()
     }
 
-    /// Reads the unwinding tables from the process's memory. `None` if the file has none.
+    /// Reads the unwinding tables from the process's memory. `None` if none can be read.
     fn read_tables(&self, memory: Memory) -> Option<Tables> {
         let read =
             |at, length: u64| memory.bytes(Pointer(at), length.min(TABLE_BYTES_MAX) as usize).ok();

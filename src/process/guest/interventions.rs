@@ -127,7 +127,7 @@ impl Interventions {
                     return Some(InterventionResult::NoProcess);
                 }
 
-                // A server sends far more often than it writes to a file, so half of the pauses
+                // A server sends far more often than it writes to a file, so half of the stalls
                 // wait for a call on a file.
                 let is_at_file = random.is_multiple_of(2);
                 // Choose a limit of 16, 8, 4 or 2 calls, and then a random number below it.

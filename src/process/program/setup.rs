@@ -149,7 +149,7 @@ impl Program {
     }
 
     /// Goes on to the next stage if all nodes have reached this one, and otherwise polls again
-    /// after twice the time. `waited` is the time since the last poll.
+    /// after twice the time, up to a limit. `waited` is the time since the last poll.
     pub(super) fn continue_setup(&mut self, waited: Duration, ctx: &mut Context<'_, Self>) {
         let stage = self.stage.get();
         assert!(

@@ -114,7 +114,7 @@ impl CheckCommand {
         ctx.reply(self.token, Reply::ok(Value::Nil));
     }
 
-    /// Remembers why an attempt has failed, and sets the timer for the next one.
+    /// Remembers why an attempt has failed, and sets the timer for the next one or the deadline.
     fn retry(&mut self, end: Incident, ctx: &mut GuestContext<'_>) {
         self.failure = Some((end, self.last_lines()));
         ctx.set_timer(ATTEMPT_TIMER, RETRY_INTERVAL.min(self.deadline.since(ctx.now())));

@@ -48,7 +48,7 @@ pub(super) struct ClientProgram {
     pending: Option<Request>,
     /// The steps that remain, if this machine takes them.
     setup: Option<Setup>,
-    /// The number of operations since the last one that succeeded or failed definitely.
+    /// The number of operations since the last success or definite failure; 1 if a command failed.
     unanswered: u64,
     /// The reason why the last of them has no result.
     no_result_reason: NoResultReason,

@@ -28,7 +28,7 @@ pub(super) struct Forbidden {
     is_set_up: bool,
     /// The signature of a server's exit, kept until its stop follows.
     exit_signature: Option<String>,
-    /// A server that was killed before its grace period was over, because the faults ended.
+    /// A server that was killed within its grace period, for example because the faults ended.
     killed_early: Option<NodeId>,
     /// The last invocation of each client.
     invoked: SortedMap<ClientId, HistoryEvent>,
@@ -52,8 +52,8 @@ impl Forbidden {
         Some(Violation::new(event.at, message).because(event).about(*request))
     }
 
-    /// If the event is a notice, returns its kind and the violation for it. The caller decides
-    /// whether that kind is forbidden.
+    /// If the event is a notice, returns its kind and the violation for it, except for a kill
+    /// within the grace period. The caller decides whether that kind is forbidden.
     fn violation_of(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
         let incident = self.damaged.observe(event);
         if let Some(incident) = incident

@@ -136,8 +136,8 @@ impl Server {
         }
     }
 
-    /// Reads the new lines of the log, and reports a sign of a bug. A panic during the set-up is
-    /// most often about a wrong setting, so it only makes the run unknown.
+    /// Reads the new lines of the log, and reports a sign of a bug, unless the disk has failed. A
+    /// panic during the set-up is most often about a wrong setting, so it is not reported either.
     fn read_log(&mut self, lines: &[String], ctx: &mut GuestContext<'_>) {
         if lines.is_empty() {
             return;
@@ -185,10 +185,10 @@ impl Server {
         }
     }
 
-    /// Reports the end of the server, and stops its node. A crash is a violation. An exit is not,
-    /// because a server may exit for its supervisor to start it again. A crash that the log has
-    /// announced also counts as an exit: the line of the log is already the violation, or the
-    /// scenario ignores it.
+    /// Stops the node, and reports the server's end unless the set-up is not over or the disk has
+    /// failed. A crash is a violation. An exit is not, because a server may exit for its supervisor
+    /// to start it again. A crash that the log has announced after the set-up also counts as an
+    /// exit: the line of the log is already the violation, or the scenario ignores it.
     fn on_end(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
         let is_deliberate = end.crash_signal().is_none_or(|signal| signal == "SIGABRT");
         let (error, is_announced) =

@@ -33,7 +33,7 @@ pub(super) struct Beliefs<'a> {
 }
 
 impl<'a> Beliefs<'a> {
-    /// The view, with a row for each node that ever has a belief; `None` if none has.
+    /// The view of those of the first `NODES_MAX` nodes that ever have a belief; `None` if none.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut view = Self { script, nodes: SortedMap::new(), initial: SortedMap::new() };
         for event in script.trace() {

@@ -102,7 +102,7 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         places.extend((0..count).map(|lane| place(lane, None, on_ring(lane as i32, count as i32))));
     }
 
-    // The clients of the last region are on the right, and all others on the left.
+    // With columns, the clients of the last region are on the right. All others are on the left.
     let clients = cluster.names.len()..script.scene.lanes.len();
     let last_region = if has_columns { columns.last().and_then(|(name, _)| *name) } else { None };
     let (right, left): (Vec<usize>, Vec<usize>) =

@@ -53,7 +53,7 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    /// Finds the message types to hide, and in a short run the events that follow from requests.
+    /// Finds the message types to hide, and the effects of requests in a short run with no lesson.
     pub fn new(script: &Script<'_>, views: &[StateView]) -> Self {
         let index = script.words.index();
         let nodes = script.run.overview.cluster.names.len() as u32;

@@ -145,8 +145,8 @@ pub(super) struct Logs<'a> {
 }
 
 impl<'a> Logs<'a> {
-    /// The view of the main group's logs; `None` if they stay empty and the scene does not ask for
-    /// them.
+    /// The view of the main group's logs; `None` if they stay empty, unless the scene asks for them
+    /// and some node has one.
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let mut logs = SortedMap::new();
         let mut length = 0;
@@ -372,7 +372,7 @@ impl Painter for Logs<'_> {
         }
         lost.sort();
 
-        // The last row has the lost writes, or else the indexes.
+        // The last row has the lost writes, or else the indexes of a labelled log.
         if let Some(last) = lost.last() {
             canvas.label((8, y + 13), "small bad", "lost");
             self.draw_entries(canvas, "lost", y, &lost);

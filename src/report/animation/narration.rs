@@ -60,7 +60,7 @@ impl Narration {
     }
 
     /// Adds captions for the time from the first action in the playground, `action_ns`, to the
-    /// `captions` before it. A *branch* is the period from one action to the next.
+    /// `captions` before it. A *branch* is the period from an action to the next or to recovery.
     fn of_branch(script: &Script<'_>, mut captions: Vec<TimedCaption>, action_ns: u64) -> Self {
         let mut end = action_ns;
         for branch in &script.run.overview.branches {

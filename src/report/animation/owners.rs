@@ -2,7 +2,7 @@
 //! a span on two clocks, its own and the grantor's.
 //!
 //! A bar is pale where the owner's lease is over by its own clock, and red where two nodes both
-//! believe that they own the partition.
+//! believe that they own the partition, and neither's lease is over.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -145,8 +145,8 @@ impl<'a> Owners<'a> {
         }
     }
 
-    /// Draws the row of a partition, with a lane for each owner. It marks a long gap in which no
-    /// owner serves the partition, and the times at which two do.
+    /// Draws the row of a partition, with a lane for each owner. It marks the present gap if no
+    /// owner has served the partition for long, and the times at which two serve it.
     fn draw_range(&self, canvas: &mut Canvas, range: KeyRange, top: i32, now: u64) {
         let name = match (range.first, range.last) {
             (0, u64::MAX) => "all keys".to_owned(),
@@ -312,7 +312,7 @@ impl Painter for Owners<'_> {
             }
         }
 
-        // Vertical lines mark the present, and the first mistake once it has happened.
+        // Vertical lines mark the present and, outside lessons, the first mistake once it is made.
         let line_at = |ns: u64| format!("M{} {}V{y}", self.x(ns), TITLE_HEIGHT - 3);
         canvas.centred((self.x(now), y + 10), "tiny", "now");
         canvas.path(&line_at(now), "stop", "");

@@ -21,11 +21,11 @@ const CHANGES_MAX: usize = 240;
 const REPLAYS_MAX: usize = 10;
 /// The frames of the replay of a log.
 const REPLAY_FRAMES: usize = 4;
-/// The length of the animation without its pauses, at most, and the length of each kind of pause.
+/// The length of a section without its pauses, at most, and the length of each kind of pause.
 const LENGTH_MAX_MS: u64 = 16_000;
 const CAPTION_MS: u64 = 1_100;
 const REPLAY_MS: u64 = 130;
-/// A lesson also pauses this long for each letter of a caption: 240 words a minute.
+/// In a lesson, or with an action, each letter of a caption adds this pause: 240 words a minute.
 const LETTER_MS: u64 = 42;
 /// The animation begins this long before the first operation, fault or caption.
 const LEAD_IN_NS: u64 = 2_000_000;
@@ -176,7 +176,7 @@ fn section_index(actions: &[u64], ns: u64) -> usize {
     actions.partition_point(|action| *action <= ns)
 }
 
-/// The last caption: the verdict, after what the user's last action meant for the clients.
+/// The last caption: the verdict. Without a violation, the outcome of the last action precedes it.
 fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     let verdict = match (script.run.verdict, &*script.scene.violation) {
         (RunVerdict::Ok, _) if script.first_action().is_some() => {

@@ -8,7 +8,7 @@ use crate::metrics::{stands_out, time_text};
 use crate::narrative::{NotableEvent, Topic};
 use crate::text::with_thousands_separators;
 
-/// An outage is worth a sentence if it is this many times as long as the usual latency.
+/// An outage is worth a sentence if it is more than this many times as long as the usual latency.
 const OUTAGE_LATENCIES_MIN: u64 = 20;
 /// An outage that begins just before its fault is listed at the fault. The gap must be less than
 /// the outage's length divided by this.

@@ -10,7 +10,7 @@ use crate::text::{Style, TextColor, count_of, precise, rows, span, wrapped};
 
 /// The width of the time before an event.
 const TIME_COLUMNS: usize = 15;
-/// The maximal number of rows for faults and leaders in a short report.
+/// The maximal number of rows for events other than effects in a short report.
 const ROWS_MAX: usize = 8;
 
 /// The first events and all effects, in order of time, and the number of the other events.

@@ -1,5 +1,5 @@
-//! The fields of a report that only runs of programs have: the last output of a broken node, and
-//! the measurements.
+//! The fields of a report with the last output of a broken program, the coverage points that
+//! programs have not reached, and the measurements of the checkers.
 
 use elara_base::words::join_list;
 use elara_run::report::{

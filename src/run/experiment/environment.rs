@@ -114,7 +114,8 @@ fn draw_link_delay(scenario: &mut Scenario, stream: &mut Stream) -> Option<Strin
     Some(format!("delays of about {}{tail}", duration_text(median)))
 }
 
-/// Puts the clients next to the servers in most seeds, and whenever the servers are far apart.
+/// Puts the clients next to the servers in most seeds, and whenever the servers are far apart. It
+/// does nothing if the seed may not choose `network.delay`.
 fn draw_client_delay(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_far = scenario.network.link.delay.typical() >= Duration::from_millis(10);
     if !may_randomize(scenario, "network.delay") || (stream.one_in(3) && !is_far) {
@@ -149,8 +150,8 @@ fn draw_client_count(scenario: &mut Scenario, stream: &mut Stream) -> Option<Str
     Some(format!("{} clients", group.count))
 }
 
-/// Picks the request rate. Operations dominate the cost of a run, and most bugs need few. The rate
-/// never exceeds the default under eventual consistency, where a backlog could outlast `recovery`,
+/// Picks the request rate. Operations dominate the cost of a run, and most bugs need few. The
+/// highest rates are left out under eventual consistency, where a backlog could outlast `recovery`,
 /// or if clients read a whole set, which keeps growing.
 fn draw_request_rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_eventual = scenario.has_eventual_level();

@@ -33,7 +33,7 @@ const USUAL_SHARES_ONE_IN: u64 = 3;
 
 /// Why a scenario has no stepped runs.
 pub(super) enum StepObstacle {
-    /// Its nodes cannot be stepped, whatever the settings are.
+    /// Its host cannot be stepped, or it has only one node.
     Nodes,
     /// A setting, as a clause.
     Setting(String),
@@ -87,7 +87,7 @@ pub(super) fn step_faults(
     })
 }
 
-/// Whether seeds must keep the delay, loss or duplication of the links.
+/// Whether seeds must keep a setting of the links, such as their delay or their loss.
 pub(super) fn has_fixed_links(scenario: &Scenario) -> bool {
     LINK_KEYS.iter().any(|key| scenario.is_fixed(key))
 }

@@ -27,8 +27,8 @@ const FULL_SIZE_ONE_IN: u64 = 16;
 /// One seed in this many has [`minimal_delays`].
 const MINIMAL_DELAYS_ONE_IN: u64 = 4;
 
-/// A limit of the system is halved at most this often. Far below its usual value, the extra work
-/// may outlast the system's timeouts.
+/// A limit of the system is halved at most this often, and a small one twice as often. Far below
+/// its usual value, the extra work may outlast the system's timeouts.
 const LIMIT_HALVINGS_MAX: u64 = 4;
 
 /// A limit up to this value, such as a batch size, is often lowered to 1, so that a fault can come
@@ -46,7 +46,7 @@ const SIZE_LIMIT_MIN: u64 = 256;
 const WINDOW_MIN: Duration = Duration::from_secs(5);
 const PROGRAM_WINDOW_MIN: Duration = Duration::from_secs(30);
 
-/// A change of the scenario. It returns a phrase for the report, unless it has changed nothing.
+/// A change of the scenario. It returns a phrase if it has something to report.
 pub(super) type Change = fn(&mut Scenario, &mut Stream) -> Option<String>;
 
 /// A way to reduce a run: the name of its random stream, the keys that it changes, and the change.

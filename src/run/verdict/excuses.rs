@@ -21,7 +21,7 @@ use crate::warnings::Warning;
 
 /// The effect of a circumstance on a violation, with the reason as a clause.
 pub enum Excuse {
-    /// It is not a violation, and does not make the run *unknown*.
+    /// It is not a violation. It makes the run *unknown* only if its checker stopped there.
     Dismisses(String),
     /// It may or may not be a violation, so the run is *unknown*.
     LeavesOpen(String),

@@ -83,8 +83,8 @@ impl Client {
                     actions,
                 );
             }
-            // A hint counts as a refusal if it names a node outside the cluster, or if the client
-            // has been redirected too often.
+            // A hint counts as a refusal if the operation is pinned, if the hinted node serves no
+            // clients, or if the client has been redirected too often.
             Reply::NotLeader(Some(leader))
                 if self.pinned_node.is_none()
                     && leader.index() < self.nodes.len()

@@ -70,7 +70,7 @@ pub(super) struct ClientPace {
     unserved_since: Option<Instant>,
     /// The earliest start of the next random operation.
     pub backs_off_until: Instant,
-    /// The client does not react to further faults that are due before this time.
+    /// Before this time, the client reacts to a fault that is due only if that starts a burst.
     ignores_faults_until: Instant,
     /// Why the client was last woken early. It decides the kind of the next operation.
     wake_reason: Option<WakeReason>,
@@ -156,8 +156,8 @@ impl Client {
         }
     }
 
-    /// Chooses a random operation. After a restart or a fault it prefers a read, to see stale or
-    /// lost data. After an election it prefers an update, which the old leader misses.
+    /// Chooses a random operation. After a restart or the end of a fault it prefers a read, to see
+    /// stale or lost data. After an election it prefers an update, which the old leader misses.
     pub(super) fn draw_operation(&mut self) -> Option<Operation> {
         let prefers_read = match self.pace.wake_reason.take() {
             _ if self.pace.awaits_recovery => Some(true),

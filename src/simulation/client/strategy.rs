@@ -15,13 +15,13 @@ use elara_base::primitives::random::Stream;
 
 use crate::world::nemesis::swarm::{StepFaults, choose, stream_of};
 
-/// Each extra (old messages, cuts at any moment, restarts) is in one of this many runs.
+/// Of the runs that allow an extra, such as old messages or restarts, one in this many has it.
 const EXTRA_ONE_IN: u64 = 3;
 
 /// The steps of a run with leader churn. They suffice for some dozens of terms.
 const CHURN_STEPS: u64 = 1_200;
 
-/// The share of actions among the inputs of a run with leader churn.
+/// The share of actions among the requests of a run with leader churn.
 const ACTION: Percent = 30;
 
 /// A chance, from 0 to 100.
@@ -30,7 +30,7 @@ pub(crate) type Percent = u64;
 /// One move of a random walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
-    /// A message arrives. If none is in flight, a timer fires.
+    /// A message arrives. If none can, a leader gets a request or a timer fires.
     Deliver,
     /// Several timers of one node fire.
     Burst,
@@ -71,7 +71,7 @@ pub(crate) struct MoveWeights([(Move, u64); 12]);
 
 impl MoveWeights {
     /// Draws the weights of one walk. Each walk has the moves that keep a cluster going. Each other
-    /// move is missing from a third of the walks.
+    /// move is missing from a third of the walks that allow it.
     fn of_seed(allowed: StepFaults, random: &mut Stream) -> Self {
         let mut required = |weight: u64| weight * random.one_of(&[1, 2, 4]);
         let burst = required(4);
@@ -133,7 +133,7 @@ pub struct StepStrategy {
     pub(crate) skips_time: bool,
     /// A new group is drawn when a node begins to lead.
     pub(crate) cut_at_election: Percent,
-    /// A new group is drawn when a client gets a result.
+    /// A new group is drawn when the operation of a client succeeds.
     pub(crate) cut_at_commit: Percent,
     /// Such a group is a minority.
     pub(crate) minority: Percent,
@@ -181,7 +181,7 @@ pub struct StepStrategy {
     pub(crate) reconfigure: Percent,
     /// It may leave any number of members, down to one.
     pub(crate) few_members: Percent,
-    /// Whether one node of an odd number stays out.
+    /// Whether one node stays out, if the nodes are all alike and their number is odd and above 3.
     pub(crate) has_even_members: bool,
 }
 
@@ -295,7 +295,7 @@ impl StepStrategy {
     }
 
     /// The scheduler's settings for a healthy cluster: all chances of a disturbance are 0, so each
-    /// message arrives, once and in order.
+    /// new message arrives, once and in order.
     pub(crate) fn undisturbed(&self) -> Self {
         Self { allowed: self.allowed, action: ACTION, ..Self::default() }
     }

@@ -3,8 +3,8 @@
 //! An *administrator* is an extra client that sends membership changes and runs commands.
 //!
 //! Each of these faults takes an idle administrator, so several may overlap. One with a duration is
-//! given up when it ends: the request stays in doubt and is not repeated, and a command is killed.
-//! A command is no operation of the history, so no checker judges it.
+//! given up when it ends: a command is killed, and a request stays in doubt and is not repeated
+//! (except in the recovery phase). No checker judges a command, because it is not in the history.
 
 use std::time::Duration;
 

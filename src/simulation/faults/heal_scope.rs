@@ -2,10 +2,10 @@
 //! (`recovery-heals` in a scenario).
 //!
 //! A system states how many nodes of each kind it may lose, so the rest is enough to check
-//! liveness. A random *core* of that size is healed. Each other node is switched off with
-//! probability 1/2. Otherwise it stays as it is: running, down, paused or isolated. Faults that
-//! only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may
-//! wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
+//! liveness. A random *core* of that size is healed. Each other node that is not spared is switched
+//! off with probability 1/2. Otherwise it stays as it is: running, down, paused or isolated. Faults
+//! that only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct
+//! design may wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
 //! With `"recovery-heals": "core"`, the faults that remain outlast the probes, and include each cut
 //! that spares the links within the core. That finds the leader that can send but not receive

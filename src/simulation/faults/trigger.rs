@@ -106,8 +106,8 @@ impl Simulation {
     }
 
     /// Begins the faults that wait for what this node has just reported about itself: that it is a
-    /// new leader or a candidate, has committed, or is recovering. A leader is new if its
-    /// generation (term in Raft) is higher than that of all earlier leaders.
+    /// new leader or a candidate, has committed, or is recovering. A leader is new if it is a real
+    /// server, or its generation (term in Raft) is higher than that of all earlier leaders.
     #[inline]
     pub(crate) fn check_claim_triggers(&mut self, node: NodeId, claim: Claim) {
         let trigger = match claim {

@@ -113,7 +113,7 @@ struct NodeView {
 enum Reaction {
     /// The step could not happen.
     Impossible,
-    /// A timer has fired, but the node has sent nothing and has kept its role.
+    /// A timer has fired, but the node has sent nothing, kept its role and served no client.
     Silent,
     Visible,
 }

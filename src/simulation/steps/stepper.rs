@@ -1,7 +1,7 @@
 //! Carries out steps. A *step* is one event that a scenario's list or the scheduler chooses, such
 //! as the delivery of a message, a timeout, a request or a restart.
 //!
-//! [`Stepper::hold_step_events`] is the only difference between stepped and timed runs. The
+//! [`Stepper::hold_step_events`] is the main difference between stepped and timed runs. The
 //! network, the timers and the clients queue their events as always, and it takes them out again.
 
 use std::ops::ControlFlow;

@@ -112,7 +112,7 @@ impl DurableClock {
 
 /// Returns this node's latest possible time, plus `margins` times the *margin*: the uncertainty of
 /// its wall clock plus `AHEAD_MAX`. No clock of the cluster has reached this time, unless its
-/// uncertainty is larger than this node's.
+/// uncertainty is larger than this node's, or a clock has started ahead after losing its bound.
 fn cluster_upper_bound(margins: u32, machine: &Machine<'_>) -> HybridTime {
     let WallReading { earliest, latest, .. } = machine.wall_clock();
     let uncertainty = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));

@@ -393,7 +393,7 @@ impl Storage {
         assert!(hard_state.generation >= saved.generation, "generations never decrease");
 
         superblock.current.hard_state = hard_state;
-        // Each write of the superblock also updates the index that recovery expects to find.
+        // This write also updates the last index that recovery expects to find.
         superblock.current.durable = durable;
         let result = match policy {
             WritePolicy::WriteThrough => superblock.write_through(disk),

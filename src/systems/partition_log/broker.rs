@@ -266,8 +266,8 @@ impl Broker {
         self.leader_timeout = ctx.random().duration(min, max);
     }
 
-    /// Ends the requests that have timed out. Then a leader sends heartbeats, and a follower whose
-    /// leader is silent proposes itself as the next one.
+    /// Ends the requests that have timed out. Then a leader sends heartbeats, and an in-sync
+    /// follower whose leader is silent proposes itself as the next one.
     pub fn on_heartbeat_timer(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         ctx.set_timer(Timer::Heartbeat, self.settings.options.heartbeat);
         while let Some(producer) = self.waiting.expire(ctx.now()) {
@@ -284,7 +284,7 @@ impl Broker {
         }
         let Some(assignment) = self.metadata.state() else { return Ok(()) };
 
-        // Only an in-sync replica has all acknowledged events, so no other one may take over.
+        // Only an in-sync replica is sure to have all acknowledged events, and may take over.
         let is_in_sync = assignment.in_sync.contains(ctx.id());
         // Only an ablation waits for a silent leader.
         let waits = (self.settings.parts.on_leader_timeout)(assignment) == OnLeaderTimeout::Wait;

@@ -141,7 +141,7 @@ impl Broker {
             return Ok(());
         }
 
-        // A retry gets the offset of its first copy, and is not appended again.
+        // A retry is not appended again. It gets the offset of its first copy, if that is known.
         let mut events = Vec::new();
         let mut producers = Vec::new();
         for (event, producer) in std::mem::take(&mut self.pending) {
@@ -229,8 +229,8 @@ impl Broker {
         }
     }
 
-    /// Sends heartbeats. Then steps down if no majority responds, or proposes a new in-sync set if
-    /// necessary.
+    /// Sends heartbeats. Then proposes a new in-sync set if necessary, or steps down if no majority
+    /// responds or its proposals have had no effect for too long.
     pub(super) fn maintain_followers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         self.send_heartbeats(ctx);
 

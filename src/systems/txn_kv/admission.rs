@@ -58,8 +58,8 @@ impl TxnKv {
         let has_backlog =
             oldest.is_some_and(|oldest| now.since(oldest.since) > self.settings.retry_interval());
 
-        // Shed only new requests. The other commands finish transactions and moves, whose keys are
-        // unavailable until then.
+        // Shed only new requests of clients. Most other commands finish transactions and moves,
+        // whose keys are unavailable until then.
         let is_new_work = matches!(
             command,
             TxnCommand::Read { .. } | TxnCommand::Prepare { .. } | TxnCommand::Place { .. }

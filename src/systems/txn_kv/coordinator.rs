@@ -38,7 +38,7 @@ impl TxnKv {
         }
     }
 
-    /// Handles the answer of a group. The last answer of a phase begins the next one.
+    /// Handles the answer of a group. The last answer of a phase begins the next one, if any.
     pub(super) fn on_response(
         &mut self,
         id: TransactionId,

@@ -200,8 +200,8 @@ impl Mix {
         self.generators.iter_mut().find_map(|generator| generator.next_final())
     }
 
-    /// An upper bound on the number of remaining [`next_final`](Self::next_final) operations, and
-    /// the pause before the next one.
+    /// The greatest of its generators' estimates of the remaining [`next_final`](Self::next_final)
+    /// operations, and that generator's pause before the next one.
     #[must_use]
     pub fn final_operations_left(&self) -> (usize, Duration) {
         self.generators

@@ -207,7 +207,7 @@ impl OperationGenerator for LogPositions {
             }
             // The assignment stays, even if the outcome is unknown.
             (functions::LIST_COMMITTED_OFFSETS, _) => {}
-            // After an unknown outcome, a consumer crashes and loses its assignment.
+            // Until its final polls, an unknown outcome makes a consumer lose its assignment.
             (_, Phase::Info) if self.is_consumer && !is_final => self.next.clear(),
             _ => {}
         }

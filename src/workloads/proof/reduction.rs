@@ -103,8 +103,8 @@ impl<'a> Reduction<'a> {
         self.part(0, self.needed[0], &is_kept)
     }
 
-    /// The history of the operations that are pending at some time between the events `from` and
-    /// `to`. The answers that `is_kept` rejects are withheld.
+    /// The history of the operations that have begun by the event `to`, except those that succeeded
+    /// before the event `from`. The answers that `is_kept` rejects are withheld.
     fn part(&self, from: u64, to: u64, is_kept: &dyn Fn(u64) -> bool) -> Vec<HistoryEvent> {
         let mut part = Vec::new();
         for &(event, operation) in &self.lines {
@@ -154,9 +154,9 @@ impl<'a> Reduction<'a> {
         self.earlier.pop()
     }
 
-    /// Whether the needed answers are a complete proof: they fail without the history before them,
-    /// and pass if any one of them is withheld. Going further back would then only show that each
-    /// older update was over by their time.
+    /// Whether the needed answers are a complete proof: there are several, they fail without the
+    /// history before them, and pass if any one of them is withheld. Going further back would then
+    /// only show that each older update was over by their time.
     fn stands_alone(&self, fails: HistoryTest<'_>) -> bool {
         let [last, .., first] = self.needed[..] else { return false };
         let fails_without = |withheld: Option<u64>| {

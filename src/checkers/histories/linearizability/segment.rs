@@ -165,7 +165,7 @@ fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryV
 
 /// Explains why the operations on one key have no legal order. It finds the first answer that no
 /// order explains, and shows the longest legal order up to that answer. `steps` is the number of
-/// steps that the verdict took; it sets the budget of the searches here.
+/// steps that the verdict took; it sets the budget of the searches that date the violation.
 pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,

@@ -125,7 +125,7 @@ impl Call {
     }
 }
 
-/// The call as a sentence, after its times if they are known.
+/// The call as a sentence, after its times unless it is from a file.
 pub(in crate::histories) fn describe(call: &Call) -> String {
     match &call.answer {
         _ if call.is_from_a_file => call.sentence(),

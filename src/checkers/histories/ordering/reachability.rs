@@ -126,7 +126,7 @@ impl Reachability {
     }
 
     /// Whether to look for states that a step makes unreachable, besides the one that it leaves.
-    /// True if some updates depend on the state, unless there are too many pairs of states.
+    /// True if some operations depend on the state, unless there are too many pairs of states.
     pub const fn needs_lookahead(&self) -> bool {
         self.sources.is_some()
     }

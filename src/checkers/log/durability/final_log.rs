@@ -50,8 +50,8 @@ pub(super) enum EntryStatus {
 pub(super) struct ContestedIndices(SortedMap<(GroupId, LogIndex), Vec<AppliedEntry>>);
 
 impl ContestedIndices {
-    /// Records an applied entry if its index is contested, or becomes so now. `first` is the first
-    /// entry that any node has applied at that index.
+    /// Records an applied entry if its index is contested, or becomes so now while fewer than
+    /// `CONTESTED_MAX` are. `first` is the first entry that any node has applied at that index.
     pub fn on_apply(&mut self, entry: AppliedEntry, first: Option<&FirstClaim>) {
         let key = (entry.group, entry.index);
         if let Some(entries) = self.0.get_mut(&key) {

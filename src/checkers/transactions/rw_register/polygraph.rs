@@ -171,7 +171,7 @@ struct PossibleEdges<'g> {
     graph: &'g Graph,
     /// For each node, the index of its first edge in `extra`.
     starts: Vec<u32>,
-    /// The edges that `graph` lacks, sorted.
+    /// The edges that an order could add, sorted. `graph` may have some of them already.
     extra: Vec<(u32, u32)>,
 }
 
@@ -260,7 +260,7 @@ struct TransactionTimes {
 #[derive(Clone, Debug, Default)]
 struct Assignment {
     decided: Vec<Decision>,
-    /// The edges between vertices that follow from the decisions, without those that others imply.
+    /// The edges between vertices that follow from the decisions. Implied ones may be left out.
     edges: Vec<(u32, u32)>,
     /// Pairs of writes whose order is not decided.
     constraints: Vec<(u32, u32)>,
@@ -283,7 +283,6 @@ impl Polygraph<'_> {
         }
     }
 
-    /// The number of vertices.
     fn vertex_count(&self) -> usize {
         self.graph.len() * self.state_count as usize
     }

@@ -151,7 +151,7 @@ impl Endpoint {
 
     /// Whether closing the socket now sends a FIN, and not a reset. A reset tells the peer that
     /// data was not read (RFC 2525, section 2.17), or that nobody has accepted the connection. A
-    /// `SO_LINGER` of 0 also asks for a reset.
+    /// `SO_LINGER` of 0 also asks for a reset. It is false unless the connection is open.
     pub fn closes_in_order(&self) -> bool {
         self.phase() == Phase::Open
             && self.unread() == 0

@@ -101,7 +101,7 @@ impl UnixSocket {
             _ => self.end.peer().ok_or(ENOTCONN)?,
         };
 
-        // As in Linux, a message must be 32 bytes smaller than the send buffer.
+        // As in Linux, a message must be at least 32 bytes smaller than the send buffer.
         let length_max = common.int_option(SOL_SOCKET, SO_SNDBUF) as usize - 32;
         ensure(length <= length_max, EMSGSIZE)?;
         common.take_error()?;

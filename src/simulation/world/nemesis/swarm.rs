@@ -397,7 +397,7 @@ impl Swarm {
         let stream = &mut stream_of(self.seed, "the fixed faults");
         let victim = [stream.one_of(&self.pool)];
 
-        // The kinds that cannot be added during the run.
+        // The kinds of which the initial schedule must have some faults. Rounds may add more.
         let mut faults = Vec::new();
         let prescheduled = || self.steps().filter(|step| step.fault.must_be_prescheduled());
         // Each command starts a process, so the commands divide `PRESCHEDULED_FAULTS` among them.

@@ -77,8 +77,8 @@ impl ObjectTree {
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
-    /// Sets an object, or deletes it if the value is nil. Then does one step of flushing or
-    /// merging, and more steps for as long as the memtable is too large to take further writes.
+    /// Sets an object, or deletes it if the value is nil. Then does one step of flushing or merging
+    /// if one is due, and more steps while the memtable is too large for further writes.
     pub(super) fn put(
         &mut self,
         sequence: LogIndex,

@@ -330,7 +330,7 @@ impl LsmTree {
         result
     }
 
-    /// Chooses the next step and does it. If both a flush and a merge are due, they take turns.
+    /// Does the next step. Flushes and merges take turns, unless level 0 has too many runs.
     fn flush_or_merge(&mut self, disk: &mut Disk<'_>) -> Result<Option<CompactionStep>, DiskError> {
         let wants_merge = self.compaction.is_some() || self.pick_compaction().is_some();
         // A merge takes one step for each run that it writes. If each of these steps allowed a

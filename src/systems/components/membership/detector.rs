@@ -100,8 +100,8 @@ impl Detector {
         pinged
     }
 
-    /// Records an ack from `node`. An ack that SWIM no longer expects is late, which is a sign of
-    /// slow links.
+    /// Records an ack from `node`. An ack that SWIM no longer expects, even a second one for the
+    /// same ping, counts as late, which is a sign of slow links.
     pub fn on_ack(&mut self, node: NodeId) {
         if let Self::Swim(swim, ping_rate) = self
             && !swim.on_ack(node)

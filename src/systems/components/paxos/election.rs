@@ -90,7 +90,7 @@ impl<C: Command> Paxos<C> {
         self.count_pre_votes(ctx)
     }
 
-    /// Starts phase 1 if a majority has granted the pre-vote.
+    /// Starts phase 1 if a majority has granted the pre-vote, and this node still awaits a leader.
     fn count_pre_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let granted = self.pre_votes.values().filter(|&&granted| granted).count();
         let may_win = granted >= self.quorum(ctx);
@@ -124,8 +124,8 @@ impl<C: Command> Paxos<C> {
         self.on_promise(self.me.id, ballot, accepted, ctx)
     }
 
-    /// Phase 1b: promises the ballot, unless a higher one was promised, and reports the accepted
-    /// proposals from the slot `first` on. The promise is durable before it is sent.
+    /// Phase 1b: durably promises the ballot, and reports the accepted proposals from the slot
+    /// `first` on. It does neither if it has promised a higher ballot, or has discarded that slot.
     pub(super) fn on_prepare(
         &mut self,
         from: NodeId,

@@ -89,8 +89,8 @@ impl Progress {
     }
 
     /// Called at each heartbeat interval, to detect lost messages. The response to `round` should
-    /// cover all slots that were sent before the previous interval ended. An earlier expectation
-    /// that is still open stays.
+    /// cover all slots that were sent before the previous call. An earlier expectation that is
+    /// still open stays.
     fn expect_ack(&mut self, round: Round) {
         self.expected.get_or_insert((round, self.previously_sent));
         self.previously_sent = self.next.previous();

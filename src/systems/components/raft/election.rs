@@ -31,7 +31,7 @@ use crate::components::raft::options::{ElectionStart, OnLeaderTimeout};
 use crate::components::raft::{Ctx, Raft};
 
 impl<C: Command> Raft<C> {
-    /// No leader was heard in time: starts a pre-vote or an election (§5.2).
+    /// No leader was heard in time: starts a pre-vote or an election (§5.2), if it may campaign.
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         if (self.rules.on_leader_timeout)(self.log.last()) == OnLeaderTimeout::Wait {
             return Ok(());
@@ -181,7 +181,7 @@ impl<C: Command> Raft<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         // A learner has forgotten its earlier votes, so it must not vote. A node with a live leader
-        // ignores higher generations, so that no other node can depose that leader.
+        // ignores candidates of higher generations, so that they do not depose that leader.
         let is_newer = request.generation > self.generation.current();
         let protects_leader =
             self.rules.election_start == ElectionStart::PreVote && self.me.has_leader(ctx.now());

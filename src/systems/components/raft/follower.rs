@@ -103,7 +103,7 @@ impl<C: Command> Raft<C> {
     ) -> DiskResult {
         let accepted = self.log.accept(previous, entries, ctx.machine())?;
 
-        // A configuration is in use exactly as long as its entry is in the log (§6).
+        // A configuration takes effect when it is appended, and is undone if it is truncated (§6).
         if let Some(from) = accepted.truncated_from {
             self.members.truncate_from(from);
         }

@@ -36,7 +36,7 @@ pub(crate) struct LogStore<C> {
 #[derive(Debug)]
 struct PendingSync {
     ticket: DiskTicket,
-    /// The last index that it makes durable; `None` if the log was truncated meanwhile.
+    /// The last index that it makes durable; `None` if the log was truncated or replaced since.
     through: Option<LogIndex>,
 }
 
@@ -233,8 +233,8 @@ impl<C: Command> LogStore<C> {
     }
 
     /// Installs another node's snapshot. If the log contains the last entry of the snapshot, the
-    /// log stays; otherwise, an empty log starts after the snapshot. `committed` is this node's
-    /// commit index: the checkers learn that the entries after it are truncated.
+    /// log stays; otherwise, an empty log starts after the snapshot. In that case, the checkers
+    /// learn that the entries after `committed`, this node's commit index, are truncated.
     pub(crate) fn install_snapshot(
         &mut self,
         snapshot: &Snapshot,

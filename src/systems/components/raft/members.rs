@@ -45,7 +45,7 @@ impl Configurations {
         configuration
     }
 
-    /// The index of the entry with the current configuration.
+    /// The index of the entry with the current configuration; 0 for the initial one.
     pub fn current_index(&self) -> LogIndex {
         let (index, _) = self.latest();
         *index
@@ -118,7 +118,8 @@ impl<C: Command> Raft<C> {
         });
     }
 
-    /// Begins a change to `members`, if this node leads: the new members start to copy the log.
+    /// Begins a change to `members`, if this node leads: the new members start to copy the log. A
+    /// leader refuses until its no-op is committed, and during another change.
     pub(super) fn change_members(&mut self, members: Voters, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
 

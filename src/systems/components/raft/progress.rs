@@ -78,8 +78,8 @@ impl Progress {
         }
     }
 
-    /// Moves `next` back, unless the response is stale. The follower lacks the entry `previous`,
-    /// and its log may match up to `hint`.
+    /// Moves `next` back, unless the response is stale or a snapshot is in flight. The follower
+    /// lacks the entry `previous`, and its log may match up to `hint`.
     fn on_mismatch(&mut self, previous: LogIndex, hint: LogIndex) {
         // While the leader probes, only the response to the latest probe counts.
         let answers_old_probe = !self.pipeline.is_streaming() && previous.next() != self.next;

@@ -146,8 +146,8 @@ pub(super) fn start<C: Command>(
 
     let last_generation = raft.log.last().generation;
     if raft.generation.observe(last_generation) == GenerationCheck::Newer {
-        // The log has a newer generation than the one on disk, which only `WritePolicy::WriteBack`
-        // can cause. The saved vote belongs to the older generation.
+        // The log has a newer generation than the hard state, which `WritePolicy::WriteBack` or a
+        // faulty disk can cause. The saved vote belongs to the older generation.
         raft.voted_for = None;
     }
     if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {

@@ -26,7 +26,6 @@ impl LogClock {
     /// The time that a leader writes into a command.
     #[must_use]
     pub fn stamp(&self, now: LocalTime) -> LogTime {
-        // The log time at the election, plus the local time that has passed since.
         let (log_time, local_time) = self.elected_at;
         LogTime(log_time.0 + nanos(now.since(local_time)))
     }

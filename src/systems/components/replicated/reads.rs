@@ -76,8 +76,8 @@ where
         ctx.reply(request.token, Reply::NotLeader(self.leader));
     }
 
-    /// Handles a linearizable read: requests a read index from the engine. An ablation may skip
-    /// that (`ReadPath::LocalState`), and serve a state that may be stale.
+    /// Handles a linearizable read: requests a read index from the engine, or refuses the read if
+    /// no leader is known. An ablation instead serves the local state, which may be stale.
     pub(super) fn read(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let read = self.client_read(request, ctx);
         let is_leader = self.leader == Some(ctx.id());

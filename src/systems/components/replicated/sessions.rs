@@ -145,8 +145,8 @@ impl<S: StateMachine> Sessions<S> {
         };
         let executed = outcome.is_ok().then_some(request);
 
-        // A client sends one request at a time, so it has the responses to all earlier ones. The
-        // table drops the outcomes below this floor.
+        // A client sends one request at a time, so it no longer waits for earlier ones. The table
+        // drops the outcomes below this floor.
         let floor = request.sequence;
         self.table.record(request, floor, self.clock.time, outcome.clone());
         Ok(ApplyResult { reply: to_reply(outcome), executed })
@@ -184,7 +184,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         }
     }
 
-    /// Opens a session, or executes a request unless it has been executed before.
+    /// Opens a session, or executes a request unless it is a retry or its session is unknown.
     fn apply(
         &mut self,
         index: LogIndex,
@@ -202,7 +202,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         let applied = match self.deduplicate(request) {
             (RequestStatus::New, _) => self.execute(index, request, command, machine)?,
             (RequestStatus::UnknownSession, _) => Reply::SessionExpired.into(),
-            // A retry. If the client has sent a later request since, the outcome is gone.
+            // A retry. If a later request of the session has been executed, the outcome is gone.
             (_, outcome) => {
                 machine.cover("client.duplicate-suppressed");
                 outcome.map_or(Reply::Unknown("the result is forgotten"), to_reply).into()

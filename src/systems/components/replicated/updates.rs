@@ -74,7 +74,7 @@ where
         }
     }
 
-    /// Adds an update to the batch, unless it is a retry with a saved response.
+    /// Adds an update to the batch, unless it is malformed, or a retry with a saved response.
     fn update(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         if let Some(reply) = self.state.saved_reply(request.id) {
             ctx.cover("client.duplicate-suppressed");
@@ -180,7 +180,7 @@ where
     }
 
     /// Answers the client that requested a change of members. `result` has the log index of the
-    /// change, or the reason why the engine refused it.
+    /// change, or the reason why the engine refused or abandoned it.
     pub(super) fn on_reconfigured(
         &mut self,
         result: Result<LogIndex, &'static str>,
@@ -195,7 +195,7 @@ where
     }
 }
 
-/// Parses a list of node numbers; `None` if it is empty, or if a number is not below `nodes`.
+/// Parses a non-empty list of node numbers, each below `nodes`; `None` for any other value.
 fn parse_members(value: &Value, nodes: usize) -> Option<Voters> {
     let Value::List(list) = value else { return None };
     if list.is_empty() {

@@ -148,8 +148,8 @@ impl Storage {
         self.begin_log(disk, self.snapshot)
     }
 
-    /// Deletes the segments that end at or before `through` and that a snapshot covers, oldest
-    /// first. Returns their number.
+    /// Deletes the closed segments that end at or before `through` and that a snapshot covers,
+    /// oldest first. Returns their number, which is 0 unless the rule is `LowWaterMark`.
     ///
     /// # Errors
     /// Disk errors: stop the node.

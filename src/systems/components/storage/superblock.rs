@@ -5,8 +5,8 @@
 //! single copy, one damaged sector would bring back the previous version, and the node would forget
 //! a vote. The latest valid copy is used.
 //!
-//! The superblock also holds a lower bound of the log's last durable index, updated at each write.
-//! A log that ends earlier is damaged, even if its end looks like a torn append.
+//! The superblock also holds a lower bound of the log's last durable index, updated with the hard
+//! state. A log that ends earlier is damaged, even if its end looks like a torn append.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, FileId, OpenMode};

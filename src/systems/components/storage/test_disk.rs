@@ -96,7 +96,7 @@ impl Default for TestDisk {
 }
 
 impl TestDisk {
-    /// Crashes the process, or cuts the power. Afterwards the disk works again.
+    /// Crashes the process, or cuts the power. This clears `operations_max`.
     pub(crate) fn fail(&mut self, unsynced: UnsyncedData<'_>) {
         self.operations_max = None;
 

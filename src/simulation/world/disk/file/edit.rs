@@ -1,8 +1,8 @@
 //! Writes and changes of a file's length: the sectors that they make dirty, and how to undo them.
 //!
 //! A file lists the sectors whose content in the cache differs from the durable content on the
-//! platter. A hole is the same in both, so an edit does not list the holes that it makes or
-//! removes.
+//! platter. A hole is the same in both, so an edit does not list the holes that it makes or cuts
+//! off.
 
 use std::ops::Range;
 

@@ -15,10 +15,10 @@ use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
 
-/// One seed in this many has a bad network.
+/// Of the seeds that may have a bad network, one in this many has it.
 const BAD_ONE_IN: u64 = 4;
 
-/// The spread of delays, in thousandths: one in twenty is over ten times the median.
+/// The spread of delays, in thousandths: one in sixteen is over ten times the median.
 const DELAY_SIGMA: u32 = 1_500;
 
 /// The loss, duplication and delay on all links between nodes.

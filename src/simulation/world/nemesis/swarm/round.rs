@@ -21,7 +21,7 @@ use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
-/// One seed in this many plays [`partitions_at_elections`].
+/// Of the seeds that may play it, one in this many plays [`partitions_at_elections`].
 const AT_ELECTIONS_ONE_IN: u64 = 4;
 /// The cluster may recover after this many terms.
 const TERMS_PER_ROUND: usize = 16;

@@ -385,8 +385,8 @@ impl RoundScheduler {
             overtime.on_probe(began, length);
         }
 
-        // Measure the reaction to the loss of one node, if no other fault is active. That node must
-        // be the leader, unless the cluster accepts updates without reporting a leader.
+        // Measure the reaction to the loss of one node of three or more, if no other fault is
+        // active. It must be the leader, unless the cluster accepts updates without reporting one.
         let needs_failover = self.swarm.pool.len() >= 3
             && self.victims.len() == 1
             && (step.victims == Victims::Leader
