@@ -14,8 +14,9 @@ pub fn expect_the_same_run_elsewhere<S: 'static>(cluster: Cluster<S>) {
     }
 }
 
-/// Expects that runs have the same digests in three processes, and returns them. This process makes
-/// them in order. The others make them backwards, on one and on two threads, and only print them.
+/// Expects that runs have the same digests in three processes, and returns those that a sweep would
+/// judge. This process makes them in order. The others make them backwards, on one and on two
+/// threads, and only print them.
 pub fn runs_that_repeat<S: 'static>(cluster: &Cluster<S>) -> Vec<RunReport> {
     let mut seeds: Vec<u64> = effort::seeds(2, 200).collect();
     let scenario = cluster.scenario();
@@ -40,12 +41,18 @@ pub fn runs_that_repeat<S: 'static>(cluster: &Cluster<S>) -> Vec<RunReport> {
     }
 
     let outputs = ["1", "2"].map(run_this_test_elsewhere);
-    let runs: Vec<RunReport> = seeds.into_iter().map(run).collect();
+    let mut runs: Vec<RunReport> = seeds.into_iter().map(run).collect();
     for summary in runs.iter().map(summary) {
         for output in &outputs {
             assert!(output.contains(&summary), "{summary}, but another process printed\n{output}");
         }
     }
+
+    // By chance, a run may have no fault, and so no verdict.
+    let is_unknown = |run: &RunReport| run.verdict == RunVerdict::Unknown;
+    let unknown = runs.iter().filter(|run| is_unknown(run)).count() as u64;
+    let decided = runs.len() as u64 - unknown;
+    runs.retain(|run| !(is_unknown(run) && run.tolerance.accepts(unknown, decided)));
     runs
 }
 
