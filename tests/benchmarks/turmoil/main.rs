@@ -2,7 +2,7 @@
 //!
 //! Both have delays of 0.5 to 2 ms and no faults. turmoil keeps its default tick of 1 ms, and its
 //! clients run on the nodes, because each further host would make it slower. elara's time includes
-//! the check of linearizability. The runs alternate, and the table has their medians.
+//! the check of linearizability. The runs alternate, and the table has the medians of the seeds.
 
 mod raft;
 mod store;
@@ -17,6 +17,8 @@ use nix::sys::time::TimeValLike;
 /// The virtual duration of a run.
 const LENGTH: Duration = Duration::from_secs(20);
 const SEEDS: u64 = 3;
+/// Each run is repeated, and its least time counts: other work on the machine can only add to it.
+const REPETITIONS: usize = 5;
 
 fn main() {
     println!("| service | turmoil | elara | ratio |\n|---|---|---|---|");
@@ -52,8 +54,12 @@ fn compare<S: 'static>(
         run.operations.ok
     };
     let rows = (1..=SEEDS).map(|seed| {
-        let turmoil = micros_per_operation(|| run_turmoil(seed));
-        let elara = micros_per_operation(|| run_elara(seed));
+        let mut turmoil = f64::INFINITY;
+        let mut elara = f64::INFINITY;
+        for _ in 0..REPETITIONS {
+            turmoil = turmoil.min(micros_per_operation(|| run_turmoil(seed)));
+            elara = elara.min(micros_per_operation(|| run_elara(seed)));
+        }
         [turmoil, elara, elara / turmoil]
     });
     let mut rows: Vec<_> = rows.collect();
