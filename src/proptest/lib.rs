@@ -1,16 +1,44 @@
 //! Property tests of distributed protocols: elara's simulation as a strategy of `proptest`.
 //!
-//! ```no_run
-//! use elara_proptest::cases_of;
+//! ```
+//! use elara::prelude::*;
+//! use proptest::prelude::*;
 //!
-//! proptest::proptest! {
+//! /// Tells all others the highest id that it knows.
+//! #[derive(Debug)]
+//! struct Gossip(NodeId);
+//!
+//! impl Node for Gossip {
+//!     type Message = NodeId;
+//!     type Timer = ();
+//!
+//!     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+//!         self.on_timer((), ctx);
+//!     }
+//!
+//!     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+//!         ctx.broadcast(&self.0);
+//!         ctx.set_timer((), Duration::from_millis(500));
+//!     }
+//!
+//!     fn on_message(&mut self, _: NodeId, highest: NodeId, _: &mut Context<'_, Self>) {
+//!         self.0 = self.0.max(highest);
+//!     }
+//! }
+//!
+//! proptest! {
+//!     #![proptest_config(ProptestConfig::with_cases(8))]
+//!
 //! #   /*
 //!     #[test]
 //! #   */
-//!     fn raft_is_safe(nodes in 3..=5, case in cases_of("scenarios/raft-kv/swarm.json")) {
-//!         case.set(format!("cluster.nodes={nodes}")).check(elara::book::system("raft-kv"))?;
+//!     fn all_agree(size in 2..=5_usize, case in elara_proptest::cases()) {
+//!         let cluster = Cluster::of(size, |config| Gossip(config.id()))
+//!             .eventually("all-agree", |nodes| nodes.pairs().all(|(a, b)| a.0 == b.0));
+//!         case.check(&cluster)?;
 //!     }
 //! }
+//! # all_agree();
 //! ```
 //!
 //! A [`Case`] is a scenario with a random seed: that of a file, or with [`cases`] the default one
