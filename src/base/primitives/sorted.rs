@@ -122,13 +122,6 @@ impl<K, V> SortedMap<K, V> {
         if is_due(first) { self.pop_first() } else { None }
     }
 
-    /// Removes the entry with the greatest key.
-    pub fn pop_last(&mut self) -> Option<(K, V)> {
-        let last = self.chunks.last()?;
-        let at = (self.chunks.len() - 1, last.len() - 1);
-        Some(self.remove_at(at))
-    }
-
     /// Keeps the entries for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.chunks.retain_mut(|chunk| {
@@ -806,7 +799,7 @@ mod tests {
                     0..=4 => prop_assert_eq!(map.insert(key, other), model.insert(key, other)),
                     5 => prop_assert_eq!(map.remove(&key), model.remove(&key)),
                     6 => prop_assert_eq!(map.pop_first(), model.pop_first()),
-                    7 => prop_assert_eq!(map.pop_last(), model.pop_last()),
+                    7 => prop_assert_eq!(map.last_key_value(), model.last_key_value()),
                     8 => {
                         *map.entry(key).or_default() += 1;
                         *model.entry(key).or_default() += 1;
