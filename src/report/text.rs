@@ -281,7 +281,8 @@ fn run_properties(run: &RunReport, explanation: Option<&Explanation>) -> Vec<Str
     let noun = if run.overview.host().has_client_programs { "server" } else { "node" };
     let mut parts = vec![run.system.clone(), count_of(cluster.size() as u64, noun)];
     parts.push(format!("seed {}", run.seed));
-    // Reports count from the first start, and the scenario from this time.
+    // Real servers need time to start. Reports count from their first start, and the scenario
+    // from the end of this set-up.
     parts.extend(run.setup_ns.map(|end| format!("set-up {}", span(end))));
     parts.extend(run.roles.iter().map(|(role, nodes)| format!("{role} is {}", nodes.join(", "))));
 
@@ -289,8 +290,11 @@ fn run_properties(run: &RunReport, explanation: Option<&Explanation>) -> Vec<Str
     if !run.without.is_empty() && explanation.is_none() {
         parts.push(format!("without {}", run.without.join(", ")));
     }
-    if run.verdict != RunVerdict::Ok && (run.overview.expect != Expectation::Ok || run.as_expected)
-    {
+
+    // By default a scenario should pass, which is not worth saying here. A known failure, or the
+    // expectation of a violation, is.
+    let is_worth_saying = run.as_expected || run.overview.expect != Expectation::Ok;
+    if run.verdict != RunVerdict::Ok && is_worth_saying {
         parts.push(expectation(run));
     }
     parts

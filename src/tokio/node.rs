@@ -293,6 +293,7 @@ impl KernelHooks<Self> for AsyncNode {
         }
     }
 
+    /// When the process has ended, its machine takes over its connections and closes them.
     fn take_orphans(&mut self, _: NodeId) -> Vec<Box<dyn Orphan<Packet>>> {
         self.process.network().close_all().into_iter().map(OrphanedConnection::boxed).collect()
     }

@@ -45,7 +45,8 @@ pub(super) struct FileRecords {
 }
 
 impl FileRecords {
-    /// The files of the first node that uses its disk.
+    /// The view of the first node that uses its disk, before the first event. Its layout has room
+    /// for all that the run writes. `None` if the run has no lesson, or no file to draw.
     pub fn new(script: &Script<'_>) -> Option<Self> {
         let lesson = script.lesson()?;
         let has_notes = script.trace().iter().filter_map(shown_state).any(|(_, state)| {
@@ -70,22 +71,24 @@ impl FileRecords {
             height: 0,
         };
 
-        // One pass over the trace chooses the layout, and a second one measures it.
-        let mut last = blank();
+        // The state at the end of the run decides the layout.
+        let mut at_end = blank();
         for event in script.trace() {
-            last.observe(event);
+            at_end.observe(event);
         }
-        let has_one_file = last.files.values().filter(|file| file.label.is_some()).count() == 1;
-        let empty = |height| Self { levels: last.levels.clone(), has_one_file, height, ..blank() };
+        let has_one_file = at_end.files.values().filter(|file| file.label.is_some()).count() == 1;
+        let laid_out =
+            |height| Self { levels: at_end.levels.clone(), has_one_file, height, ..blank() };
 
-        let mut trial = empty(0);
+        // Each frame is drawn once and thrown away, to find the height of the tallest.
+        let mut trial = laid_out(0);
         let mut height = 0;
         for event in script.trace() {
             if trial.observe(event) {
                 height = height.max(trial.draw_files(&mut Canvas::default(), 0));
             }
         }
-        (height > 0).then(|| empty(height))
+        (height > 0).then(|| laid_out(height))
     }
 
     /// Applies a successful disk operation. Returns whether its file is drawn.

@@ -74,6 +74,7 @@ impl Stepper<'_> {
             Firings::UntilSend => SILENT_TICKS_MAX,
         };
         for _ in 1..limit {
+            // Complete the last firing: its disk operations run, but its messages and timers wait.
             self.hold_step_events();
             self.settle();
 

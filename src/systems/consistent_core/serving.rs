@@ -159,7 +159,8 @@ impl DataNode {
         }
     }
 
-    /// Notes why this node may answer without asking other nodes.
+    /// Notes why this node may answer without asking other nodes: it has assigned the partition to
+    /// itself, or the core has.
     fn note_answer(&self, partition: u64, ctx: &mut Ctx<'_>) {
         ctx.note(|| {
             let note = match self.settings.parts.assigner {
