@@ -83,7 +83,9 @@ fn an_outage_without_an_end_is_a_lower_bound() {
 
 #[test]
 fn an_outage_that_only_the_recovery_phase_has_ended_is_a_lower_bound() {
-    let script = started().invoke(1, write(2)).at(500).recovery_phase().at(520).ok(1, 2);
+    // All clients wait, because the wait of a single one proves no outage.
+    let waiting = started().invoke(0, write(2)).invoke(1, write(3)).invoke(2, read());
+    let script = waiting.at(500).recovery_phase().at(520).ok(1, 3);
     let healed = RunTotals { forced_healing: Some(at(500)), ..RunTotals::default() };
 
     for (totals, outage) in [(healed, unfinished(100, 520)), (RunTotals::default(), span(100, 520))]
