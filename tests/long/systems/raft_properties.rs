@@ -4,8 +4,8 @@ use elara::book::system;
 use elara::testing::{load, replay_on};
 use elara_proptest::cases_of;
 use proptest::proptest;
-use proptest::test_runner::{Config, RngSeed};
-use support::{failure_of, saved_file};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
+use support::saved_file;
 
 fn config(cases: u32) -> Config {
     Config {
@@ -28,13 +28,14 @@ proptest! {
 
 #[test]
 fn without_a_majority_quorum_the_property_fails_and_shrinks() {
-    // The same cases each time, because some failures need more faults than others.
-    let config = Config { rng_seed: RngSeed::Fixed(1), ..config(100) };
-    let message = failure_of(|| {
-        proptest!(config, |(case in cases_of("scenarios/raft-kv/swarm.json"))| {
-            case.without("majority-quorum").check(system("raft-kv"))?;
-        });
+    // The same cases each time, because some failures need more faults than others. With
+    // `proptest!`, PROPTEST_RNG_SEED would choose others.
+    let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(1), ..config(100) });
+    let result = runner.run(&cases_of("scenarios/raft-kv/swarm.json"), |case| {
+        case.without("majority-quorum").check(system("raft-kv"))?;
+        Ok(())
     });
+    let message = result.expect_err("a case fails").to_string();
 
     assert!(message.contains("\nWithout majority-quorum: "), "{message}");
     let file = saved_file(&message);

@@ -9,7 +9,7 @@ use elara::explore::{Seeds, SweepOptions, sweep};
 use elara::run::{RunOptions, run_on};
 use elara::testing::replay_on;
 use elara_proptest::cases;
-use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
+use proptest::test_runner::{Config, FileFailurePersistence, RngSeed, TestRunner};
 use proptest::{prop_assert_eq, proptest};
 use temp_dir::TempDir;
 
@@ -90,10 +90,15 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     let test = |seed| {
         let persistence = Box::new(FileFailurePersistence::Direct(regressions));
         let config = Config { failure_persistence: Some(persistence), ..config(2_000, seed) };
-        proptest!(config, |(case in cases())| {
+
+        // The guide quotes one case. With `proptest!`, PROPTEST_RNG_SEED would choose another.
+        let mut runner = TestRunner::new(config);
+        let result = runner.run(&cases(), |case| {
             seeds.borrow_mut().push(case.seed());
             case.without(BUG).check(&viewstamped())?;
+            Ok(())
         });
+        result.unwrap_or_else(|error| panic!("{error}\n{runner}"));
     };
     // This is the replay that the end of this test starts.
     if env::var_os("ELARA_SEED").or_else(|| env::var_os("ELARA_RECORD")).is_some() {
@@ -111,7 +116,7 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
 
     assert!(!replay_on(&viewstamped(), saved_file(&message)).violations.is_empty());
     let saved = fs::read_to_string(regressions).expect("proptest has written it");
-    assert!(saved.ends_with(&format!("# shrinks to case = seed {seed}\n")), "{saved}");
+    assert!(saved.ends_with(&format!("# shrinks to seed {seed}\n")), "{saved}");
 
     failure_of(|| test(2));
     assert_eq!(seeds.take(), [seed]);
