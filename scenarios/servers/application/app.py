@@ -37,7 +37,8 @@ def take_order():
 def work():
     while True:
         if order := take_order():
-            time.sleep(0.1)  # It packs the parcel.
+            # It packs the parcel, fast enough to clear the backlog of a long outage within `recovery`.
+            time.sleep(0.02)
             sql("insert into shipments values (%s) on conflict do nothing returning id", int(order))
             queue.lrem("taken", 1, order)
 
