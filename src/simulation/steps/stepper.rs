@@ -44,6 +44,8 @@ pub(super) struct Stepper<'a> {
     postponed: Vec<(Instant, QueuedEvent)>,
     /// A buffer for the events that are taken out of the queue.
     taken: Vec<(Instant, QueuedEvent)>,
+    /// How many more events [`Self::settle`] may run before the next step.
+    events_left: u32,
     before_event: EventHook<'a>,
     is_stopped: bool,
 }
@@ -61,6 +63,7 @@ impl<'a> Stepper<'a> {
             work: PendingWork::default(),
             postponed: Vec::new(),
             taken: Vec::new(),
+            events_left: EVENTS_PER_STEP_MAX,
             before_event,
             is_stopped: false,
         };
@@ -163,11 +166,15 @@ impl<'a> Stepper<'a> {
     /// Runs the events that follow from the current step by themselves, such as disk operations,
     /// replies to clients, and work that is not stalled. Messages between nodes and timers wait for
     /// steps of their own.
+    ///
+    /// The limit on events is for the whole step. A second call must change nothing, because the
+    /// scheduler calls this more often than the replay of its steps does.
     pub fn settle(&mut self) {
-        for _ in 0..EVENTS_PER_STEP_MAX {
+        while self.events_left > 0 {
             if self.run_event().is_none() && !self.release_hello() && !self.run_deferred_work() {
                 return;
             }
+            self.events_left -= 1;
         }
     }
 
@@ -253,6 +260,7 @@ impl<'a> Stepper<'a> {
         }
         let first_event = self.simulation.observer.trace.last_number() + 1;
         self.played().push(PlayedStep { step, first_event, chosen: None, has_sent: false });
+        self.events_left = EVENTS_PER_STEP_MAX;
         true
     }
 

@@ -219,6 +219,27 @@ fn stepped_and_timed_runs_delay_work_and_shrink_to_a_stall() {
 }
 
 #[test]
+fn a_skipped_step_lets_no_more_of_a_long_backlog_run() {
+    let cluster = workers(Journal::durable);
+    let digest = |steps: &str| {
+        let scenario = listed(&cluster, steps).set("skip-impossible-steps=true").unwrap();
+        run(&cluster, &scenario, 1).digest
+    };
+
+    // This is more work than one step may run.
+    let appends = [APPEND; 2_500].join(",");
+    let backlog = format!(
+        r#"{{ "stall": "Apply", "on": "n1" }}, {appends}, {{ "resume": "Apply", "on": "n1" }}"#
+    );
+    let skipped = r#"{ "resume": "Apply", "on": "n2" }"#;
+
+    assert_eq!(
+        digest(&format!("{backlog}, {skipped}, {APPEND}")),
+        digest(&format!("{backlog}, {APPEND}"))
+    );
+}
+
+#[test]
 fn the_search_stalls_a_sync_until_the_power_fails() {
     let cluster = workers(Journal::written).set("disk.sync=0s");
     let scenario = cluster.scenario();
