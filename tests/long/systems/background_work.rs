@@ -227,7 +227,7 @@ fn a_skipped_step_lets_no_more_of_a_long_backlog_run() {
     };
 
     // This is more work than one step may run.
-    let appends = [APPEND; 2_500].join(",");
+    let appends = vec![APPEND; 2_500].join(",");
     let backlog = format!(
         r#"{{ "stall": "Apply", "on": "n1" }}, {appends}, {{ "resume": "Apply", "on": "n1" }}"#
     );
