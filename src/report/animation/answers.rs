@@ -26,6 +26,10 @@ pub(super) struct Answers<'a> {
     script: &'a Script<'a>,
     /// The operations of clients, each with the client's group.
     all: Vec<(usize, &'a TracedOperation<'a>)>,
+    /// The operations with a harm that the counts of a group do not show.
+    wrong_or_unanswered: Vec<&'a TracedOperation<'a>>,
+    /// The number of writes of the group with the most. The bars of all groups have this scale.
+    most_writes: u64,
     /// The number of the latest event.
     last_event: u64,
 }
@@ -52,7 +56,20 @@ impl<'a> Answers<'a> {
         }
 
         let is_charted = all.len() > LISTED_MAX && views.contains(&StateView::Latency);
-        (!all.is_empty() && !is_charted).then_some(Self { script, all, last_event: 0 })
+        if all.is_empty() || is_charted {
+            return None;
+        }
+
+        let is_wrong_or_unanswered = |call: &&TracedOperation<'_>| {
+            script.harms.get(&call.invoked.request).is_some_and(|(harm, _)| *harm != Harm::Lost)
+        };
+        let calls = all.iter().map(|(_, call)| *call);
+        let wrong_or_unanswered = calls.filter(is_wrong_or_unanswered).collect();
+
+        let writes = (0..GROUPS_MAX).map(|group| Self::writes_of(&all, group).count());
+        let most_writes = writes.max().unwrap_or(0) as u64;
+
+        Some(Self { script, all, wrong_or_unanswered, most_writes, last_event: 0 })
     }
 
     /// The operations that have been invoked up to the latest event.
@@ -212,14 +229,11 @@ impl<'a> Answers<'a> {
             }
         }
 
-        // All groups share the scale of the one with the most writes.
-        let sizes = (0..GROUPS_MAX).map(|group| Self::writes_of(&self.all, group).count());
-        let whole = sizes.max().unwrap_or(0) as u64;
         canvas.clipped((8, y + 12), "small", name, 52);
         let mut before = 0;
         for (count, class) in [(intact, "ok"), (lost, "lost solid"), (unsuccessful, "fail")] {
-            let [from, to] =
-                [before, before + count].map(|count| 60 + scaled(count, whole, WIDTH - 68));
+            let from = 60 + scaled(before, self.most_writes, WIDTH - 68);
+            let to = 60 + scaled(before + count, self.most_writes, WIDTH - 68);
             if count > 0 {
                 canvas.rect([from, y + 2, (to - from).max(2), 12], class, "");
             }
@@ -245,11 +259,11 @@ impl<'a> Answers<'a> {
         if self.all.len() > LISTED_MAX { &groups[..groups.len().min(GROUPS_MAX)] } else { &[] }
     }
 
-    /// The first operation with a harm that the counts do not show.
+    /// The first operation that has been invoked, and is seen to be wrong or unanswered by now.
     fn first_wrong_or_unanswered(&self, now: u64) -> Option<&TracedOperation<'a>> {
-        let mut all = self.invoked().iter().map(|(_, call)| *call);
-        all.find(|call| {
-            self.script.harm(call.invoked.request, now).is_some_and(|harm| harm != Harm::Lost)
+        self.wrong_or_unanswered.iter().copied().find(|call| {
+            let is_invoked = call.begin.number <= self.last_event;
+            is_invoked && self.script.harm(call.invoked.request, now).is_some()
         })
     }
 }
