@@ -524,7 +524,7 @@ macro_rules! cluster_methods {
         /// States that the nodes execute each request at most once. Clients then begin with the
         /// operation `open-session`, and retry unanswered updates with the same request id.
         pub fn sessions(mut self) -> Self {
-            self.definition.edit().sessions = $crate::internal::SessionSupport::Opened;
+            self.definition.edit().sessions = $crate::internal::SessionSupport::Required;
             self
         }
 

@@ -266,7 +266,7 @@ pub enum SessionSupport {
     None,
     /// A client opens a session before its first update, and retries an unanswered update with the
     /// same request id.
-    Opened,
+    Required,
 }
 
 /// The nodes that serve clients. Unless all do, elara warns about clients with a fixed node.

@@ -227,7 +227,8 @@ impl LoneMachine<'_> {
         result
     }
 
-    /// Hands the kernel the results of the background syncs that have ended.
+    /// Hands the kernel the results of the background syncs that have ended. Each sync of a known
+    /// file becomes a [`DiskStep`] that follows all disk calls logged so far.
     fn finish_syncs(&mut self, kernel: &mut Kernel) {
         let now = self.effects.now;
         while self.syncs.front().is_some_and(|sync| sync.end <= now) {

@@ -57,7 +57,8 @@ impl Object for RecordedInputs {
 const DIRECTORY: Codec<String> = Codec {
     read: |json, _| match text(json)? {
         path if is_plain_path(path) => Ok(path.to_owned()),
-        _ => Err(Problem::expected(json, "an absolute path without `..`").hint(HINT)),
+        _ => Err(Problem::expected(json, "an absolute path without `.`, `..` or an empty part")
+            .hint(HINT)),
     },
     ..TEXT
 };

@@ -94,7 +94,7 @@ impl SimulationBuilder {
 
     /// Lets clients open a session before their first operation.
     pub fn sessions(mut self) -> Self {
-        self.options.sessions = SessionSupport::Opened;
+        self.options.sessions = SessionSupport::Required;
         self
     }
 

@@ -26,6 +26,10 @@ impl Registers {
         Self { initial: initial.clone(), written: written.elements().to_vec() }
     }
 
+    fn encode(self) -> Value {
+        Value::list([self.initial, Value::list(self.written)])
+    }
+
     fn position(&self, key: &Value) -> Result<usize, usize> {
         self.written.binary_search_by(|pair| pair.elements()[0].cmp(key))
     }
@@ -64,11 +68,11 @@ impl SequentialSpecification for MultiRegister {
     type State = Value;
 
     fn initial(&self) -> Value {
-        Value::list([Value::Nil, Value::list([])])
+        Registers { initial: Value::Nil, written: Vec::new() }.encode()
     }
 
     fn initial_from(&self, value: &Value) -> Option<Value> {
-        Some(Value::list([value.clone(), Value::list([])]))
+        Some(Registers { initial: value.clone(), written: Vec::new() }.encode())
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
@@ -79,8 +83,7 @@ impl SequentialSpecification for MultiRegister {
         let mut registers = Registers::decode(state);
         let steps = operation.value.elements().iter().map(|step| registers.step(step));
         let answer = steps.collect::<Option<Vec<Value>>>()?;
-        let state = Value::list([registers.initial, Value::list(registers.written)]);
-        Some((state, Value::list(answer)))
+        Some((registers.encode(), Value::list(answer)))
     }
 }
 

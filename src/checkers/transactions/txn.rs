@@ -137,8 +137,9 @@ impl TransactionChecker {
     }
 }
 
-/// Checks a part of the history of a run. `index_of` gives each line the index by which the anomaly
-/// refers to its transaction.
+/// Checks a part of the history of a run, and returns its first anomaly. Those that need no cycle
+/// come first. `index_of` maps a position in `history` to the number that the anomaly shows for
+/// that transaction.
 pub fn simplest_anomaly(
     history: &[HistoryEvent],
     consistency: &'static Consistency,
@@ -151,6 +152,7 @@ pub fn simplest_anomaly(
         }
     }
 
+    // The check expects nil in an unwritten register, but some programs return 0.
     checker.replace_initial_zeros();
     checker.simplest_verdict()
 }

@@ -97,7 +97,8 @@ impl<'a> Call<'a> {
         self.outcome != Phase::Fail && !self.invocation.operation.is_read()
     }
 
-    /// Its keys, each as the operation that reads it.
+    /// The keys that it touches, to compare with those of other calls. Each is represented by the
+    /// operation that reads it, because a transaction has its keys in its value, not in `key`.
     fn keys(&self) -> Vec<Operation> {
         self.invocation.operation.final_reads()
     }

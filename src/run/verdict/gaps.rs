@@ -25,6 +25,8 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     });
     let mut gaps: Vec<String> = unreached.collect();
 
+    // Undecided checkers come first. One that has reported a violation does not count as vacuous,
+    // because it has tested something.
     let mut vacuous = Vec::new();
     for (property @ Property { name, is_required, .. }, verdict) in &outcome.verdicts {
         let is_violated = outcome.violations.iter().any(|(violated, _)| violated == property);
@@ -38,6 +40,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     }
     gaps.append(&mut vacuous);
 
+    // The texts so far may call a node `node#0`.
     for gap in &mut gaps {
         *gap = overview.with_names(gap);
     }

@@ -217,7 +217,7 @@ impl Client {
         let State::Waiting { operation, .. } = &self.state else {
             unreachable!("only an operation that was invoked is retried");
         };
-        let is_harmless = self.sessions == SessionSupport::Opened
+        let is_harmless = self.sessions == SessionSupport::Required
             || operation.is_read()
             || operation.function == functions::RECONFIGURE;
         is_harmless && (self.routing != Routing::Fixed || self.retries_forever)
@@ -293,11 +293,12 @@ impl Client {
     /// Assigns the next sequence number, or starts a new session. Reads need no session, because
     /// they are idempotent.
     fn begin_request(&mut self, operation: &Operation) -> RequestState {
-        if self.sessions == SessionSupport::Opened {
+        if self.sessions == SessionSupport::Required {
             if operation.is_read() {
                 return RequestState::Sent;
             }
             if !self.session_open {
+                // The request that opens the session has number 0, and this update follows it.
                 self.session += 1;
                 self.sequence = 1;
                 return RequestState::OpeningSession;
@@ -399,7 +400,7 @@ impl Client {
         if operation.function == functions::OPEN_SESSION {
             return RequestId { session: self.session, sequence: 0 };
         }
-        if self.sessions == SessionSupport::Opened && operation.is_read() {
+        if self.sessions == SessionSupport::Required && operation.is_read() {
             return RequestId {
                 session: self.session | RequestId::READ,
                 sequence: self.invocations,

@@ -15,7 +15,7 @@ fn client() -> Client {
         operations: vec![("write".into(), 1)],
         ..WorkloadOptions::default()
     };
-    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 1).swap_remove(0)
+    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Required, 1).swap_remove(0)
 }
 
 fn sent(actions: &[Action]) -> &Request {
@@ -87,8 +87,9 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
     };
     let script = [scripted(0, functions::READ), scripted(5, functions::READ_SESSION)];
     let workload = WorkloadOptions { script: Some(script.into()), ..WorkloadOptions::of(1, &[]) };
-    let mut client = create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 0)
-        .swap_remove(0);
+    let mut client =
+        create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Required, 0)
+            .swap_remove(0);
 
     let mut actions = Vec::new();
     client.wake(at(0), &mut actions);

@@ -468,7 +468,7 @@ impl Membership {
 }
 
 /// A new generation, taken from the clock so that it needs no disk. The lowest bits are random, so
-/// two starts have different generations even if the clock is reset each time.
+/// two starts almost always have different generations, even if the clock is reset each time.
 fn new_generation(ctx: &mut Ctx<'_>) -> u64 {
     // The clock may show a negative time. Flipping the highest bit keeps the order of signed
     // numbers.

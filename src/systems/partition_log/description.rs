@@ -28,7 +28,7 @@ pub static DESCRIPTION: Description = Description {
         options::FIRST_LEADER,
     ],
     functions: &[functions::SEND, functions::POLL],
-    sessions: SessionSupport::Opened,
+    sessions: SessionSupport::Required,
     // It is one partition.
     keys_max: 1,
     served_by: ServedBy::Leader,

@@ -18,7 +18,7 @@ pub static DESCRIPTION: Description = Description {
     name: "paxos-kv",
     about: "The key-value store of raft-kv, replicated by Paxos with a leader.",
     options: &options::COMMON,
-    sessions: SessionSupport::Opened,
+    sessions: SessionSupport::Required,
     served_by: ServedBy::Leader,
     promises: Some(&[
         "linearizability",

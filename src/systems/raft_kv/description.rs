@@ -18,7 +18,7 @@ pub static DESCRIPTION: Description = Description {
     name: "raft-kv",
     about: "A key-value store replicated by Raft, with its own write-ahead log and snapshots.",
     options: &options::concat::<13>(&options::COMMON, &[MEMBERS]),
-    sessions: SessionSupport::Opened,
+    sessions: SessionSupport::Required,
     served_by: ServedBy::Leader,
     promises: Some(&["linearizability", "durability", "state-machine-safety", "progress"]),
     invariants: &[

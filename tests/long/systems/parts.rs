@@ -144,7 +144,7 @@ impl Node for Hub {
 }
 
 static HUB: Description = Description {
-    sessions: SessionSupport::Opened,
+    sessions: SessionSupport::Required,
     promises: Some(&[
         "linearizability",
         "durability",

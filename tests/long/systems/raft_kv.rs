@@ -99,7 +99,7 @@ impl Situation {
                 operations,
                 ..WorkloadOptions::default()
             },
-            sessions: SessionSupport::Opened,
+            sessions: SessionSupport::Required,
             faults: self.faults,
             duration: Duration::from_secs(self.seconds),
             recording: RecordingLevel::Trace,

@@ -214,7 +214,8 @@ impl SingleStep {
     }
 }
 
-/// No instruction of arm64 is patched.
+/// Always `None`: the thread is not at a patched instruction. Only on x86-64 does elara patch
+/// instructions, such as `rdrand`, in order to emulate them.
 pub(crate) fn emulate_patched(_: &mut Registers, _: Memory, _: impl FnOnce() -> u64) -> Option<()> {
     None
 }

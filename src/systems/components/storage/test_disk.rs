@@ -33,7 +33,7 @@ impl TestMachine {
         use_disk(&mut Disk::new(&mut self.disk, &mut self.effects))
     }
 
-    /// Whether the coverage point was reached since the last call.
+    /// Whether the coverage point was reached since the last call with this point.
     pub(crate) fn has_covered(&mut self, point: &str) -> bool {
         let count = self.effects.list.len();
         self.effects
