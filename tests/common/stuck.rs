@@ -154,14 +154,22 @@ pub fn settings(table: &str) -> impl Strategy<Value = Vec<String>> + use<> {
     choices.collect::<Vec<_>>().prop_map(|chosen| chosen.into_iter().flatten().collect())
 }
 
+/// Whether one lost message can block all clients until the run ends. If it is the first, the run
+/// has tested nothing, and is rightly unknown even without a defect.
+fn one_loss_blocks_all_clients(settings: &[String]) -> bool {
+    let has = |prefix| settings.iter().any(|setting| setting.starts_with(prefix));
+    has("network.loss=") && has(r#"workload.clients=[{"count":1}]"#) && has("workload.timeout=5s")
+}
+
 fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
     let symptoms = select(&[Symptom::Hangs, Symptom::Refuses, Symptom::RollsBack]);
     let keys = (select(&[2, 3, 12]), of(proptest::arbitrary::any::<Index>()));
     // In the second case, only the recovery phase can meet the defect.
     let times = select(&[1_500, 2_900]);
+    let settings = settings(SETTINGS)
+        .prop_filter("the run may test nothing", |settings| !one_loss_blocks_all_clients(settings));
 
-    let parts =
-        (select(updates(workload)), symptoms, keys, times, settings(SETTINGS), 1..1_000_000);
+    let parts = (select(updates(workload)), symptoms, keys, times, settings, 1..1_000_000);
     parts.prop_map(move |((function, has_key), symptom, (keys, key), millis, settings, seed)| {
         let fault = json!({ "at": format!("{millis}ms"), "pause": "all", "for": "200ms" });
         let mut set = vec![
