@@ -1,7 +1,8 @@
 //! Stuck systems never pass. After a fault, a system hangs, refuses or rolls back one kind of
 //! update, on all keys or on one. Each kind of host has a test that builds such systems.
 //!
-//! Each case also runs without its defect, and must then be ok. So the defect is the reason.
+//! Each case also runs without its defect, and must then be ok, unless a lost message has kept it
+//! from testing anything. So the defect is the reason.
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use elara_base::history::{Operation, Value};
 use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::time::LocalTime;
+use elara_run::report::NO_UPDATE;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use proptest::option::of;
 use proptest::sample::{Index, select};
@@ -154,22 +156,14 @@ pub fn settings(table: &str) -> impl Strategy<Value = Vec<String>> + use<> {
     choices.collect::<Vec<_>>().prop_map(|chosen| chosen.into_iter().flatten().collect())
 }
 
-/// Whether one lost message can block all clients until the run ends. If it is the first, the run
-/// has tested nothing, and is rightly unknown even without a defect.
-fn one_loss_blocks_all_clients(settings: &[String]) -> bool {
-    let has = |prefix| settings.iter().any(|setting| setting.starts_with(prefix));
-    has("network.loss=") && has(r#"workload.clients=[{"count":1}]"#) && has("workload.timeout=5s")
-}
-
 fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
     let symptoms = select(&[Symptom::Hangs, Symptom::Refuses, Symptom::RollsBack]);
     let keys = (select(&[2, 3, 12]), of(proptest::arbitrary::any::<Index>()));
     // In the second case, only the recovery phase can meet the defect.
     let times = select(&[1_500, 2_900]);
-    let settings = settings(SETTINGS)
-        .prop_filter("the run may test nothing", |settings| !one_loss_blocks_all_clients(settings));
 
-    let parts = (select(updates(workload)), symptoms, keys, times, settings, 1..1_000_000);
+    let parts =
+        (select(updates(workload)), symptoms, keys, times, settings(SETTINGS), 1..1_000_000);
     parts.prop_map(move |((function, has_key), symptom, (keys, key), millis, settings, seed)| {
         let fault = json!({ "at": format!("{millis}ms"), "pause": "all", "for": "200ms" });
         let mut set = vec![
@@ -187,6 +181,14 @@ fn cases(workload: &'static Workload) -> impl Strategy<Value = Case> {
     })
 }
 
+/// Whether a lost message has blocked the only client before its first acknowledged update, with a
+/// timeout longer than the run. Such a run has tested nothing, and must be unknown.
+fn is_blocked_by_loss(case: &Case, report: &RunReport) -> bool {
+    let has = |setting: &str| case.set.iter().any(|other| other == setting);
+    let can_block = has(r#"workload.clients=[{"count":1}]"#) && has("workload.timeout=5s");
+    can_block && report.messages.lost > 0 && report.unknown_because == [NO_UPDATE]
+}
+
 /// Runs a sample of cases, with the workloads in turn.
 pub fn assert_none_passes(size: usize, run: impl Fn(&Case) -> RunReport) {
     let has_updates =
@@ -199,7 +201,9 @@ pub fn assert_none_passes(size: usize, run: impl Fn(&Case) -> RunReport) {
         let case = cases(workload).new_tree(&mut runner).unwrap().current();
 
         let without_defect = run(&Case { defect: None, ..case.clone() });
-        if without_defect.verdict != RunVerdict::Ok {
+        let is_blocked = is_blocked_by_loss(&case, &without_defect);
+        let expected = if is_blocked { RunVerdict::Unknown } else { RunVerdict::Ok };
+        if without_defect.verdict != expected {
             problems.push(format!("the sound twin does not pass: {case:?}\n  {without_defect}"));
         }
 
