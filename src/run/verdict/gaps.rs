@@ -25,8 +25,8 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     });
     let mut gaps: Vec<String> = unreached.collect();
 
-    // Undecided checkers come first. One that has reported a violation does not count as vacuous,
-    // because it has tested something.
+    // Undecided checkers are listed before vacuous ones. A checker that has reported a violation is
+    // not vacuous, because it has tested something.
     let mut vacuous = Vec::new();
     for (property @ Property { name, is_required, .. }, verdict) in &outcome.verdicts {
         let is_violated = outcome.violations.iter().any(|(violated, _)| violated == property);
