@@ -14,7 +14,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 
 pub use crate::history::function::{Fails, Function, FunctionName, ValueShape};
 pub use crate::history::phrases::Phrases;
@@ -23,7 +24,7 @@ use crate::primitives::time::{Instant, nanos};
 
 /// A value in an operation: uniform, ordered, hashable and cheap to clone. `serde` writes it as
 /// plain JSON: null, a number, a string, a list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(untagged)]
 pub enum Value {
     /// Nothing: the value of a key that was never written.
@@ -35,6 +36,53 @@ pub enum Value {
     Text(Arc<str>),
     /// A list: the two values of a compare-and-set, an appended-to list.
     List(Arc<[Value]>),
+}
+
+/// It is not derived, because `untagged` builds an error for each variant that does not fit, and
+/// replicas read values from each command that they apply.
+impl<'de> Deserialize<'de> for Value {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_any(ValueVisitor)
+    }
+}
+
+struct ValueVisitor;
+
+impl<'de> Visitor<'de> for ValueVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("null, a signed 64-bit integer, a string or a list")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Nil)
+    }
+
+    fn visit_none<E>(self) -> Result<Value, E> {
+        Ok(Value::Nil)
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
+        Ok(Value::Int(number))
+    }
+
+    fn visit_u64<E: de::Error>(self, number: u64) -> Result<Value, E> {
+        let too_large = |_| E::invalid_value(de::Unexpected::Unsigned(number), &self);
+        i64::try_from(number).map(Value::Int).map_err(too_large)
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
+        Ok(Value::Text(text.into()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element()? {
+            items.push(item);
+        }
+        Ok(Value::List(items.into()))
+    }
 }
 
 impl Value {
@@ -393,6 +441,19 @@ impl fmt::Display for HistoryEvent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_is_read_from_the_json_that_it_writes_and_from_no_other() {
+        let inner = Value::list([Value::Nil, "a, b".into()]);
+        let value = Value::list([i64::MIN.into(), i64::MAX.into(), inner]);
+        let text = serde_json::to_string(&value).unwrap();
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), value);
+
+        for other in ["9223372036854775808", "1.5", "true", "{}", "[1, {}]"] {
+            let error = serde_json::from_str::<Value>(other).unwrap_err().to_string();
+            assert!(error.contains("expected null, a signed 64-bit integer"), "{error}");
+        }
+    }
 
     #[test]
     fn long_lists_are_abbreviated() {

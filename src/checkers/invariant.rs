@@ -351,9 +351,13 @@ impl BuiltInChecker for InvariantChecker {
                 }
             }
             (When::Eventually, _) if run.recovery.has_begun() => {
-                let mut live = nodes.to_vec();
-                live.retain(|(node, _)| run.recovery.live_since(*node).is_some());
-                self.evaluate(moment.at, &live, handled_by);
+                let is_live = |(node, _): &NodeMemory<'_>| run.recovery.live_since(*node).is_some();
+                if nodes.iter().all(is_live) {
+                    self.evaluate(moment.at, nodes, handled_by);
+                } else {
+                    let live: Vec<_> = nodes.iter().copied().filter(is_live).collect();
+                    self.evaluate(moment.at, &live, handled_by);
+                }
                 if self.is_false() {
                     self.dump = dump().or(self.dump.take());
                 }

@@ -139,9 +139,13 @@ fn decode(command: &[u8]) -> Option<(RequestId, Operation)> {
     let session = numbers.next()? << 32 | numbers.next()?;
     let id = RequestId { session, sequence: numbers.next()? };
 
-    let mut arguments: Vec<Value> = serde_json::from_str(&format!("[{arguments}]")).ok()?;
-    arguments.resize(2, Value::Nil);
-    let [key, value] = arguments.try_into().ok()?;
+    // The key may contain commas, so only the parser knows where it ends.
+    let mut values = serde_json::Deserializer::from_str(arguments).into_iter();
+    let key = values.next()?.ok()?;
+    let value = match &arguments[values.byte_offset()..] {
+        "" => Value::Nil,
+        rest => serde_json::from_str(rest.strip_prefix(',')?).ok()?,
+    };
     Some((id, Operation { function: interned(function).into(), key, value }))
 }
 

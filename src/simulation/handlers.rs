@@ -118,10 +118,13 @@ impl Simulation {
     #[expect(clippy::inline_always, reason = "it follows each handler, and mostly finds no timer")]
     pub(super) fn queue_timers(&mut self, node: NodeId) {
         while let Some((mut at, timer)) = self.machines[node.index()].timers.take_pending() {
-            let machine = &self.machines[node.index()];
+            let machine = &mut self.machines[node.index()];
             let incarnation = machine.incarnation;
             if machine.timers.is_deferred(timer) {
                 at = self.schedule_work(node, timer, at);
+            } else if self.steps_fire_timers {
+                machine.timers.forget_event(timer);
+                continue;
             }
             self.queue.push(at, QueuedEvent::Timer { node, incarnation, timer });
         }

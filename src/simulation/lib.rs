@@ -178,6 +178,8 @@ pub struct Simulation {
     recovery: Recovery,
     observer: Observer,
     states: StateRecorder,
+    /// Whether only steps fire the timers of nodes, so that those need no events in the queue.
+    steps_fire_timers: bool,
 
     // The current event.
     /// A buffer for the current handler's effects.
@@ -226,6 +228,7 @@ impl Simulation {
                 tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },
+            steps_fire_timers: false,
             cause: NO_CAUSE,
             options,
         }

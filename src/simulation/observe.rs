@@ -4,6 +4,7 @@
 //! A *fact* is something that has happened. With its time, number, node and cause, it is an
 //! *event*. An `Interest` is a set of classes of facts, and `and` is the union of two such sets.
 
+use std::any::Any;
 use std::time::Duration;
 
 use elara_base::claim::{Claim, Role};
@@ -36,6 +37,9 @@ const TIMELINE_STEPS: u32 = 72;
 const FIRST_TIMELINE_STEP: Duration = Duration::from_millis(100);
 /// A timeline that would need more steps doubles their length.
 const TIMELINE_STEPS_MAX: u32 = 4_096;
+
+/// Invariants see a cluster of up to this many machines without an allocation.
+const NODES_ON_STACK_MAX: usize = 7;
 
 /// A run that stops at a wrong answer lacks the verdicts of its other checkers. So it stops only if
 /// that saves this much of its `duration`: with slow events, and with fast ones.
@@ -410,29 +414,42 @@ impl Simulation {
     /// Shows the memory of the honest nodes to the invariants, after the node `handled_by` has
     /// handled `input`. `handled_by` is `None` for a check that follows no handler.
     pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, input: Moment) {
-        let mut nodes = Vec::with_capacity(self.machines.len());
+        // This follows each handler, so the list of a small cluster stays on the stack.
+        let unused: (NodeId, &dyn Any) = (NodeId(0), &());
+        let mut on_stack = [unused; NODES_ON_STACK_MAX];
+        let mut on_heap;
+        let slots = if self.machines.len() <= NODES_ON_STACK_MAX {
+            &mut on_stack[..]
+        } else {
+            on_heap = vec![unused; self.machines.len()];
+            &mut on_heap[..]
+        };
+
+        let mut count = 0;
         let mut unfinished = Vec::new();
         for machine in &self.machines {
             if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
                 continue;
             }
             if let Some(memory) = self.host.memory(machine.id) {
-                nodes.push((machine.id, memory));
+                slots[count] = (machine.id, memory);
+                count += 1;
             }
             if machine.unfinished_input.is_some() {
                 unfinished.push(machine.id);
             }
         }
 
+        let nodes = &slots[..count];
         let moment = Moment { at: self.now, ..input };
         let states = &self.states;
         let dump =
-            &|| if states.has_budget() { states.dump(moment.at, &nodes, None) } else { None };
+            &|| if states.has_budget() { states.dump(moment.at, nodes, None) } else { None };
         let inspection = Inspection {
             moment,
             input_at: input.at,
             handled_by,
-            nodes: &nodes,
+            nodes,
             unfinished: &unfinished,
             dump,
         };
@@ -441,11 +458,14 @@ impl Simulation {
         let observer = &mut self.observer;
         let node = handled_by.unwrap_or(NodeId(0));
         let violations = run_node_code(node, || observer.checkers.inspect(inspection));
+        if violations.is_empty() {
+            return;
+        }
 
         let stop_at = observer.stop_at.as_deref();
         for (property, mut violation, novelty) in violations {
             if novelty != Novelty::Repeated {
-                violation.dump = states.dump(moment.at, &nodes, handled_by);
+                violation.dump = states.dump(moment.at, nodes, handled_by);
             }
             observer.outcome.add_violation(property, violation, novelty, stop_at);
         }

@@ -336,7 +336,7 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {
-        self.messages.kind(self.messages.get(message))
+        self.messages.kind(message)
     }
 
     fn message_counts(&self) -> Vec<(&'static str, u64)> {
@@ -348,8 +348,7 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
     }
 
     fn duplicate(&mut self, message: MessageKey) -> MessageKey {
-        let copy = self.messages.get(message).clone();
-        self.messages.insert(copy)
+        self.messages.duplicate(message)
     }
 
     fn discard(&mut self, message: MessageKey) {

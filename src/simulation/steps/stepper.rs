@@ -54,6 +54,7 @@ impl<'a> Stepper<'a> {
     /// Takes over a simulation whose nodes have just started.
     pub fn new(simulation: &'a mut Simulation, before_event: EventHook<'a>) -> Self {
         simulation.enter_phase(Stage::Chaos);
+        simulation.steps_fire_timers = true;
         simulation.observer.outcome.played.steps = Some(Vec::new());
 
         let mut stepper = Self {

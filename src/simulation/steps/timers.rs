@@ -145,6 +145,7 @@ impl Stepper<'_> {
 
     /// After the last step: the timers that are overdue fire at once, and the others in time.
     pub fn release_timers(&mut self) {
+        self.simulation.steps_fire_timers = false;
         let now = self.simulation.now;
         for node in self.simulation.options.cluster.nodes() {
             self.simulation.queue.push(now, QueuedEvent::OverdueTimers(node));

@@ -86,9 +86,17 @@ struct SentCount<M> {
     count: u64,
 }
 
+/// A message on its way.
+#[derive(Clone)]
+pub(super) struct StoredMessage<M> {
+    content: M,
+    /// Its kind, if that was computed when it was sent.
+    kind: Option<&'static str>,
+}
+
 /// The messages that have been sent, and have neither arrived nor been lost.
 pub struct MessageStore<M> {
-    pub(super) by_key: Slab<M>,
+    pub(super) by_key: Slab<StoredMessage<M>>,
     traits: MessageTraits<M>,
     sent: Vec<SentCount<M>>,
     /// Whether the variant alone decides the kind. Only two different variants prove that `M` is
@@ -105,34 +113,49 @@ impl<M: Debug> MessageStore<M> {
     /// for the run's statistics, unless a function states its kind (`Naming::Stated`).
     #[inline]
     pub(super) fn send(&mut self, message: M) -> MessageHandle {
-        if !matches!(self.traits.naming, Naming::Stated(_)) {
-            self.count(&message);
-        }
+        let kind = match self.traits.naming {
+            Naming::Variant | Naming::Part(_) => Some(self.count(&message)),
+            Naming::Stated(_) => None,
+        };
 
         MessageHandle {
             digest: (self.traits.digest)(&message),
             size: (self.traits.size)(&message).clamp(1, u32::MAX as usize) as u32,
-            message: self.insert(message),
+            message: self.insert(StoredMessage { content: message, kind }),
         }
     }
 
+    /// Stores a copy of a message, and returns the key of the copy.
+    pub(super) fn duplicate(&mut self, key: MessageKey) -> MessageKey
+    where
+        M: Clone,
+    {
+        self.insert(self.by_key[key as usize].clone())
+    }
+
     #[inline]
-    pub(super) fn insert(&mut self, message: M) -> MessageKey {
+    fn insert(&mut self, message: StoredMessage<M>) -> MessageKey {
         let key = self.by_key.insert(message);
         MessageKey::try_from(key).expect("fewer than 2^32 messages at a time")
     }
 
     #[inline]
     pub(super) fn remove(&mut self, key: MessageKey) -> M {
-        self.by_key.remove(key as usize)
+        self.by_key.remove(key as usize).content
     }
 
     pub(super) fn get(&self, key: MessageKey) -> &M {
-        &self.by_key[key as usize]
+        &self.by_key[key as usize].content
     }
 
-    /// The name of a message's type, such as `append-entries`, from the source that `Naming` gives.
-    pub(super) fn kind(&self, message: &M) -> &'static str {
+    /// The name of a message's type, such as `append-entries`.
+    pub(super) fn kind(&self, key: MessageKey) -> &'static str {
+        let StoredMessage { content, kind } = &self.by_key[key as usize];
+        kind.unwrap_or_else(|| self.compute_kind(content))
+    }
+
+    /// The kind of a message, from the source that `Naming` gives.
+    fn compute_kind(&self, message: &M) -> &'static str {
         match self.traits.naming {
             Naming::Variant => variant_of(message).unwrap_or("message"),
             Naming::Part(part_of) => {
@@ -157,18 +180,18 @@ impl<M: Debug> MessageStore<M> {
         self.sent.iter().map(|sent| (sent.kind, sent.count)).collect()
     }
 
-    /// Counts a message by its kind. Computing the kind costs a fifth of a delivery, so this is
-    /// skipped if the enum variant identifies the kind.
-    fn count(&mut self, message: &M) {
+    /// Counts a message by its kind, and returns that. Computing the kind costs a fifth of a
+    /// delivery, so this is skipped if the enum variant identifies the kind.
+    fn count(&mut self, message: &M) -> &'static str {
         let variant = discriminant(message);
         if self.is_named_by_variant
             && let Some(sent) = self.sent.iter_mut().find(|sent| sent.variant == variant)
         {
             sent.count += 1;
-            return;
+            return sent.kind;
         }
 
-        let kind = self.kind(message);
+        let kind = self.compute_kind(message);
         match self.sent.iter_mut().find(|sent| sent.variant == variant && sent.kind == kind) {
             Some(sent) => sent.count += 1,
             None => self.sent.push(SentCount { variant, kind, count: 1 }),
@@ -177,5 +200,6 @@ impl<M: Debug> MessageStore<M> {
         // safe only once two different discriminants were seen.
         self.is_named_by_variant = matches!(self.traits.naming, Naming::Variant)
             && self.sent.iter().any(|sent| sent.variant != variant);
+        kind
     }
 }
