@@ -111,6 +111,11 @@ impl SweepBar {
             .set_message(format!("{runs} runs, {failures} failed, {remaining} left, {rate:.1}/s"));
     }
 
+    /// Hides the bar while `print` writes to the terminal.
+    pub fn suspend(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
+    }
+
     pub fn clear(&self) {
         self.bar.finish_and_clear();
     }

@@ -4,20 +4,25 @@
 
 mod rows;
 mod settings;
+mod time_limit;
 
 use std::collections::BTreeSet;
 use std::ops::Add;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
 use elara_explanation::Explanation;
+use elara_explore::causes::Shown;
 use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
+use elara_explore::failure_text::announcement;
 use elara_explore::seeds::Seeds;
+use elara_explore::shrink::{ShrinkOptions, ShrinkProgress};
 use elara_explore::summary::{Stopped, SweepReport};
-use elara_explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
+use elara_explore::sweep::{AbortedSweep, EndedRun, Findings, SweepObserver, SweepOptions, search};
 use elara_explore::testing::FOLDER;
 use elara_report::page::{RunPage, SweepPage};
 use elara_report::scene::Scene;
@@ -32,8 +37,8 @@ use elara_scenario::Scenario;
 use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
 use crate::files::StreamedContent;
-use crate::program::Program;
-use crate::progress::{RunOutcome, SweepBar};
+use crate::program::{Program, with_program_name};
+use crate::progress::{RunOutcome, ShrinkBar, SweepBar};
 use crate::run::write_page;
 use crate::seed_file::SeedFile;
 use crate::shard::ShardChoice;
@@ -41,6 +46,7 @@ pub use crate::sweep::rows::ROWS_KEY;
 use crate::sweep::rows::RowFile;
 pub use crate::sweep::settings::Variable;
 use crate::sweep::settings::settings;
+use crate::sweep::time_limit::TimeLimit;
 use crate::terminal::Terminal;
 use crate::{Failure, files, interrupt};
 
@@ -67,6 +73,8 @@ struct Job<'a> {
     folder: PathBuf,
     /// Whether all failures are saved, and not only the shrunk ones.
     keeps_all: bool,
+    /// The examples of failures that are printed or written.
+    shown: Shown,
 }
 
 /// Sweeps over scenarios, one after the other. All of them are read before the first one runs.
@@ -87,15 +95,15 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     create_keep_folders(&jobs)?;
 
     interrupt::catch_interrupts();
-    let start = WallClock::now();
+    let mut time_left = arguments.time.map(TimeLimit::new);
     let mut reports = Vec::new();
     let mut examples = Vec::new();
     // An error is reported after all results have been written.
     let mut result = Ok(());
     for (index, job) in jobs.iter().enumerate() {
         // The remaining scenarios share the remaining time.
-        let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
-        let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
+        let time = time_left.map(|left| left.share(jobs.len() - index));
+        let start = WallClock::now();
         let (mut report, job_result) = run_job(job, time, rows.as_mut(), program);
 
         if let Some(seed_file) = &job.seed_file {
@@ -110,6 +118,10 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         if output.report.is_some() {
             examples.push(trace_examples(job, &mut report, program));
         }
+        if let Some((left, share)) = time_left.as_mut().zip(time) {
+            left.spend(share, start.elapsed());
+        }
+
         result = result.and(job_result);
         if output.format != Format::Text {
             print_notices(&report, program);
@@ -212,7 +224,7 @@ fn new_job<'a>(
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
         repeats_first: false,
-        shrinks: true,
+        shrinks: !arguments.no_shrink,
         stops_runs_early: arguments.keep.is_none(),
     };
 
@@ -236,7 +248,24 @@ fn new_job<'a>(
         setting: setting.to_vec(),
         folder,
         keeps_all: arguments.keep.is_some(),
+        shown: shown_examples(arguments),
     })
+}
+
+/// The examples of failures that the outputs of this command have.
+fn shown_examples(arguments: &SweepArguments) -> Shown {
+    let SweepArguments { output, keep, vary, .. } = arguments;
+    let writes_files = output.out.is_some() || output.report.is_some() || keep.is_some();
+    if writes_files || output.format != Format::Text {
+        return Shown::All;
+    }
+
+    let detail = output.verbosity.detail();
+    if vary.is_empty() {
+        elara_report::sweep::shown(detail)
+    } else {
+        elara_report::sweep::shown_of_settings(detail)
+    }
 }
 
 /// Adds to an error the values of `--vary` with which it occurred, each as `PATH=VALUE`. They are
@@ -297,52 +326,20 @@ fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
     destinations.iter().try_for_each(|(folder, _)| files::create_folder(folder))
 }
 
-/// Runs one scenario with all its seeds, for at most `time` of real time, and adds a row for each
-/// run to `rows`. Returns the results so far even if an error has ended the sweep, with that error.
+/// Runs one scenario with all its seeds within the time limit, and adds a row for each run to
+/// `rows`. Returns the results so far even if an error has ended the sweep, with that error.
 fn run_job(
     job: &Job<'_>,
-    time: Option<Duration>,
-    mut rows: Option<&mut RowFile>,
+    time: Option<TimeLimit>,
+    rows: Option<&mut RowFile>,
     program: &Program<'_>,
 ) -> (SweepReport, Result<(), Failure>) {
     let start = WallClock::now();
-    let stop = || match time {
-        _ if interrupt::is_interrupted() => Some(Stopped::Interrupted),
-        Some(time) if start.elapsed() >= time => Some(Stopped::Time),
-        _ => None,
-    };
-
-    let mut bar = SweepBar::new(&job.label, time);
     let mut write_errors = SortedSet::new();
-    let mut usage = None;
-    let mut on_run_ended = |ended: EndedRun<'_>| {
-        // Sum up the processor usage. Only runs of real programs have one.
-        usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
-        if let Some(rows) = &mut rows {
-            rows.add_run(ended.run, &job.options);
-        }
+    let findings = search_seeds(job, time, rows, &mut write_errors, program);
 
-        let outcome = if ended.failure.is_some() { RunOutcome::Failed } else { RunOutcome::Passed };
-        bar.record_run(ended.runs, outcome);
-
-        if job.keeps_all
-            && let Some(failure) = ended.failure
-        {
-            match record_failure(&job.scenario, ended.run, &job.folder, program) {
-                Ok(file) => failure.file = Some(file),
-                Err(error) => drop(write_errors.insert(error.to_string())),
-            }
-        }
-    };
-
-    let mut observer = SweepObserver { stop: &stop, ended: &mut on_run_ended };
-    let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
-    bar.clear();
-    if let Some(rows) = rows {
-        rows.end_sweep();
-    }
-
-    let (mut report, result) = match result {
+    let time_left = time.map(|time| time.total().saturating_sub(start.elapsed()));
+    let (mut report, result) = match explain_failures(job, findings, time_left, program) {
         Ok(report) => (report, Ok(())),
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
     };
@@ -357,8 +354,102 @@ fn run_job(
 
     report.setting.clone_from(&job.setting);
     report.wall_ns = nanos(start.elapsed());
-    report.usage = usage;
     (report, result)
+}
+
+/// Runs the seeds of a job, and prints the first failure of each cause at once. A failure that
+/// cannot be saved adds its error to `write_errors`.
+fn search_seeds<'a>(
+    job: &'a Job<'_>,
+    time: Option<TimeLimit>,
+    mut rows: Option<&mut RowFile>,
+    write_errors: &mut SortedSet<String>,
+    program: &Program<'_>,
+) -> Findings<'a> {
+    let start = WallClock::now();
+    let time = time.map(|time| time.search);
+    let stop = || match time {
+        _ if interrupt::is_interrupted() => Some(Stopped::Interrupted),
+        Some(time) if start.elapsed() >= time => Some(Stopped::Time),
+        _ => None,
+    };
+
+    let mut bar = SweepBar::new(&job.label, time);
+    let mut announced = SortedSet::new();
+    let mut usage = None;
+    let mut on_run_ended = |ended: EndedRun<'_>| {
+        // Sum up the processor usage. Only runs of real programs have one.
+        usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
+        if let Some(rows) = &mut rows {
+            rows.add_run(ended.run, &job.options);
+        }
+
+        let outcome = if ended.failure.is_some() { RunOutcome::Failed } else { RunOutcome::Passed };
+        bar.record_run(ended.runs, outcome);
+        let Some(failure) = ended.failure else { return };
+
+        if announced.len() < NOTICES_MAX && announced.insert(failure.cause.clone()) {
+            let text = format!("in {}, {}", job.label, announcement(ended.run));
+            bar.suspend(|| program.terminal.notice(&text));
+        }
+        if job.keeps_all {
+            match record_failure(&job.scenario, ended.run, &job.folder, program) {
+                Ok(file) => failure.file = Some(file),
+                Err(error) => drop(write_errors.insert(error.to_string())),
+            }
+        }
+    };
+
+    let mut observer = SweepObserver { stop: &stop, ended: &mut on_run_ended };
+    let mut findings = search(job.system, &job.scenario, &job.options, &mut observer);
+    bar.clear();
+    if let Some(rows) = rows {
+        rows.end_sweep();
+    }
+
+    findings.report.usage = usage;
+    findings
+}
+
+/// Groups, shrinks and explains the failures of a job, in about this much real time at most.
+fn explain_failures(
+    job: &Job<'_>,
+    mut findings: Findings<'_>,
+    time: Option<Duration>,
+    program: &Program<'_>,
+) -> Result<SweepReport, AbortedSweep> {
+    if !job.options.shrinks {
+        let no_further_runs = ShrinkOptions { stop: &|| true, ..ShrinkOptions::default() };
+        return findings.explain(job.shown, &no_further_runs);
+    }
+
+    let start = WallClock::now();
+    let was_stopped = AtomicBool::new(false);
+    let must_stop = |time: Option<Duration>| {
+        let is_late = time.is_some_and(|time| start.elapsed() >= time);
+        let must_stop = is_late || interrupt::is_interrupted();
+        was_stopped.fetch_or(must_stop, Ordering::Relaxed);
+        must_stop
+    };
+
+    let bar = ShrinkBar::new(&format!("{}: shrinking", job.label));
+    let watch = |progress: ShrinkProgress<'_>| bar.show(progress);
+    let options =
+        || ShrinkOptions { pool: job.options.pool, watch: &watch, ..ShrinkOptions::default() };
+
+    // The counterexample matters more than the groups, so half of the time is kept for it.
+    let half = time.map(|time| time / 2);
+    findings.find_needed_faults(&ShrinkOptions { stop: &|| must_stop(half), ..options() });
+    let stop = &|| must_stop(time);
+    let result = findings.explain(job.shown, &ShrinkOptions { stop, ..options() });
+    bar.clear();
+
+    if was_stopped.into_inner() {
+        let text = "was stopped before its end; `elara shrink` shrinks a failure completely";
+        let text = with_program_name(program.name, text);
+        program.terminal.notice(&format!("in {}, shrinking {text}", job.label));
+    }
+    result
 }
 
 /// Saves the shrunk example of each cause of failures, in place of its whole run, and adds the

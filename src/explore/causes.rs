@@ -94,9 +94,7 @@ impl CauseReport {
     /// Whether this group of failures makes `other` redundant. Both must need the same classes of
     /// faults, apart from those that only delay: other faults may mean another bug. Both must also
     /// have the same cause, unless `other` is only a wrong answer whose checker fails here too.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn covers(&self, other: &Self) -> bool {
+    fn covers(&self, other: &Self) -> bool {
         let checker = &other.example.checker;
         let violates_too = self.example.checker == *checker || self.example.also.contains(checker);
         let has_same_cause =
@@ -157,6 +155,38 @@ impl CauseReport {
     }
 }
 
+/// The groups that no worse one covers, in their order. A covered group is probably the same bug.
+#[must_use]
+pub fn distinct(groups: &[CauseReport]) -> Vec<&CauseReport> {
+    let mut distinct: Vec<&CauseReport> = Vec::new();
+    for group in groups {
+        if distinct.iter().all(|worse| !worse.covers(group)) {
+            distinct.push(group);
+        }
+    }
+    distinct
+}
+
+/// The groups of failures whose examples the outputs of a sweep have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shown {
+    /// Every group.
+    All,
+    /// This many of the [`distinct`] groups, the worst first.
+    Worst(usize),
+}
+
+impl Shown {
+    /// The seeds of the examples that are shown.
+    pub(crate) fn seeds_among(self, groups: &[CauseReport]) -> Vec<u64> {
+        let seed = |group: &CauseReport| group.example.seed;
+        match self {
+            Self::All => groups.iter().map(seed).collect(),
+            Self::Worst(count) => distinct(groups).into_iter().take(count).map(seed).collect(),
+        }
+    }
+}
+
 /// The sort key of the failures of a cause: first those that clients notice, then by seed.
 /// Severities sort worst first, so `max` makes a lost write and a wrong answer rank the same.
 fn rank(failure: &Failure) -> (Severity, u64) {
@@ -193,13 +223,20 @@ impl<T> Samples<T> {
 
     /// Keeps a failure if it is in the sample of its cause so far, and evicts the one that it
     /// displaces. `data` may be costly, so it is called only for a kept failure.
-    pub fn offer(&mut self, failure: &mut Failure, data: impl FnOnce(&mut Failure) -> T) {
+    pub fn offer(&mut self, failure: &Failure, data: impl FnOnce() -> T) {
         let sample = self.0.entry(failure.cause.clone()).or_default();
-        let seeds = sample_of(sample.iter().map(|(kept, _)| kept).chain([&*failure]));
+        let seeds = sample_of(sample.iter().map(|(kept, _)| kept).chain([failure]));
         sample.retain(|(kept, _)| seeds.contains(&kept.seed));
         if seeds.contains(&failure.seed) {
-            sample.push((failure.clone(), data(failure)));
+            sample.push((failure.clone(), data()));
         }
+    }
+
+    /// The failures of all samples, those that clients notice first, and then by seed.
+    pub fn worst_first(&mut self) -> Vec<&mut (Failure, T)> {
+        let mut all: Vec<_> = self.0.values_mut().flatten().collect();
+        all.sort_by_key(|(failure, _)| rank(failure));
+        all
     }
 
     /// Removes a failure from its sample, and returns its data.
@@ -255,13 +292,9 @@ pub fn group_of<'a>(
 }
 
 /// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
-/// worst group first. `describe` explains the example of each group. With `is_shard`, failures with
-/// different needs stay apart, because the merge of the shards may need their examples.
-pub(super) fn group(
-    failures: &mut [Failure],
-    is_shard: bool,
-    mut describe: impl FnMut(&Failure) -> FailureText,
-) -> Vec<CauseReport> {
+/// worst group first. The groups have no text yet. With `is_shard`, failures with different needs
+/// stay apart, because the merge of the shards may need their examples.
+pub(super) fn group(failures: &mut [Failure], is_shard: bool) -> Vec<CauseReport> {
     let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
     ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
 
@@ -285,7 +318,7 @@ pub(super) fn group(
         }
     }
 
-    let report = |example: &Failure| CauseReport::new(0, example.clone(), describe(example));
+    let report = |example: &Failure| CauseReport::new(0, example.clone(), FailureText::default());
     let mut reports: Vec<CauseReport> = examples.iter().map(report).collect();
     for failure in failures {
         reports[group_of(failure, examples.iter()).expect("each cause has an example")].runs += 1;
@@ -362,9 +395,9 @@ mod tests {
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
 
-        let reports = group(&mut failures, false, |_| FailureText::default());
+        let reports = group(&mut failures, false);
         failures.reverse();
-        assert_eq!(group(&mut failures, false, |_| FailureText::default()), reports);
+        assert_eq!(group(&mut failures, false), reports);
         reports.iter().map(|report| (report.example.seed, report.runs)).collect()
     }
 
@@ -399,13 +432,13 @@ mod tests {
             failure(2, Severity::DataLoss, &["restart", "pause"]),
         ];
 
-        assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);
+        assert_eq!(group(&mut failures, false)[0].example.seed, 2);
     }
 
     #[test]
     fn the_example_is_a_failure_that_clients_notice() {
         let failure = |seed, severity| Failure { seed, severity, ..Failure::default() };
         let mut failures = [failure(1, Severity::InternalRule), failure(2, Severity::WrongAnswer)];
-        assert_eq!(group(&mut failures, false, |_| FailureText::default())[0].example.seed, 2);
+        assert_eq!(group(&mut failures, false)[0].example.seed, 2);
     }
 }

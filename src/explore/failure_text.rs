@@ -36,7 +36,8 @@ pub struct FailureText {
 
 impl FailureText {
     /// Repeats a run of this scenario with a trace, and explains it. If the repetition differs,
-    /// `run` records that, and the text has the checkers' own words.
+    /// `run` records that, and the text has the checkers' own words. `stop` can only end the
+    /// further runs of the diagnosis.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
@@ -44,6 +45,7 @@ impl FailureText {
         system: &dyn System,
         scenario: &Scenario,
         run: &mut RunReport,
+        stop: &(dyn Fn() -> bool + Sync),
     ) -> Result<Self, RunError> {
         let Some(traced) = rerun_with_trace(system, scenario, run)? else {
             return Ok(Self::of(run, None));
@@ -51,7 +53,7 @@ impl FailureText {
 
         let mut explanation = Explanation::of_first(scenario, &traced);
         if let Some(explanation) = &mut explanation {
-            add_diagnosis(system, scenario, &traced, explanation, Effort::Brief, &|| false)?;
+            add_diagnosis(system, scenario, &traced, explanation, Effort::Brief, stop)?;
         }
         Ok(Self::of(&traced, explanation.as_ref()))
     }
@@ -89,6 +91,22 @@ impl FailureText {
             explanation.map(|explanation| explanation.experiments.clone()).unwrap_or_default();
         Self { message, checker: checker.clone(), first_broken, explanation: lines, diagnosis }
     }
+}
+
+/// The first news of a failing run, which needs no further run: its seed and its worst violation in
+/// the checker's own words. A second line has the command that replays it, if the run has one.
+#[must_use]
+pub fn announcement(run: &RunReport) -> String {
+    let problem = match worst_violation(run) {
+        Some(worst) => {
+            let first_line = worst.message.lines().next().unwrap_or_default();
+            format!("{first_line} ({})", worst.checker)
+        }
+        None => NOT_FOUND.to_owned(),
+    };
+
+    let headline = format!("seed {} fails: {problem}", run.seed);
+    if run.replay.is_empty() { headline } else { format!("{headline}\n  replay: {}", run.replay) }
 }
 
 /// A sentence that names the other checkers with a violation, in the order of time; `None` if there

@@ -7,7 +7,6 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::Tolerance;
 
 use crate::causes::{CauseReport, group};
-use crate::failure_text::FailureText;
 use crate::seeds::Shard;
 use crate::summary::{Stopped, SweepReport, UnknownReason};
 
@@ -45,7 +44,7 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
 
     // The groups are formed anew. Each takes its explanation from the shard that ran its example.
     let is_shard = false;
-    merged.causes = group(&mut merged.failures, is_shard, |_| FailureText::default());
+    merged.causes = group(&mut merged.failures, is_shard);
     for cause in &mut merged.causes {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // The example is missing only if somebody has edited a report.

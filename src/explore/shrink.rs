@@ -353,6 +353,11 @@ impl SmallestFailure {
         &self.best.report
     }
 
+    /// The number of runs that it took.
+    pub const fn runs(&self) -> u64 {
+        self.runs
+    }
+
     /// Runs the scenario as a replay would, and records and explains its failure.
     pub fn record(
         mut self,

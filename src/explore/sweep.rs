@@ -6,15 +6,18 @@
 //! still counts.
 //!
 //! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends
-//! on the seed only, so every shard and every repetition chooses the same seeds. At the end, the
-//! example of each cause is run again for its explanation.
+//! on the seed only, so every shard and every repetition chooses the same seeds.
+//!
+//! A sweep has two halves. [`search`] runs the seeds, and reports each failure as it is found. Its
+//! [`Findings`] then group, shrink and explain the failures.
+
+mod examples;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
@@ -30,14 +33,14 @@ use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
 use elara_simulation::world::nemesis::Nemesis;
 
-use crate::causes::{Samples, group};
-use crate::diagnosis::Effort;
-use crate::failure::{Failure, fault_classes, has_faults};
-use crate::failure_text::FailureText;
+use crate::causes::{Samples, Shown};
+use crate::failure::Failure;
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
-use crate::shrink::{ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
+use crate::shrink::ShrinkOptions;
 use crate::summary::{CheckerRuns, Stopped, SweepReport};
+pub use crate::sweep::examples::Findings;
+use crate::sweep::examples::Sample;
 
 /// One seed in this many is run twice, to check determinism.
 const RERUN_ONE_IN: u64 = 20;
@@ -83,8 +86,7 @@ pub struct SweepObserver<'a> {
     /// there is one, and from then on always returns one. A run that is under way is stopped, and
     /// counts only if it has found a violation.
     pub stop: &'a (dyn Fn() -> Option<Stopped> + Sync),
-    /// Called after each run, in the order of the queue, on the thread that called
-    /// [`sweep_with_observer`].
+    /// Called after each run, in the order of the queue, on the thread that called [`search`].
     pub ended: &'a mut dyn FnMut(EndedRun<'_>),
 }
 
@@ -125,7 +127,8 @@ pub fn sweep(
     sweep_with_observer(system, scenario, options, &mut observer).map_err(|aborted| aborted.error)
 }
 
-/// Runs a scenario with many seeds, with callbacks that can stop it.
+/// Runs a scenario with many seeds, with callbacks that can stop it, and explains the example of
+/// each group of failures.
 ///
 /// # Errors
 /// As [`sweep`], with the results so far.
@@ -138,9 +141,7 @@ pub fn sweep_with_observer(
     options: &SweepOptions,
     observer: &mut SweepObserver<'_>,
 ) -> Result<SweepReport, AbortedSweep> {
-    let queue =
-        SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
-    let mut report = empty_report(system, scenario, options);
+    let mut findings = search(system, scenario, options, observer);
 
     let stop = observer.stop;
     let shrinking = ShrinkOptions {
@@ -148,6 +149,25 @@ pub fn sweep_with_observer(
         stop: &|| stop().is_some(),
         ..ShrinkOptions::default()
     };
+    findings.find_needed_faults(&shrinking);
+    findings.explain(Shown::All, &shrinking)
+}
+
+/// Runs a scenario with many seeds, but neither shrinks nor explains the failures.
+///
+/// # Panics
+/// As [`sweep`].
+pub fn search<'a>(
+    system: &'a dyn System,
+    scenario: &'a Scenario,
+    options: &SweepOptions,
+    observer: &mut SweepObserver<'_>,
+) -> Findings<'a> {
+    let queue =
+        SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
+    let mut report = empty_report(system, scenario, options);
+
+    let stop = observer.stop;
     // Failing runs wait here until all earlier runs are consumed, so that an early end of the sweep
     // does not lose them.
     let waiting = Mutex::new(SortedMap::new());
@@ -165,8 +185,6 @@ pub fn sweep_with_observer(
     let mut failed_setups = 0;
     let mut new_failures = 0;
     let mut samples = Samples::new();
-    // If the machine fails in a rerun, the failure is still reported, but the sweep ends.
-    let mut rerun_error = None;
     // Handles one run, in the order of the queue, and decides whether the sweep ends.
     let mut consume = |finished: FinishedRun| {
         if has_failed_setup(&finished.run) {
@@ -181,27 +199,16 @@ pub fn sweep_with_observer(
             usage: finished.usage,
         });
 
-        if let Some(failure) = &mut failure {
+        if let Some(failure) = &failure {
             // Remembered failures do not count, so that the sweep goes on to find others.
             if !options.remembered.contains(&finished.queued.seed) {
                 new_failures += 1;
             }
             // Keep the run if it is among the first few of its cause. Only those are shrunk.
-            samples.offer(failure, |failure| {
-                let mut sample = Sample { run: finished.run.clone(), smallest: None };
-                if options.shrinks && can_be_shrunk(&sample.run) {
-                    rerun_error =
-                        find_needed_faults(system, scenario, &mut sample, failure, &shrinking)
-                            .err();
-                }
-                sample
-            });
+            samples.offer(failure, || Sample::new(finished.run.clone()));
         }
         add_to_report(&mut report, finished, failure);
 
-        if let Some(error) = rerun_error.take() {
-            return ControlFlow::Break(Err(error));
-        }
         if failed_setups == FAILED_SETUPS_MAX
             && failed_setups == report.runs + report.remembered.runs
         {
@@ -226,120 +233,15 @@ pub fn sweep_with_observer(
     }
 
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
-    // A time limit is for the search, so its examples are shrunk after it.
-    let shrinking = ShrinkOptions { stop: &|| stop() == Some(Stopped::Interrupted), ..shrinking };
-    let shrinking = options.shrinks.then_some(&shrinking);
-    let explanation_error = add_causes(system, scenario, shrinking, &mut report, samples);
-    finish_report(report, &queue, rerun_error.or(explanation_error), end)
-}
-
-/// A failure among the first of its cause.
-struct Sample {
-    run: RunReport,
-    /// Its shrunk run, unless shrinking has stopped because no fault was left.
-    smallest: Option<SmallestFailure>,
-}
-
-/// Shrinks a failing run briefly.
-fn shrink_briefly(
-    system: &dyn System,
-    scenario: &Scenario,
-    run: &mut RunReport,
-    options: &ShrinkOptions<'_>,
-) -> Result<Option<SmallestFailure>, RunError> {
-    let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
-    ShrinkError::recover(SmallestFailure::find(system, &scenario, options, Effort::Brief), run)
-}
-
-/// Finds by shrinking which classes of faults a failure needs, and notes them in it. Most failures
-/// are never shown, so this ends as soon as no fault is left.
-fn find_needed_faults(
-    system: &dyn System,
-    scenario: &Scenario,
-    sample: &mut Sample,
-    failure: &mut Failure,
-    options: &ShrinkOptions<'_>,
-) -> Result<(), RunError> {
-    if !has_faults(&sample.run) {
-        failure.needs = Some(failure.faults.clone());
-        return Ok(());
+    // If the last run reaches the limit, the sweep is complete, not stopped.
+    let is_complete = report.runs + report.remembered.runs == queue.runs();
+    let mut error = None;
+    match end {
+        ControlFlow::Break(Err(cause)) => error = Some(cause),
+        ControlFlow::Break(Ok(stopped)) if !is_complete => report.stopped = Some(stopped),
+        ControlFlow::Break(Ok(_)) | ControlFlow::Continue(()) => {}
     }
-
-    let is_fault_free = AtomicBool::new(false);
-    let until_fault_free = ShrinkOptions {
-        pool: options.pool,
-        stop: &|| is_fault_free.load(Ordering::Relaxed) || (options.stop)(),
-        // Sets the flag once the best run has no fault. It is never cleared.
-        watch: &|progress| _ = is_fault_free.fetch_or(!has_faults(progress.run), Ordering::Relaxed),
-        ..ShrinkOptions::default()
-    };
-    let smallest = shrink_briefly(system, scenario, &mut sample.run, &until_fault_free)?;
-
-    // The result must not depend on the moment at which a sweep is stopped.
-    if !(options.stop)() {
-        failure.needs = smallest.as_ref().map(|smallest| fault_classes(smallest.run()));
-        sample.smallest = if is_fault_free.into_inner() { None } else { smallest };
-    }
-    Ok(())
-}
-
-/// Explains the failure that stands for its group in the report. With `shrinking`, also returns its
-/// shrunk run, unless that is impossible.
-fn explain_example(
-    system: &dyn System,
-    scenario: &Scenario,
-    sample: &mut Sample,
-    shrinking: Option<&ShrinkOptions<'_>>,
-) -> Result<(FailureText, Option<Shrunk>), RunError> {
-    let Sample { run, smallest } = sample;
-    if let Some(options) = shrinking
-        && can_be_shrunk(run)
-    {
-        let options = &ShrinkOptions { command: run.replay.clone(), checker: None, ..*options };
-        if smallest.is_none() {
-            *smallest = shrink_briefly(system, scenario, run, options)?;
-        }
-
-        if let Some(smallest) = smallest.take()
-            && let Some(shrunk) = ShrinkError::recover(smallest.record(system, options), run)?
-        {
-            return Ok((FailureText::of_shrunk(&shrunk), Some(shrunk)));
-        }
-    }
-    Ok((FailureText::repeating(system, scenario, run)?, None))
-}
-
-/// Whether a run has a violation, and is not known to differ from its repetition.
-fn can_be_shrunk(run: &RunReport) -> bool {
-    run.conclusive_violations().next().is_some() && run.difference.is_none()
-}
-
-/// Groups the failures by cause, and reruns the example of each group to explain it. Returns the
-/// first error of such a rerun. An example that cannot be rerun keeps the checkers' own words.
-fn add_causes(
-    system: &dyn System,
-    scenario: &Scenario,
-    shrinking: Option<&ShrinkOptions<'_>>,
-    report: &mut SweepReport,
-    mut samples: Samples<Sample>,
-) -> Option<RunError> {
-    let mut first_error = None;
-    let mut failures = std::mem::take(&mut report.failures);
-    report.causes = group(&mut failures, report.shard.is_some(), |example| {
-        let mut sample = samples.take(example).expect("an example is in its sample");
-        let explained = explain_example(system, scenario, &mut sample, shrinking);
-        let (text, shrunk) = explained.unwrap_or_else(|error| {
-            first_error.get_or_insert(error);
-            (FailureText::of(&sample.run, None), None)
-        });
-
-        report.add_difference(&sample.run);
-        report.shrunk.extend(shrunk.map(|shrunk| (example.seed, shrunk)));
-        report.examples.insert(example.seed, sample.run);
-        text
-    });
-    report.failures = failures;
-    first_error
+    Findings { report, error, system, scenario, shrinks: options.shrinks, samples }
 }
 
 /// Whether a run of real servers has no verdict, and never got past their set-up.
@@ -347,25 +249,6 @@ fn has_failed_setup(run: &RunReport) -> bool {
     run.verdict == RunVerdict::Unknown
         && run.overview.host().has_client_programs
         && run.overview.setup_end.is_none()
-}
-
-/// Notes in the report why the sweep has ended.
-fn finish_report(
-    mut report: SweepReport,
-    queue: &SeedQueue,
-    rerun_error: Option<RunError>,
-    end: ControlFlow<Result<Stopped, RunError>>,
-) -> Result<SweepReport, AbortedSweep> {
-    // If the last run reaches the limit, the sweep is complete, not stopped.
-    let is_complete = report.runs + report.remembered.runs == queue.runs();
-    match (end.break_value().transpose(), rerun_error) {
-        (Ok(_), None) if is_complete => Ok(report),
-        (Ok(stopped), None) => Ok(SweepReport { stopped, ..report }),
-        (Err(error), _) | (_, Some(error)) => {
-            report.stopped = Some(Stopped::Error);
-            Err(AbortedSweep { error, report: Box::new(report) })
-        }
-    }
 }
 
 /// The report before the first run. It already lists the checkers and coverage points that are

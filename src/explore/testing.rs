@@ -31,9 +31,10 @@ use elara_scenario::book::descriptions;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
 
+use crate::failure_text::announcement;
 use crate::seeds::{SEEDS_MAX, Seeds};
 use crate::summary::{Stopped, UnknownReason};
-use crate::sweep::{AbortedSweep, SweepObserver, SweepOptions, is_run_twice, sweep_with_observer};
+use crate::sweep::{Findings, SweepObserver, SweepOptions, is_run_twice, search};
 pub use crate::testing::counterexample::ShrinkBudget;
 use crate::testing::counterexample::explain_run;
 pub use crate::testing::regressions::{expect_fixed, record_files};
@@ -142,18 +143,15 @@ fn expect_ok_until(
 
     let name = &scenario.name;
     let mut observer = SweepObserver { stop, ended: &mut |_| {} };
-    let mut report = match sweep_with_observer(system, scenario, &options, &mut observer) {
-        Ok(report) => report,
-        Err(AbortedSweep { error, report }) => {
-            let found = report.causes.first().map(|cause| {
-                format!("\nbefore that, seed {} failed: {}", cause.example.seed, cause.headline())
-            });
-            panic!("cannot run {name}: {error}{}", found.unwrap_or_default());
-        }
-    };
+    let Findings { mut report, error, .. } = search(system, scenario, &options, &mut observer);
+    let failing = report.first_failure.take();
+    if let Some(error) = error {
+        let found = failing.map(|run| format!("\nbesides, {}", announcement(&run)));
+        panic!("cannot run {name}: {error}{}", found.unwrap_or_default());
+    }
 
-    if let Some((_, run)) = report.examples.pop_first() {
-        panic!("{}", counterexample::report(system, scenario, run, ShrinkBudget::default()));
+    if let Some(run) = failing {
+        panic!("{}", counterexample::report(system, scenario, *run, ShrinkBudget::default()));
     }
     if let Some((&seed, difference)) = report.differences.first_key_value() {
         panic!("{}", not_deterministic(system, seed, difference));
@@ -217,16 +215,22 @@ pub fn check_case(
 }
 
 /// Prints a notice for each kind of search that the scenario's settings rule out, such as stepped
-/// runs. Each notice is printed once per process.
+/// runs.
 fn print_searches_off(scenario: &Scenario) {
+    for sentence in searches_off(scenario) {
+        print_notice(&scenario.name, &sentence);
+    }
+}
+
+/// Prints a notice about the scenario with this name at once, unless this process has printed it
+/// before.
+fn print_notice(scenario: &str, text: &str) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-    for sentence in searches_off(scenario) {
-        let line = format!("notice: in {}, {sentence}\n", scenario.name);
-        if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
-            // The test harness would hide `eprintln!` if the test passes.
-            let _ = io::stderr().write_all(line.as_bytes());
-        }
+    let line = format!("notice: in {scenario}, {text}\n");
+    if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
+        // The test harness holds `eprintln!` back until the test ends, and hides it if it passes.
+        let _ = io::stderr().write_all(line.as_bytes());
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) mod distributions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
-use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
+use elara_explore::causes::{CauseReport, SAMPLE_SIZE, Shown, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
@@ -26,6 +26,25 @@ use crate::text::{
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for
 /// unknown verdicts.
 const LISTED_MAX: usize = 20;
+
+/// The examples that [`render`] shows with this detail. A sweep need not explain the others.
+#[must_use]
+pub const fn shown(detail: Detail) -> Shown {
+    match detail {
+        Detail::Quiet => Shown::Worst(1),
+        Detail::Normal => Shown::Worst(1 + brief::OTHERS_MAX),
+        Detail::Verbose => Shown::All,
+    }
+}
+
+/// The examples of each setting that [`render_settings`] shows with this detail.
+#[must_use]
+pub const fn shown_of_settings(detail: Detail) -> Shown {
+    match detail {
+        Detail::Quiet | Detail::Normal => shown(Detail::Quiet),
+        Detail::Verbose => shown(Detail::Verbose),
+    }
+}
 
 /// The report of one sweep.
 #[must_use]

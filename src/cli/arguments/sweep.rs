@@ -44,7 +44,8 @@ pub struct SweepArguments {
     /// no limit if --for is given)
     #[arg(long, value_name = "N|A..B", value_parser = Seeds::parse)]
     pub seeds: Option<Seeds>,
-    /// Stop after this time, such as 10m; all scenarios share it
+    /// Stop after this time, such as 10m; all scenarios share it. Shrinking may take a tenth
+    /// longer, or 2s
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     #[arg(help_heading = LIMITS)]
     pub time: Option<Duration>,
@@ -60,6 +61,9 @@ pub struct SweepArguments {
     /// Stop each scenario after its K-th failing seed that was not remembered
     #[arg(long, value_name = "K", help_heading = LIMITS)]
     pub max_failures: Option<NonZeroU64>,
+    /// Report failures as they were found: do not shrink them, and do not look for a missing fsync
+    #[arg(long, help_heading = LIMITS)]
+    pub no_shrink: bool,
     /// Write each failure to this folder as a scenario file, for `elara replay`
     #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     pub keep: Option<PathBuf>,

@@ -18,10 +18,11 @@ use elara_scenario::systems::is_built_in;
 
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
-use crate::failure_text::FailureText;
+use crate::failure_text::{FailureText, announcement};
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
 use crate::testing::{
     COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record, chosen_seed,
+    print_notice,
 };
 
 /// The work that a test may spend on shrinking its failure.
@@ -94,6 +95,9 @@ fn try_shrink(
         return Ok(None);
     }
 
+    // Shrinking may take a minute, and the message of the test is lost if the user ends it.
+    print_notice(&scenario.name, &announcement(run));
+
     let start = WallClock::now();
     let options = ShrinkOptions {
         runs_max: budget.runs,
@@ -116,7 +120,7 @@ pub(super) fn explain_run(
     run: &mut RunReport,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        match FailureText::repeating(system, scenario, run) {
+        match FailureText::repeating(system, scenario, run, &|| false) {
             Ok(text) => text.explanation,
             Err(error) => {
                 let mut lines = FailureText::of(run, None).explanation;

@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use elara_explore::causes::CauseReport;
+use elara_explore::causes::distinct;
 use elara_explore::summary::SweepReport;
 
 use crate::metrics;
@@ -11,7 +11,7 @@ use crate::sweep::{distributions, runs, unknown_reasons};
 use crate::text::{Page, TextColor, comma_list, count_of, notices, one_line};
 
 /// The failures that are named besides the one that is explained.
-const OTHERS_MAX: usize = 2;
+pub(super) const OTHERS_MAX: usize = 2;
 /// More coverage points are only counted.
 const POINTS_MAX: usize = 5;
 
@@ -77,14 +77,7 @@ fn main_metrics(sweep: &SweepReport, page: &mut Page) {
 
 /// Explains the worst failure, and names those with other causes. The worst one's command is last.
 fn failures(sweep: &SweepReport, page: &mut Page) {
-    // Skip each group that a worse one covers, because it is probably the same bug.
-    let mut distinct: Vec<&CauseReport> = Vec::new();
-    for group in &sweep.causes {
-        if distinct.iter().all(|known| !known.covers(group)) {
-            distinct.push(group);
-        }
-    }
-
+    let mut distinct = distinct(&sweep.causes);
     let worst = distinct.remove(0);
     let mut lines = vec![format!("Seed {}: {}.", worst.example.seed, one_line(&worst.headline()))];
     lines.extend(worst.explanation.iter().skip(1).cloned());

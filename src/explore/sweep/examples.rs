@@ -1,0 +1,214 @@
+//! The second half of a sweep: it groups the failures that the search has found, and explains the
+//! example of each group.
+//!
+//! ```text
+//!   search --> the sample of each cause --> the faults that each one needs --> groups
+//!                                                                                |
+//!                     the examples that are shown: shrunk, recorded, explained <-+
+//! ```
+//!
+//! This can take far longer than the search, so nothing here runs before the search has ended, and
+//! an example that nobody sees is not run again.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use elara_run::RunError;
+use elara_run::report::RunReport;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+
+use crate::causes::{CauseReport, Samples, Shown, group};
+use crate::diagnosis::Effort;
+use crate::failure::{Failure, fault_classes, has_faults};
+use crate::failure_text::FailureText;
+use crate::shrink::{ShrinkError, ShrinkOptions, ShrinkProgress, Shrunk, SmallestFailure};
+use crate::summary::{Stopped, SweepReport};
+use crate::sweep::AbortedSweep;
+
+/// The result of a [search](super::search). Its failures are neither grouped nor explained yet.
+pub struct Findings<'a> {
+    /// The report, without `causes`.
+    pub report: SweepReport,
+    /// Why a seed, or a rerun of a failure, could not be run.
+    pub error: Option<RunError>,
+    pub(super) system: &'a dyn System,
+    pub(super) scenario: &'a Scenario,
+    pub(super) shrinks: bool,
+    pub(super) samples: Samples<Sample>,
+}
+
+/// A failure among the first of its cause.
+pub(super) struct Sample {
+    run: RunReport,
+    /// The smallest form of the run that is known.
+    smallest: Option<SmallestFailure>,
+    /// Whether shrinking it again would give nothing smaller.
+    is_shrunk: bool,
+}
+
+impl Sample {
+    pub const fn new(run: RunReport) -> Self {
+        Self { run, smallest: None, is_shrunk: false }
+    }
+
+    /// Whether its run has a violation, and is not known to differ from its repetition.
+    fn can_be_shrunk(&self) -> bool {
+        self.run.conclusive_violations().next().is_some() && self.run.difference.is_none()
+    }
+}
+
+impl Findings<'_> {
+    /// Finds by shrinking which classes of faults each failure of the samples needs, so that two
+    /// bugs with one cause form two groups. It does nothing unless the sweep
+    /// [`shrinks`](super::SweepOptions::shrinks), and ends early if `options` say so.
+    pub fn find_needed_faults(&mut self, options: &ShrinkOptions<'_>) {
+        if !self.shrinks || self.error.is_some() {
+            return;
+        }
+
+        for (failure, sample) in self.samples.worst_first() {
+            if !sample.can_be_shrunk() {
+                continue;
+            }
+
+            let mut failures = self.report.failures.iter_mut();
+            let reported = failures.find(|other| other.seed == failure.seed);
+            let reported = reported.expect("each sample is a failure of the report");
+            if let Err(error) = note_needs(self.system, self.scenario, sample, reported, options) {
+                self.error = Some(error);
+                return;
+            }
+        }
+    }
+
+    /// Groups the failures, and explains the examples that are `shown`. The other examples keep the
+    /// checkers' own words, as does one that cannot be run again.
+    ///
+    /// Once `options` say stop, an example is as small as it has become by then, and is only run
+    /// again for its trace.
+    ///
+    /// # Errors
+    /// The first error of the search or of a rerun, with the results so far.
+    pub fn explain(
+        mut self,
+        shown: Shown,
+        options: &ShrinkOptions<'_>,
+    ) -> Result<SweepReport, AbortedSweep> {
+        let groups = group(&mut self.report.failures, self.report.shard.is_some());
+        let shown_seeds = shown.seeds_among(&groups);
+
+        for CauseReport { runs, example, .. } in groups {
+            let mut sample = self.samples.take(&example).expect("an example is in its sample");
+            let mut text = FailureText::of(&sample.run, None);
+            if shown_seeds.contains(&example.seed) {
+                match self.explain_example(&mut sample, options) {
+                    Ok(explained) => text = explained,
+                    Err(error) => self.error = self.error.or(Some(error)),
+                }
+            }
+
+            self.report.add_difference(&sample.run);
+            self.report.examples.insert(example.seed, sample.run);
+            self.report.causes.push(CauseReport::new(runs, example, text));
+        }
+
+        let Some(error) = self.error else { return Ok(self.report) };
+        self.report.stopped = Some(Stopped::Error);
+        Err(AbortedSweep { error, report: Box::new(self.report) })
+    }
+
+    /// The text of an example. If it is shrunk, the shrunk run is added to the report.
+    fn explain_example(
+        &mut self,
+        sample: &mut Sample,
+        options: &ShrinkOptions<'_>,
+    ) -> Result<FailureText, RunError> {
+        let Some(shrunk) = self.shrink_example(sample, options)? else {
+            let run = &mut sample.run;
+            return FailureText::repeating(self.system, self.scenario, run, options.stop);
+        };
+
+        let text = FailureText::of_shrunk(&shrunk);
+        self.report.shrunk.insert(sample.run.seed, shrunk);
+        Ok(text)
+    }
+
+    /// The record of an example's shrunk run; `None` if it is not shrunk.
+    fn shrink_example(
+        &self,
+        sample: &mut Sample,
+        options: &ShrinkOptions<'_>,
+    ) -> Result<Option<Shrunk>, RunError> {
+        if !self.shrinks || !sample.can_be_shrunk() {
+            return Ok(None);
+        }
+
+        let command = sample.run.replay.clone();
+        let options = &ShrinkOptions { command, checker: None, ..*options };
+        if !sample.is_shrunk && !(options.stop)() {
+            shrink_briefly(self.system, self.scenario, sample, options)?;
+        }
+
+        let Some(smallest) = sample.smallest.take() else { return Ok(None) };
+        ShrinkError::recover(smallest.record(self.system, options), &mut sample.run)
+    }
+}
+
+/// Shrinks a sample briefly, and keeps the result in it, unless an earlier try has come further.
+fn shrink_briefly(
+    system: &dyn System,
+    scenario: &Scenario,
+    sample: &mut Sample,
+    options: &ShrinkOptions<'_>,
+) -> Result<(), RunError> {
+    let run = &mut sample.run;
+    let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
+    let found = SmallestFailure::find(system, &scenario, options, Effort::Brief);
+
+    if let Some(found) = ShrinkError::recover(found, run)?
+        && sample.smallest.as_ref().is_none_or(|earlier| earlier.runs() <= found.runs())
+    {
+        sample.smallest = Some(found);
+    }
+    Ok(())
+}
+
+/// Notes in a failure which classes of faults it needs. Most failures are never shown, so the
+/// shrinking ends as soon as no fault is left.
+fn note_needs(
+    system: &dyn System,
+    scenario: &Scenario,
+    sample: &mut Sample,
+    failure: &mut Failure,
+    options: &ShrinkOptions<'_>,
+) -> Result<(), RunError> {
+    if !has_faults(&sample.run) {
+        failure.needs = Some(failure.faults.clone());
+        return Ok(());
+    }
+    if (options.stop)() {
+        return Ok(());
+    }
+
+    let is_fault_free = AtomicBool::new(false);
+    let watch = |progress: ShrinkProgress<'_>| {
+        if !has_faults(progress.run) {
+            is_fault_free.store(true, Ordering::Relaxed);
+        }
+        (options.watch)(progress);
+    };
+    let until_fault_free = ShrinkOptions {
+        pool: options.pool,
+        stop: &|| is_fault_free.load(Ordering::Relaxed) || (options.stop)(),
+        watch: &watch,
+        ..ShrinkOptions::default()
+    };
+    shrink_briefly(system, scenario, sample, &until_fault_free)?;
+
+    // The groups must not depend on the moment at which shrinking is stopped.
+    if !(options.stop)() {
+        failure.needs = sample.smallest.as_ref().map(|smallest| fault_classes(smallest.run()));
+        sample.is_shrunk = !is_fault_free.into_inner();
+    }
+    Ok(())
+}
