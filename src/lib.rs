@@ -343,14 +343,16 @@ pub mod scenario {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub mod run {
+    pub use elara_checkers::metrics::{
+        FunctionMetrics, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
+    };
     pub use elara_run::options::RunOptions;
-    pub use elara_run::report::metrics::FunctionMetrics;
     pub use elara_run::report::{
-        FailureId, Latency, LatencyScope, MessageCounts, Metrics, OperationCounts, Ratio,
-        RunRecording, RunReport, RunVerdict, ServiceMetrics, TimeSpan, ViolationReport,
-        ViolationStatus,
+        MessageCounts, RunRecording, RunReport, RunVerdict, ViolationReport, ViolationStatus,
     };
     pub use elara_run::{RunError, RunErrorKind, run_on};
+    pub use elara_scenario::expectations::FailureId;
+    pub use elara_simulation::outcome::OperationCounts;
 }
 
 /// **Unstable**: sweeps, which find a failing seed, and shrinking, which reduces it to a
@@ -388,7 +390,7 @@ pub mod explore {
     pub use elara_explore::summary::SweepReport;
     pub use elara_explore::sweep::{SweepOptions, sweep};
     pub use elara_run::pool::Pool;
-    pub use elara_run::report::FaultClass;
+    pub use elara_simulation::world::fault::FaultClass;
 }
 
 /// Scenarios as `#[test]` functions. A failure prints the shrunk counterexample, its explanation,

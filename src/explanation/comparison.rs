@@ -1,9 +1,12 @@
 //! The explanations of two compared runs. An event that happens in both is in both explanations or
 //! in neither, so that it does not look like a difference.
 
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Event, Fact, NoteKind, RunReport, Severity};
+use elara_base::trace::{Event, Fact};
+use elara_checkers::Severity;
+use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 
 use crate::render::Renderer;

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Absence, Fact, Stop};
 use elara_base::words::format_duration;
-use elara_run::report::{Absence, Fact, FaultOrigin, FaultSpan, Overview, Stop};
+use elara_run::report::Overview;
+use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::Fault;
 
 /// Describes a fault as a clause, such as "n1 crashes for 2 s". The duration is left out unless the

@@ -28,9 +28,11 @@ mod step;
 
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Fact, Stop};
 use elara_base::words::{count_of, format_duration, join_list};
+use elara_checkers::{Evidence, Observation, Severity};
 use elara_run::broken_rules;
-use elara_run::report::{Evidence, Fact, Observation, RunReport, Severity, Stop, ViolationReport};
+use elara_run::report::{RunReport, ViolationReport};
 use elara_scenario::Scenario;
 use elara_workloads::proof::{TracedHistory, prove};
 

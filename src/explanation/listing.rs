@@ -13,15 +13,18 @@
 mod folding;
 mod timed;
 
+use elara_base::claim::{Claim, Role};
+use elara_base::history::Phase;
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Stage, Stop};
 use elara_base::words::{count_of, format_duration, join_list};
-use elara_run::report::{
-    Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, SYNC_WORK, Stage, Step,
-    Stop, ViolationReport,
-};
+use elara_checkers::Observation;
+use elara_run::report::ViolationReport;
 use elara_run::state::readable;
+use elara_simulation::client::step::{PlayedStep, SYNC_WORK, Step};
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};

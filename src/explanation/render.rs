@@ -9,17 +9,20 @@
 
 use std::ops::Range;
 
-use elara_base::history::{Phase, Value, functions};
+use elara_base::claim::membership::Membership;
+use elara_base::claim::{Claim, Role};
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::node::disk::DiskAction;
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact, Interest, Stop};
 use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
 use elara_base::words::{Sentence, Words, format_duration, join_list, log_lines, operations};
-use elara_run::report::{
-    Claim, DiskAction, Event, Fact, HistoryEvent, Interest, Membership, NoteKind, Role, RunReport,
-    Stop, TracedOperation,
-};
+use elara_run::report::RunReport;
 use elara_run::state::{changes, readable};
 use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::HELLO;

@@ -22,13 +22,16 @@ mod replicas;
 
 use std::ops::RangeInclusive;
 
+use elara_base::claim::Claim;
+use elara_base::history::Value;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_run::report::{
-    Actor, Claim, Event, Evidence, Fact, Observation, Property, RunReport, Severity, TraceIndex,
-    TracedOperation, Value, Violation, ViolationReport, Words,
-};
+use elara_base::trace::index::{TraceIndex, TracedOperation};
+use elara_base::trace::{Event, Fact};
+use elara_base::words::Words;
+use elara_checkers::{Actor, Evidence, Observation, Property, Severity, Violation};
+use elara_run::report::{RunReport, ViolationReport};
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};

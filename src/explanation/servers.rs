@@ -1,8 +1,8 @@
 //! The packets of an operation. A real server makes no claims, so only these tie it to a client.
 
 use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::Words;
-use elara_run::report::{Endpoint, Event, Fact};
 
 /// Whether a packet of this kind can hold a request or an answer.
 #[must_use]

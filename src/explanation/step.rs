@@ -3,8 +3,9 @@
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::{Sentence, Words, join_list};
-use elara_run::report::{Actor, Event, Evidence, Fact, Observation, Violation};
+use elara_checkers::{Actor, Evidence, Observation, Violation};
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};

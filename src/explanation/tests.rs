@@ -1,15 +1,18 @@
 //! The rules of selection and rendering, on hand-made traces.
 
-use elara_base::history::{EndedBy, Lateness, Operation};
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::{Claim, Role};
+use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Value};
+use elara_base::node::disk::{DiskAction, DiskError};
+use elara_base::node::note::{Note, NoteKind};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId};
+use elara_base::primitives::traced::Traced;
 use elara_base::system::{Description, HostProfile};
-use elara_checkers::CheckerOptions;
-use elara_run::report::{
-    Claim, DiskAction, DiskError, Endpoint, Event, FaultSpan, HistoryEvent, LossReason, Membership,
-    Note, NoteKind, Opinion, Phase, Property, Role, Traced, Value, Violation,
-};
+use elara_base::trace::{Endpoint, Event, LossReason};
+use elara_checkers::{CheckerOptions, Property, Violation};
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
+use elara_simulation::outcome::FaultSpan;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, Target};
 

@@ -22,11 +22,12 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Absence, Endpoint, Event, Fact, Stop};
 use elara_checkers::registry::checks_performance;
-use elara_run::report::{FaultSpan, RunReport};
+use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::client::workload::ClientGroup;
+use elara_simulation::outcome::FaultSpan;
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ProcessEffect,

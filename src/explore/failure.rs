@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use elara_checkers::Category;
+use elara_checkers::{Category, Severity};
 use elara_explanation::faults::why_no_effect;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
-use elara_run::report::{
-    EarlyStop, Expectation, FaultOrigin, FaultSpan, RunReport, Severity, StopCause, ViolationReport,
-};
+use elara_run::report::{EarlyStop, RunReport, StopCause, ViolationReport};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::{FailureId, RecordedFailure};
+use elara_scenario::expectations::{Expectation, FailureId, RecordedFailure};
+use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::{Fault, FaultClass};
 use serde::{Deserialize, Serialize};
 

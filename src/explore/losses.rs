@@ -4,8 +4,9 @@
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
 use elara_crash_test::reduction::ListedLoss;
-use elara_run::report::{NodePowerLoss, RunReport};
+use elara_run::report::RunReport;
 use elara_scenario::Scenario;
+use elara_simulation::outcome::NodePowerLoss;
 use elara_simulation::world::fault::{Fault, PowerFailure};
 
 /// The power failure with this index among the faults; `None` if that is another fault.

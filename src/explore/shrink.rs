@@ -62,15 +62,15 @@ use elara_checkers::registry::checks_performance;
 use elara_crash_test::finding::CrashFinding;
 use elara_explanation::Explanation;
 use elara_run::inputs::record_inputs;
-use elara_run::minimize;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{FaultOrigin, RunReport, StopCause, ViolationReport, ViolationStatus};
+use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
-use elara_run::{expand, run_valid};
+use elara_run::{expand, minimize, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation, FailureId, RecordedFailure};
+use elara_simulation::outcome::FaultOrigin;
 use elara_simulation::world::fault::Fault;
 pub use error::ShrinkError;
 

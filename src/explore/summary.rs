@@ -9,8 +9,9 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
 use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
-use elara_run::report::metrics::named::MetricDistribution;
-use elara_run::report::{Exposure, LatencyScope, ProcessorUsage, RunReport, RunVerdict, Tolerance};
+use elara_checkers::metrics::LatencyScope;
+use elara_checkers::metrics::named::MetricDistribution;
+use elara_run::report::{Exposure, ProcessorUsage, RunReport, RunVerdict, Tolerance};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;

@@ -19,10 +19,11 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
-use elara_run::report::{FailureId, RunReport, RunVerdict, StopCause};
+use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, RunErrorKind, run_valid};
 use elara_scenario::Scenario;
+use elara_scenario::expectations::FailureId;
 
 /// Called before and during a run; returns whether to stop it.
 pub(crate) type StopRequest<'a> = &'a (dyn Fn() -> bool + Sync);

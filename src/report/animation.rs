@@ -33,11 +33,14 @@ mod owners;
 mod pace;
 mod records;
 
+use elara_base::book::StateView;
+use elara_base::book::lesson::Lesson;
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Event;
 use elara_base::words::Words;
-use elara_run::report::{Event, Lesson, RunReport, RunVerdict, StateView};
+use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;
 
 use crate::animation::cluster::{Cluster, Place};

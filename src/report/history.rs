@@ -1,7 +1,7 @@
 //! The history of a run as a file in Jepsen's format: JSON lines, or EDN.
 
+use elara_base::history::{HistoryEvent, Phase, Value};
 use elara_history_check::Remark;
-use elara_run::report::{HistoryEvent, Phase, Value};
 use serde_json::{Map, Value as Json, json};
 
 /// One line of a file.

@@ -3,11 +3,15 @@
 //! Each line begins with its virtual time. The lines of a program follow the name of its machine
 //! and a `|`, and those of elara a `*`: starts, ends, faults, and the operations of a client.
 
+use elara_base::node::incident::IncidentKind;
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::Words;
 use elara_explanation::faults;
-use elara_run::report::{Endpoint, Event, Fact, FaultEnd, IncidentKind, NoteKind, RunReport};
+use elara_run::report::RunReport;
+use elara_simulation::world::fault::FaultEnd;
 
 /// It has another ending than the logs of machines, so that `*.log` names no line twice.
 const MERGED: &str = "merged.txt";

@@ -1,7 +1,7 @@
 //! The metrics of a run in words, and the choice of those that a short report shows.
 
-use elara_run::report::metrics::named::{self, METRICS, Measurement, Metric, MetricUnit};
-use elara_run::report::{LatencyScope, Metrics};
+use elara_checkers::metrics::named::{self, METRICS, Measurement, Metric, MetricUnit};
+use elara_checkers::metrics::{LatencyScope, Metrics};
 
 use crate::text::{Page, span, with_thousands_separators};
 

@@ -8,10 +8,13 @@
 mod effects;
 mod traced;
 
+use elara_base::claim::{Claim, Role};
 use elara_base::primitives::time::{Instant, nanos};
+use elara_base::trace::{Fact, Stop};
 use elara_base::words::Words;
+use elara_checkers::Severity;
 use elara_explanation::faults;
-use elara_run::report::{Claim, Fact, Overview, Role, RunReport, Severity, Stop};
+use elara_run::report::{Overview, RunReport};
 
 use crate::text::span;
 

@@ -1,7 +1,8 @@
 //! Describes how clients' operations ended. The history has a reason as an identifier, such as
 //! `no-leader`; reports have it in words.
 
-use elara_run::report::{OperationCounts, RunReport};
+use elara_run::report::RunReport;
+use elara_simulation::outcome::OperationCounts;
 
 use crate::text::with_thousands_separators;
 

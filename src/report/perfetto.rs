@@ -13,8 +13,11 @@
 //! and `e` begin and end an asynchronous slice, `i` is an instant, and `s` and `f` start and finish
 //! an arrow.
 
+use elara_base::claim::Claim;
+use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
+use elara_base::trace::{Endpoint, Event, Fact};
+use elara_run::report::RunReport;
 use serde_json::{Value, json};
 
 const SLICE_NS_MIN: u64 = 3;

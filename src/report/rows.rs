@@ -1,9 +1,9 @@
 //! One row for each run of a sweep, in JSON and in CSV (RFC 4180).
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_checkers::metrics::named::MetricUnit;
 use elara_explore::summary::SweepReport;
 use elara_run::report::RunReport;
-use elara_run::report::metrics::named::MetricUnit;
 use serde_json::{Value, json};
 
 use crate::sweep::distributions::all_metrics;

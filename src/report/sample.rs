@@ -7,6 +7,9 @@ use std::time::Duration;
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Health, LinkSet, Stage, Stop};
+use elara_checkers::Severity;
+use elara_checkers::metrics::{Latency, Metrics, Ratio, ServiceMetrics, TimeSpan};
 use elara_explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
@@ -15,14 +18,13 @@ use elara_explore::seeds::Seeds;
 use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 use elara_run::options::RunOptions;
 use elara_run::report::{
-    DiskStatistics, Endpoint, Event, Exposure, Fact, FaultKind, FaultSpan, Health, Latency,
-    LeaderSpan, LinkSet, MessageCounts, Metrics, OperationCounts, Overview, Ratio, RunPhase,
-    RunReport, RunVerdict, ServiceMetrics, Severity, Stage, Stop, TimeSpan, TimelineStep,
-    ViolationReport,
+    Exposure, MessageCounts, Overview, RunReport, RunVerdict, ViolationReport,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
+use elara_simulation::outcome::{FaultSpan, LeaderSpan, OperationCounts, RunPhase, TimelineStep};
 use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::disk::DiskStatistics;
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, PowerFailure, Target,
 };
@@ -373,7 +375,7 @@ pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunRepor
 
 /// A step with a checker's remark at this nanosecond.
 pub fn step(at_ns: u64, remark: &str) -> elara_explanation::ExplanationStep {
-    let words = elara_run::report::Words::default();
+    let words = elara_base::words::Words::default();
     let at = Instant::from_nanos(at_ns);
     elara_explanation::ExplanationStep::of_evidence(&words, &remark.to_owned().into(), at)
 }

@@ -11,11 +11,13 @@ pub(crate) mod states;
 mod steps;
 mod window;
 
+use elara_base::book::StateView;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
 use elara_base::words::Words;
 use elara_explanation::Explanation;
-use elara_run::report::{Interest, RunReport, RunVerdict, StateView, ViolationReport};
+use elara_run::report::{RunReport, RunVerdict, ViolationReport};
 use serde::Serialize;
 
 pub use crate::scene::events::{Rank, SceneEvent};

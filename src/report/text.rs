@@ -10,13 +10,11 @@ mod programs;
 mod steps;
 
 use elara_base::primitives::time::Instant;
-pub(super) use elara_base::words::count_of;
-pub(super) use elara_base::words::with_thousands_separators;
+pub(super) use elara_base::words::{count_of, with_thousands_separators};
 use elara_explanation::Explanation;
 use elara_explore::failure_text::also_violated;
-use elara_run::report::{
-    Expectation, Exposure, RunReport, RunVerdict, ViolationReport, ViolationStatus,
-};
+use elara_run::report::{Exposure, RunReport, RunVerdict, ViolationReport, ViolationStatus};
+use elara_scenario::expectations::Expectation;
 
 pub(super) use self::page::Page;
 use crate::shrink::explanation_text;

@@ -13,7 +13,9 @@ use std::rc::Rc;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_run::report::{LeaderSpan, LinkSet, Overview, TimelineStep};
+use elara_base::trace::LinkSet;
+use elara_run::report::Overview;
+use elara_simulation::outcome::{LeaderSpan, TimelineStep};
 
 use crate::text::{ColorMode, Style, TextColor, count_of, span};
 
@@ -299,7 +301,8 @@ fn overlaps(from: Instant, to: Instant, cell: &Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use elara_run::report::{Event, Fact, Health, RunReport, Stop};
+    use elara_base::trace::{Event, Fact, Health, Stop};
+    use elara_run::report::RunReport;
 
     use super::*;
     use crate::sample;

@@ -4,11 +4,13 @@
 
 pub(super) mod claims;
 
+use elara_base::history::HistoryEvent;
+use elara_base::node::Reply;
+use elara_base::node::disk::DiskFile;
+use elara_base::node::note::NoteKind;
+use elara_base::trace::{CommandEnd, Event, Fact, InterventionResult, Milestone, Stop};
 use elara_base::words::Words;
-use elara_run::report::{
-    CommandEnd, DiskFile, Event, Fact, HistoryEvent, InterventionResult, Milestone, NoteKind,
-    Reply, RunReport, Stop,
-};
+use elara_run::report::RunReport;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 

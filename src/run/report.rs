@@ -3,60 +3,31 @@
 //! [`RunReport`] is the JSON document of `elara run --format json`: same fields, names and order.
 //! [`Overview`] has further data for the text report, and [`RunRecording`] the trace and the
 //! history, if requested.
-//!
-//! Types of other modules are re-exported because reports import run data from here only.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-pub use elara_base::book::StateView;
-pub use elara_base::book::lesson::{EventPattern, LabelRules, Lesson};
-pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
-pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
-pub use elara_base::claim::membership::{Membership, Opinion};
-pub use elara_base::claim::ownership::{KeyRange, Ownership};
-pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
-pub use elara_base::claim::{Claim, Role, RoleEvent};
-pub use elara_base::history::{HistoryEvent, Phase, Value, functions};
-pub use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
-pub use elara_base::node::incident::{Incident, IncidentKind};
-pub use elara_base::node::note::{Note, NoteKind};
-pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
-pub use elara_base::node::unsynced::{ChangeKind, LostPart};
-pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadBacktrace};
+use elara_base::book::StateView;
+use elara_base::book::lesson::Lesson;
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::node::Symptoms;
 use elara_base::primitives::ids::{ClientId, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-pub use elara_base::primitives::traced::Traced;
-pub use elara_base::system::deployment::HALF_OPEN;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, HostProfile};
-pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
-pub use elara_base::trace::latest::latest_claims;
-pub use elara_base::trace::{
-    Absence, CommandEnd, Downtime, Endpoint, Event, Fact, FaultKind, Health, Interest,
-    InterventionResult, LinkSet, LossReason, Milestone, Stage, Stop, first_difference,
-};
-pub use elara_base::words::Words;
-use elara_checkers::CheckerOptions;
-pub use elara_checkers::metrics::{
-    self, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
-};
-pub use elara_checkers::models::Bank;
-pub use elara_checkers::{
-    Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
-};
-pub use elara_scenario::expectations::{Expectation, FailureId};
-pub use elara_simulation::client::step::{Firings, MessageGroup, PlayedStep, SYNC_WORK, Step};
-pub use elara_simulation::outcome::NodeSnapshot;
-pub use elara_simulation::outcome::{
-    BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
+use elara_base::trace::{Endpoint, Event, Health};
+use elara_base::words::Words;
+use elara_checkers::metrics::Metrics;
+use elara_checkers::{CheckerOptions, FigureValue, Property, Severity, Violation};
+use elara_scenario::expectations::{Expectation, FailureId};
+use elara_simulation::outcome::{
+    BoundRole, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, NodeSnapshot, OperationCounts,
     PlayedSchedule, RunPhase, TimelineStep,
 };
 use elara_simulation::world::cluster::Cluster;
-pub use elara_simulation::world::disk::DiskStatistics;
-pub use elara_simulation::world::fault::{FaultClass, FaultEnd};
+use elara_simulation::world::disk::DiskStatistics;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use serde::{Deserialize, Serialize};

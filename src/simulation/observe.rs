@@ -443,8 +443,7 @@ impl Simulation {
         let nodes = &slots[..count];
         let moment = Moment { at: self.now, ..input };
         let states = &self.states;
-        let dump =
-            &|| if states.has_budget() { states.dump(moment.at, nodes, None) } else { None };
+        let dump = &|| if states.has_budget() { states.dump(moment.at, nodes, None) } else { None };
         let inspection = Inspection {
             moment,
             input_at: input.at,

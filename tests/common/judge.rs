@@ -11,10 +11,12 @@ use elara_base::claim::agreement::Agreement;
 use elara_base::claim::membership::Membership;
 use elara_base::claim::{Claim, Role};
 use elara_base::history::{HistoryEvent, Phase};
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
 use elara_explanation::{Explanation, ExplanationStep, StepSource};
-use elara_run::report::{Event, Fact, NoteKind, RunReport};
+use elara_run::report::RunReport;
 
 type Check = Result<(), String>;
 

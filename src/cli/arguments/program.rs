@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use elara_base::command_line::quoted;
-use elara_run::report::{Fact, RunReport};
+use elara_base::trace::Fact;
+use elara_run::report::RunReport;
 use elara_scenario::{duration_text, parse_duration};
 
 use crate::maelstrom::{NemesisKind, Test};

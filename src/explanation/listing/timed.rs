@@ -11,8 +11,9 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Stage};
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_run::report::{Event, Fact, Stage, ViolationReport};
+use elara_run::report::ViolationReport;
 
 use crate::listing::{ListedSteps, describe_effects};
 use crate::render::Renderer;

@@ -6,10 +6,12 @@
 
 use std::time::Duration;
 
+use elara_base::history::Value;
+use elara_base::node::disk::DiskAction;
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact, Interest, Stop};
 use elara_base::words::losses::shown_path;
-use elara_run::report::{
-    DiskAction, Event, Fact, FaultOrigin, FaultSpan, Interest, Stop, TracedOperation, Value,
-};
+use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};

@@ -6,15 +6,20 @@
 
 use std::cmp::Reverse;
 
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
+use elara_base::claim::ownership::Ownership;
+use elara_base::node::note::{Note, NoteKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::excerpt;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::system::deployment::HALF_OPEN;
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::{LogSeverity, masked, message, severity};
-use elara_run::report::{
-    Claim, Event, Evidence, Fact, HALF_OPEN, Interest, Membership, Note, NoteKind, Observation,
-    Ownership, Severity, TracedOperation, ViolationKind, ViolationReport,
-};
+use elara_checkers::{Evidence, Observation, Severity, ViolationKind};
+use elara_run::report::ViolationReport;
 use elara_simulation::world::fault::FaultRole;
 use elara_workloads::proof::HistoryProof;
 

@@ -7,12 +7,15 @@
 
 use std::time::Duration;
 
-use elara_base::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Phase, Value, functions};
+use elara_base::node::disk::DiskAction;
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{
-    DiskAction, Event, Fact, Interest, NoteKind, Phase, Severity, TracedOperation, ViolationReport,
-};
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_checkers::Severity;
+use elara_run::report::ViolationReport;
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};

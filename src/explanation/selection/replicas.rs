@@ -5,11 +5,14 @@
 
 use std::time::Duration;
 
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::membership::Membership;
+use elara_base::claim::{Claim, Role};
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::{LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedSet;
-use elara_run::report::{
-    Agreement, Claim, Event, Fact, Interest, Membership, NoteKind, Role, TracedOperation,
-};
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact, Interest};
 
 use crate::Relevance::{Context, Linked};
 use crate::selection::Selection;

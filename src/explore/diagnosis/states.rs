@@ -9,8 +9,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 use elara_crash_test::subject::{Complaint, StateResult, StateVerdict};
 use elara_run::options::RunOptions;
-use elara_run::report::{NO_UPDATE, NodePowerLoss, RunReport, ViolationReport};
+use elara_run::report::{NO_UPDATE, RunReport, ViolationReport};
 use elara_scenario::Scenario;
+use elara_simulation::outcome::NodePowerLoss;
 
 use crate::failure::worst_violation;
 use crate::losses::listed_outage;

@@ -4,6 +4,8 @@
 use std::panic::Location;
 use std::time::Duration;
 
+use elara_base::claim::Claim;
+use elara_base::node::Reply;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
@@ -12,7 +14,7 @@ use elara_base::trace::{Endpoint, Event, Fact, Stage};
 use elara_base::words::{Words, operations};
 use elara_crash_test::step::{DiskStep, DiskStepKind};
 use elara_explanation::servers::sent_answer;
-use elara_run::report::{Claim, Reply, RunReport};
+use elara_run::report::RunReport;
 use elara_simulation::world::fault::Trigger;
 
 /// A trigger counts from a round time shortly before its step, so that edits of the run before that

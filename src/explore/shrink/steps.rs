@@ -16,7 +16,8 @@ mod trace;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
-use elara_run::report::{Fact, RunReport};
+use elara_base::trace::Fact;
+use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_simulation::client::step::{Firings, MessageGroup, MessageName, PlayedStep, Step};
 

@@ -4,9 +4,13 @@
 //! Shapes have the CSS classes of `diagram/style.css`: `ok` is green, `lost` and `bad` are red,
 //! `info` is dashed amber, `fail` is dashed grey, and `box` is neutral.
 
+use elara_base::book::StateView;
+use elara_base::claim::Claim;
+use elara_base::history::{Phase, functions};
 use elara_base::primitives::time::nanos;
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
-use elara_run::report::{Claim, Event, Fact, Phase, StateView, TracedOperation, functions};
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Anchor, Canvas, width};

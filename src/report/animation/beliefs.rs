@@ -4,9 +4,13 @@
 //! *News* is a change of a node's own state, which spreads by gossip. Nodes report what they know
 //! of each other in notes (`NoteKind::Knows`).
 
+use elara_base::claim::Claim;
+use elara_base::claim::delivery::Delivery;
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{Claim, Delivery, Event, Fact, Membership, NoteKind, Opinion};
+use elara_base::trace::{Event, Fact};
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::{Canvas, width};

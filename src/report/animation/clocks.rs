@@ -4,11 +4,16 @@
 //! Two crossed lines are red if the later timestamp had to be greater: its node had seen the other
 //! one, or the other operation had ended before its own began.
 
+use elara_base::book::StateView;
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::Stamp;
+use elara_base::node::state::ShownState;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::WallTime;
+use elara_base::trace::index::TracedOperation;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::operations;
-use elara_run::report::{Claim, Event, Fact, ShownState, Stamp, StateView, TracedOperation};
 
 use crate::animation::keys::shown_state;
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};

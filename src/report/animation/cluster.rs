@@ -4,10 +4,13 @@
 //! A *lane* is the index of a node or a client in the scene, nodes first. A *strip* is the low form
 //! of this panel.
 
+use elara_base::book::StateView;
+use elara_base::claim::{Claim, Role};
+use elara_base::history::Phase;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Claim, Endpoint, Event, Fact, Phase, Role, StateView};
+use elara_base::trace::{Endpoint, Event, Fact};
 use serde::Serialize;
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};

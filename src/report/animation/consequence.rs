@@ -3,11 +3,14 @@
 //! An *action* is a click of the user, such as a fault or a request. `Overview::branches` has the
 //! period of each action, and only the last one is described.
 
+use elara_base::claim::Claim;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Endpoint;
+use elara_base::trace::index::TracedOperation;
 use elara_base::words::join_list;
-use elara_run::report::{Claim, Endpoint, Overview, TracedOperation};
+use elara_run::report::Overview;
 
 use crate::animation::Script;
 

@@ -3,10 +3,11 @@
 
 use std::path::Path;
 
+use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::count_of;
-use elara_run::report::{DiskAction, DiskError, DiskFile, Event, Fact};
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::Canvas;

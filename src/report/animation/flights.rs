@@ -4,8 +4,11 @@
 //! message does. If the message is too quick for the eye, the dot arrives after it. A lesson has
 //! all messages that it has labels for, in their true positions.
 
+use elara_base::book::StateView;
+use elara_base::claim::Claim;
+use elara_base::history::Phase;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_run::report::{Claim, Endpoint, Event, Fact, LossReason, Phase, StateView};
+use elara_base::trace::{Endpoint, Event, Fact, LossReason};
 use elara_run::state::message_fields;
 use serde::Serialize;
 

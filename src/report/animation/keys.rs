@@ -1,9 +1,12 @@
 //! The view of keys: the values that each partition or replica stores, committed or prepared, and
 //! what reads find there.
 
+use elara_base::claim::Role;
+use elara_base::history::Value;
+use elara_base::node::state::{ShownState, StoredKey};
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_run::report::{Event, Fact, Role, ShownState, StoredKey, Value};
+use elara_base::trace::{Event, Fact};
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::Canvas;

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
+use elara_base::history::Phase;
+use elara_base::node::disk::DiskAction;
 use elara_base::primitives::time::nanos;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::{count_of, format_duration};
-use elara_run::report::{DiskAction, Event, Fact, Phase};
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Anchor, Canvas};

@@ -5,9 +5,10 @@
 
 use std::cell::RefCell;
 
+use elara_base::book::lesson::{EventPattern, LabelRules, Lesson};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Event, EventPattern, Fact, LabelRules, Lesson};
+use elara_base::trace::{Event, Fact};
 use regex_lite::Regex;
 
 use crate::animation::Script;

@@ -9,13 +9,17 @@
 
 mod claimed;
 
+use elara_base::book::StateView;
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::history::Value;
 use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::index::{EntryOrigin, TraceIndex};
+use elara_base::trace::{Event, Fact};
 use elara_base::words::count_of;
-use elara_run::report::{
-    Agreement, Claim, EntryOrigin, Event, Fact, RunReport, StateView, TraceIndex, Value,
-};
+use elara_run::report::RunReport;
 
 use crate::animation::logs::claimed::{DOWN, Entry, Log};
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
@@ -98,7 +102,9 @@ pub(super) fn dated_harms(
             && !kept.contains(&digest)
             && let Some(&dropped) = drops.get(&digest)
         {
-            let end = index.operation(*request).and_then(elara_run::report::TracedOperation::ended);
+            let end = index
+                .operation(*request)
+                .and_then(elara_base::trace::index::TracedOperation::ended);
             let acknowledged = end.map_or(0, |end| end.at.as_nanos());
             *since = acknowledged.max(dropped);
         }

@@ -5,10 +5,12 @@
 
 use std::time::Duration;
 
+use elara_base::book::lesson::Lesson;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::format_duration;
-use elara_run::report::{Event, Fact, Lesson, NodeSnapshot};
+use elara_simulation::outcome::NodeSnapshot;
 
 use crate::animation::lesson::Labels;
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};

@@ -1,8 +1,10 @@
 //! The panel of a lesson's latest messages, as a sequence diagram: time runs downwards.
 
+use elara_base::book::lesson::Lesson;
+use elara_base::history::Value;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Endpoint, Event, Fact, Lesson, Value};
+use elara_base::trace::{Endpoint, Event, Fact};
 
 use crate::animation::cluster::places;
 use crate::animation::flights::Traffic;

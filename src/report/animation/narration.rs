@@ -7,9 +7,10 @@
 
 use std::ops::Range;
 
+use elara_base::book::StateView;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{RunVerdict, StateView};
+use elara_run::report::RunVerdict;
 
 use crate::animation::Script;
 use crate::animation::pace::{Moment, TimedCaption, moment};

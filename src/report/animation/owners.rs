@@ -4,10 +4,13 @@
 //! A bar is pale where the owner's lease is over by its own clock, and red where two nodes both
 //! believe that they own the partition, and neither's lease is over.
 
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::claim::{Claim, Role};
+use elara_base::node::state::ShownState;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::nanos;
-use elara_run::report::{Claim, Event, Fact, KeyRange, Ownership, Role, ShownState};
+use elara_base::trace::{Event, Fact};
 
 use crate::animation::keys::shown_state;
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, lesson, scaled};

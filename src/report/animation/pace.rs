@@ -6,9 +6,11 @@
 //!
 //! An *action* is a click in the playground. The actions divide an animation into *sections*.
 
+use elara_base::claim::Claim;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
-use elara_run::report::{Claim, Event, RunVerdict};
+use elara_base::trace::Event;
+use elara_run::report::RunVerdict;
 use serde::Serialize;
 
 use crate::animation::flights::Traffic;

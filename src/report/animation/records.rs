@@ -8,9 +8,12 @@
 mod file;
 mod layout;
 
+use elara_base::claim::Claim;
+use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
+use elara_base::node::state::ShownState;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{Claim, DiskAction, DiskError, DiskFile, Event, Fact, ShownState};
+use elara_base::trace::{Event, Fact};
 
 use crate::animation::keys::shown_state;
 use crate::animation::lesson::Labels;

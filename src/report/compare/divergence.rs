@@ -12,9 +12,12 @@
 
 use std::mem::discriminant;
 
+use elara_base::claim::Claim;
+use elara_base::node::disk::DiskAction;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::trace::{Endpoint, Event, Fact, first_difference};
 use elara_base::words::{Sentence, Words, pictures};
-use elara_run::report::{Claim, DiskAction, Endpoint, Event, Fact, RunReport, first_difference};
+use elara_run::report::RunReport;
 use serde::Serialize;
 
 use crate::text::span;
@@ -277,8 +280,9 @@ fn excerpt(text: &str, other: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::node::Reply;
     use elara_base::primitives::ids::LogIndex;
-    use elara_run::report::{Reply, Traced};
+    use elara_base::primitives::traced::Traced;
 
     use super::*;
     use crate::sample;

@@ -3,8 +3,8 @@
 use std::mem::take;
 
 use elara_base::primitives::time::Instant;
+use elara_checkers::metrics::named;
 use elara_run::report::RunReport;
-use elara_run::report::metrics::named;
 
 use crate::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
 use crate::metrics::{detection, latency, list, outages};

@@ -6,7 +6,7 @@
 //! and clients form groups too. The first argument of `Legend::explain` is the symbol's position in
 //! the legend.
 
-use elara_run::report::Role;
+use elara_base::claim::Role;
 
 use crate::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
 use crate::diagram::legend::{self, Legend};

@@ -2,11 +2,14 @@
 
 use std::path::Path;
 
+use elara_base::claim::Role;
+use elara_base::history::{Phase, Value};
 use elara_base::primitives::ids::{Generation, RequestId};
+use elara_base::trace::{Endpoint, Fact};
 use elara_explanation::Explanation;
 use elara_explore::shrink::explained::explain;
 use elara_run::options::RunOptions;
-use elara_run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
+use elara_run::report::RunReport;
 use elara_run::run;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;

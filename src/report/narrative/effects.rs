@@ -2,7 +2,8 @@
 //! recovered from disk.
 
 use elara_base::primitives::ids::GroupId;
-use elara_run::report::{Overview, RunReport, ServiceMetrics, TimeSpan};
+use elara_checkers::metrics::{ServiceMetrics, TimeSpan};
+use elara_run::report::{Overview, RunReport};
 
 use crate::metrics::{stands_out, time_text};
 use crate::narrative::{NotableEvent, Topic};

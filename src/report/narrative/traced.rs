@@ -1,13 +1,14 @@
 //! The notable events that only a trace has.
 
+use elara_base::claim::membership::Membership;
+use elara_base::claim::ownership::Ownership;
+use elara_base::claim::{Claim, Role, RoleEvent};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, LinkSet, LossReason};
 use elara_base::words::{Words, join_list};
-use elara_run::report::{
-    Claim, Event, Fact, LinkSet, LossReason, Membership, Overview, Ownership, Role, RoleEvent,
-    RunReport,
-};
+use elara_run::report::{Overview, RunReport};
 
 use crate::narrative::{NotableEvent, Topic};
 

@@ -1,8 +1,10 @@
 //! The latency and the throughput of a run over time, with its faults shaded, as in Jepsen.
 
+use elara_base::history::Phase;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::{Instant, nanos};
-use elara_run::report::{LatencyScope, Phase, RunReport};
+use elara_checkers::metrics::LatencyScope;
+use elara_run::report::RunReport;
 
 use crate::diagram::canvas::{Anchor, area};
 use crate::metrics;

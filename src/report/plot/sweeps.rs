@@ -1,7 +1,7 @@
 //! The cumulative distribution of each main time of a sweep, with one curve for each setting.
 
+use elara_checkers::metrics::named::{MetricDistribution, MetricUnit};
 use elara_explore::summary::SweepReport;
-use elara_run::report::metrics::named::{MetricDistribution, MetricUnit};
 
 use crate::plot::{Axis, Panel, Plot, series_class};
 use crate::sweep::distributions::{SweptMetric, main_metrics, setting_label, varied_paths};

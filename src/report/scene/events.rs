@@ -3,9 +3,13 @@
 
 use std::time::Duration;
 
+use elara_base::claim::Claim;
+use elara_base::node::disk::DiskAction;
+use elara_base::node::note::NoteKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::{Event, Fact};
 use elara_base::words::{Sentence, Words, pictures};
-use elara_run::report::{Claim, DiskAction, Event, Fact, NoteKind, RunReport};
+use elara_run::report::RunReport;
 
 use crate::scene::Scene;
 use crate::trace::kind;
@@ -249,7 +253,7 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
 
 #[cfg(test)]
 mod tests {
-    use elara_run::report::Endpoint;
+    use elara_base::trace::Endpoint;
 
     use super::*;
     use crate::sample;

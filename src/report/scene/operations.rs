@@ -1,12 +1,14 @@
 //! The operations of clients in a scene: each with its result, and all of them counted over time.
 
+use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
-use elara_base::words::{operations::short_request, pictures};
-use elara_run::report::{
-    Phase, RunReport, Severity, TraceIndex, TracedOperation, Value, ViolationReport, functions,
-};
+use elara_base::trace::index::{TraceIndex, TracedOperation};
+use elara_base::words::operations::short_request;
+use elara_base::words::pictures;
+use elara_checkers::Severity;
+use elara_run::report::{RunReport, ViolationReport};
 use serde::Serialize;
 
 /// The maximal number of operations in a scene, besides those that the violation names.

@@ -1,9 +1,11 @@
 //! The spans of time in a scene: faults, the absences of nodes, and their roles.
 
+use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::{Event, Fact};
 use elara_base::words::pictures;
-use elara_run::report::{Claim, Event, Fact, Role, RunReport};
+use elara_run::report::RunReport;
 use serde::Serialize;
 
 /// The number of colours for generations.

@@ -3,9 +3,11 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::Fact;
 use elara_base::words::Words;
-use elara_run::report::{Fact, NodeSnapshot, RunReport};
+use elara_run::report::RunReport;
 use elara_run::state::{fields, readable};
+use elara_simulation::outcome::NodeSnapshot;
 use serde::Serialize;
 
 use crate::animation::AnimationFrame;

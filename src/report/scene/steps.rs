@@ -3,9 +3,10 @@
 //! A *folded* step of an explanation stands for several routine steps.
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::trace::{Event, Fact};
 use elara_base::words::Words;
 use elara_explanation::{Explanation, ExplanationStep};
-use elara_run::report::{Event, Fact, RunReport};
+use elara_run::report::RunReport;
 use serde::Serialize;
 
 use crate::scene::states::{self, StateChange};

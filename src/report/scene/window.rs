@@ -6,8 +6,11 @@
 
 use std::ops::Range;
 
+use elara_base::claim::{Claim, Role};
+use elara_base::trace::index::TraceIndex;
+use elara_base::trace::latest::latest_claims;
+use elara_base::trace::{Event, Fact, Interest};
 use elara_explanation::Explanation;
-use elara_run::report::{Claim, Event, Fact, Interest, Role, TraceIndex, latest_claims};
 
 /// The number of an event, and how many events are missing before it.
 type Gap = (u64, u64);
@@ -117,7 +120,7 @@ impl Window {
 mod tests {
     use elara_base::primitives::ids::{GroupId, LogIndex, NodeId};
     use elara_base::primitives::time::Instant;
-    use elara_run::report::Stop;
+    use elara_base::trace::Stop;
 
     use super::*;
 

@@ -2,10 +2,10 @@
 //! for the settings of `--vary` a row for each setting.
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_explore::summary::SweepReport;
-use elara_run::report::metrics::named::{
+use elara_checkers::metrics::named::{
     self, METRICS, Measurement, Metric, MetricDistribution, MetricUnit,
 };
+use elara_explore::summary::SweepReport;
 
 use crate::metrics::{DETECTION, aligned, label, stands_out, value_text};
 use crate::text::with_thousands_separators;

@@ -1,10 +1,9 @@
 //! The fields of a report with the last output of a broken program, the coverage points that
 //! programs have not reached, and the measurements of the checkers.
 
+use elara_base::node::{StackFrame, Symptoms, ThreadBacktrace};
 use elara_base::words::join_list;
-use elara_run::report::{
-    NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadBacktrace,
-};
+use elara_run::report::{NodeSymptoms, RunReport, RunVerdict};
 
 use crate::text::{Page, span};
 

@@ -1,7 +1,8 @@
 //! Reports as people read them.
 
+use elara_base::words::Words;
+use elara_checkers::Violation;
 use elara_explanation::{ExplanationStep, Relevance};
-use elara_run::report::{Violation, Words};
 use expect_test::expect_file;
 
 use super::*;

@@ -1,11 +1,14 @@
 //! The fields of claims. No pattern here has a `..`, so a new field of a claim is a compile error
 //! until the trace has it.
 
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::claim::delivery::{ChannelFrame, Delivery};
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+use elara_base::claim::{Claim, RoleEvent};
 use elara_base::primitives::ids::{NodeId, RequestId};
-use elara_run::report::{
-    Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, KeyRange, Membership, Opinion,
-    Overview, Ownership, RoleEvent, Stamp, VersionId, Versioning,
-};
+use elara_run::report::Overview;
 use serde_json::{Value, json};
 
 use crate::trace::{Fields, number};

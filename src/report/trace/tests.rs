@@ -1,15 +1,20 @@
 //! The lines of a trace are those that `docs/reference/traces.md` describes.
 
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::claim::delivery::{ChannelFrame, Delivery};
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+use elara_base::claim::{Claim, Role, RoleEvent};
 use elara_base::history::{EndedBy, Lateness, Operation, Phase};
+use elara_base::node::disk::{DiskAction, DiskError};
+use elara_base::node::incident::{Incident, IncidentKind};
+use elara_base::node::note::Note;
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::{Instant, WallTime};
-use elara_base::trace::{DamageKind, DamagedFile};
-use elara_run::report::{
-    Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, DiskAction, DiskError,
-    Endpoint, FaultKind, Incident, IncidentKind, KeyRange, LinkSet, LossReason, Membership, Note,
-    Opinion, Ownership, Role, RoleEvent, Stage, Stamp, Traced, VersionId, Versioning,
-};
+use elara_base::primitives::traced::Traced;
+use elara_base::trace::{DamageKind, DamagedFile, Endpoint, FaultKind, LinkSet, LossReason, Stage};
 
 use super::*;
 use crate::sample;

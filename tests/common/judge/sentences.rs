@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use elara_base::claim::Claim;
 use elara_base::history::Phase;
 use elara_base::primitives::ids::NodeId;
-use elara_run::report::{Event, Fact};
+use elara_base::trace::{Event, Fact};
 
 use super::{Check, Judge, require, starts_with_duration, words};
 

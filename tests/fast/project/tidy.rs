@@ -29,9 +29,12 @@ const IMPORTS: &[(&str, &str)] = &[
         "run",
         "primitives book claim history node system trace words world client checkers simulation",
     ),
-    ("explanation", "primitives claim history trace words world"),
+    ("explanation", "primitives claim history node trace words world client checkers simulation"),
     ("explore", "primitives command_line history node system trace words world client checkers"),
-    ("report", "primitives words"),
+    (
+        "report",
+        "primitives book claim history node system trace words world client checkers simulation",
+    ),
 ];
 
 /// The crates whose code must be deterministic: no order by address, no wall clock, no thread, no

@@ -1,7 +1,8 @@
 //! Named roles: a schedule that is about the leader, whichever node that is.
 
+use elara_base::trace::Fact;
 use elara_run::options::RunOptions;
-use elara_run::report::{Fact, RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::{Scenario, ScenarioError};
 use serde_json::json;
 

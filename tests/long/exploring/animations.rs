@@ -4,14 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::ownership::Ownership;
+use elara_base::claim::{Claim, Role};
+use elara_base::node::state::ShownState;
+use elara_base::trace::{Event, Fact, FaultKind};
+use elara_base::words::Words;
 use elara_explanation::side_by_side;
 use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
-use elara_run::report::{
-    Agreement, Claim, Event, Fact, FaultKind, Membership, Opinion, Ownership, Role, RunReport,
-    RunVerdict, ShownState, Words,
-};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;

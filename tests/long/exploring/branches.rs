@@ -2,14 +2,16 @@
 //! system whose patterns are on. One exception: an action in the recovery phase moves back to the
 //! start of that phase.
 
+use elara_base::history::Phase;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Downtime, Event, Fact};
 use elara_explanation::Explanation;
 use elara_explore::branch::{Action, branch};
 use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
-use elara_run::report::{Downtime, Event, Fact, Phase, RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 
 const ACTIONS_MAX: u64 = 5;

@@ -1,10 +1,11 @@
 //! An explanation has the operations of its proof and no others, and blames only a loss that
 //! matters.
 
+use elara_base::trace::Fact;
 use elara_explanation::{Explanation, ExplanationStep};
 use elara_explore::diagnosis::{Effort, add_diagnosis};
 use elara_run::options::RunOptions;
-use elara_run::report::{Fact, RunReport};
+use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use support::proof;
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use elara_base::history::Phase;
 use elara_base::trace::Stage;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
-use elara_run::report::{Phase, RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioError};
 use serde_json::{Value, json};

@@ -1,8 +1,9 @@
 //! The notices of runs with servers, and the key `forbid`.
 
+use elara_base::history::Phase;
+use elara_base::trace::Fact;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_run::report::{Fact, Phase};
 use serde_json::{Value, json};
 use support::crash_test::CrashFolder;
 use support::judge;

@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{LinkSet, RunReport, RunVerdict};
+use elara_base::trace::LinkSet;
+use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::select;

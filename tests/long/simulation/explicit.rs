@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::Stage;
+use elara_base::trace::{Event, Fact, Stage};
 use elara_run::options::RunOptions;
-use elara_run::report::{Event, Fact, RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_simulation::client::script::script_from_trace;

@@ -73,7 +73,7 @@ fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
         (listed.collect::<Vec<_>>(), report.overview.faults)
     };
     let (all, before) = run_faults(&expanded);
-    let pauses = |spans: &[elara_run::report::FaultSpan]| -> Vec<_> {
+    let pauses = |spans: &[elara_simulation::outcome::FaultSpan]| -> Vec<_> {
         let pauses = spans.iter().filter(|span| span.fault.kind() == FaultKind::Pause);
         pauses.map(|span| (span.from, span.nodes.clone())).collect()
     };

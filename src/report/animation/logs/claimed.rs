@@ -1,8 +1,11 @@
 //! The log of one node, rebuilt from its claims.
 
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::node::disk::DiskAction;
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{Agreement, Claim, DiskAction, Fact};
+use elara_base::trace::Fact;
 
 /// The remark about the log of a node that has stopped.
 pub(super) const DOWN: &str = "down";

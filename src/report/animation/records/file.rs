@@ -1,6 +1,6 @@
 //! A file as a list of records, and the effects of power failures and recoveries on them.
 
-use elara_run::report::{ChangeKind, LostPart};
+use elara_base::node::unsynced::{ChangeKind, LostPart};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RecordState {
