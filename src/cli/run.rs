@@ -23,7 +23,7 @@ use elara_run::systems::System;
 use elara_run::{expand, run_explained, run_until};
 use elara_scenario::Scenario;
 use elara_scenario::systems::is_built_in;
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 
 use crate::arguments::program::LogArguments;
 use crate::arguments::{
@@ -384,7 +384,7 @@ fn build_explanation(
     // A file that lists what a power failure loses usually comes from `shrink` or `crash-test`.
     // Such runs are short, so the full search for a missing fsync is affordable.
     let lists_losses = job.scenario.faults.iter().any(|scheduled| match &scheduled.fault {
-        Fault::PowerFailure(failure) => !failure.loses.is_empty(),
+        ConcreteFault::PowerFailure(failure) => !failure.loses.is_empty(),
         _ => false,
     });
     let effort = if lists_losses { Effort::Whole } else { Effort::Brief };

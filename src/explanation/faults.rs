@@ -13,7 +13,7 @@ use elara_base::trace::{Absence, Fact, Stop};
 use elara_base::words::format_duration;
 use elara_run::report::Overview;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 
 /// Describes a fault as a clause, such as "n1 crashes for 2 s". The duration is left out unless the
 /// fault ended before `end`.
@@ -35,7 +35,7 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
 
     // The run may end before a delayed power failure reaches all of its nodes.
     let outages = || overview.power_losses.iter().filter(|outage| outage.index == span.index);
-    if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
+    if matches!(span.fault, ConcreteFault::PowerFailure(_)) && outages().next().is_some() {
         affected.nodes.retain(|node| outages().any(|outage| outage.node == *node));
     }
 
@@ -100,8 +100,8 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
     let is_down =
         |node: &NodeId| matches!(overview.health.absence(*node, span.from), Some(Absence::Down(_)));
     Some(match span.fault {
-        Fault::Restart { .. } => "running already",
-        Fault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
+        ConcreteFault::Restart { .. } => "running already",
+        ConcreteFault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
         _ => "down already",
     })
 }

@@ -13,8 +13,8 @@ use elara_checkers::{CheckerOptions, Property, Violation};
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::outcome::FaultSpan;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, DiskFault, MachineFault, Target};
 
 use super::*;
 
@@ -26,7 +26,7 @@ struct FakeRun {
 
 impl FakeRun {
     fn new() -> Self {
-        let cluster = Cluster::of_size(5);
+        let cluster = Topology::of_size(5);
         let mut run = RunReport::default();
         run.overview.cluster = cluster.clone();
         run.overview.clients = vec![0; 3];
@@ -63,7 +63,7 @@ impl FakeRun {
         self.claim(leader, Claim::Role { generation, role: Role::Leader, reason: None });
     }
 
-    fn fault(&mut self, fault: Fault, nodes: &[u32]) -> u64 {
+    fn fault(&mut self, fault: ConcreteFault, nodes: &[u32]) -> u64 {
         let index = self.run.overview.faults.len() as u32;
         let began = self.event(0, 0, Fact::FaultBegan { index, kind: fault.kind() });
         let nodes = nodes.iter().map(|node| NodeId(node - 1)).collect();
@@ -72,7 +72,7 @@ impl FakeRun {
     }
 
     fn crash(&mut self, nodes: &[u32]) -> u64 {
-        self.fault(Fault::Crash { target: Target::All, restart: None }, nodes)
+        self.fault(ConcreteFault::Crash { target: Target::All, restart: None }, nodes)
     }
 
     /// Adds a line of the only operation of a client, which is about key 1.
@@ -259,7 +259,7 @@ fn a_fault_comes_with_the_operation_in_flight_the_failed_write_and_the_first_err
     fake.history(2, Phase::Ok, 0, ("write", 6.into()));
     fake.history(1, Phase::Invoke, 0, ("write", 7.into()));
     let effect = MachineFault::Disk(DiskFault { full: Some(true), ..DiskFault::default() });
-    fake.fault(Fault::Machine { target: Target::All, effect }, &[2]);
+    fake.fault(ConcreteFault::Machine { target: Target::All, effect }, &[2]);
     let action = DiskAction::Write;
     let error = Some(DiskError::Full);
     fake.event(2, 0, Fact::Disk { action, bytes: 0, error, file: Traced::default() });

@@ -30,8 +30,8 @@ use elara_simulation::client::workload::ClientGroup;
 use elara_simulation::outcome::FaultSpan;
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ProcessEffect,
-    ScheduledFault, Target,
+    ConcreteFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ProcessEffect, ScheduledFault, Target,
 };
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use serde::{Deserialize, Serialize};
@@ -152,10 +152,10 @@ impl<'a> Branch<'a> {
 
         let fault = match action {
             Action::Crash(name) => {
-                Fault::Crash { target: target(name, &has_process)?, restart: None }
+                ConcreteFault::Crash { target: target(name, &has_process)?, restart: None }
             }
             Action::PowerOff(name) => power_failure(target(name, &has_process)?, None),
-            Action::Restart(name) => Fault::Restart { target: target(name, &is_down)? },
+            Action::Restart(name) => ConcreteFault::Restart { target: target(name, &is_down)? },
             Action::Pause(name) => MachineFault::Pause.on(target(name, &is_running)?),
             Action::PullPlug => {
                 if self.scenario.cluster.nodes().all(|node| is_down(self.absence(node))) {
@@ -245,7 +245,7 @@ impl<'a> Branch<'a> {
     }
 
     /// Ends an active fault now. Returns the faults in `rest`, which last as long as it would have.
-    fn replace_fault(&mut self, span: &FaultSpan, rest: Vec<Fault>) -> Vec<ScheduledFault> {
+    fn replace_fault(&mut self, span: &FaultSpan, rest: Vec<ConcreteFault>) -> Vec<ScheduledFault> {
         let elapsed = self.at.since(span.from);
         let lasts = self.scenario.faults[span.index as usize].lasts.replace(elapsed);
         let left = lasts.map(|lasts| lasts.saturating_sub(elapsed));
@@ -298,7 +298,9 @@ impl<'a> Branch<'a> {
             }
 
             let cut_again = |shape| match &span.fault {
-                Fault::Partition(partition) => Fault::Partition(Partition { shape, ..*partition }),
+                ConcreteFault::Partition(partition) => {
+                    ConcreteFault::Partition(Partition { shape, ..*partition })
+                }
                 _ => cut(shape),
             };
             let rest = shapes.into_iter().map(cut_again).collect();
@@ -338,13 +340,16 @@ impl<'a> Branch<'a> {
 }
 
 /// A plain partition of this shape: it drops all messages, even those in flight.
-const fn cut(shape: PartitionShape) -> Fault {
+const fn cut(shape: PartitionShape) -> ConcreteFault {
     let mode = PartitionMode::Cut;
-    Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
+    ConcreteFault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
 }
 
-fn power_failure(target: Target, restart: Option<Distribution>) -> Fault {
-    Fault::PowerFailure(PowerFailure { restart, ..PowerFailure::of(target, Duration::ZERO) })
+fn power_failure(target: Target, restart: Option<Distribution>) -> ConcreteFault {
+    ConcreteFault::PowerFailure(PowerFailure {
+        restart,
+        ..PowerFailure::of(target, Duration::ZERO)
+    })
 }
 
 impl Branch<'_> {
@@ -358,7 +363,7 @@ impl Branch<'_> {
         self.remove_later_faults();
         let recovery = self.scenario.fault_window().to;
         if recovery < self.at && !self.scenario.faults.is_empty() {
-            let heal = Fault::Heal { target: Target::All };
+            let heal = ConcreteFault::Heal { target: Target::All };
             self.scenario.faults.push(ScheduledFault::new(recovery, heal));
         }
 

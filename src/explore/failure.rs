@@ -11,7 +11,7 @@ use elara_run::report::{EarlyStop, RunReport, StopCause, ViolationReport};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, FailureId, RecordedFailure};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
-use elara_simulation::world::fault::{Fault, FaultClass};
+use elara_simulation::world::fault::{ConcreteFault, FaultClass};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
@@ -134,7 +134,7 @@ fn effective_faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
     run.overview.faults.iter().filter(move |span| {
         span.from.as_nanos() <= end
             && !span.fault.is_repair()
-            && !matches!(span.fault, Fault::Action { .. })
+            && !matches!(span.fault, ConcreteFault::Action { .. })
             && why_no_effect(&run.overview, span).is_none()
     })
 }

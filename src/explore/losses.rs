@@ -7,12 +7,12 @@ use elara_crash_test::reduction::ListedLoss;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::NodePowerLoss;
-use elara_simulation::world::fault::{Fault, PowerFailure};
+use elara_simulation::world::fault::{ConcreteFault, PowerFailure};
 
 /// The power failure with this index among the faults; `None` if that is another fault.
 pub(crate) fn power_failure(scenario: &mut Scenario, index: usize) -> Option<&mut PowerFailure> {
     match &mut scenario.faults[index].fault {
-        Fault::PowerFailure(failure) => Some(failure),
+        ConcreteFault::PowerFailure(failure) => Some(failure),
         _ => None,
     }
 }
@@ -30,7 +30,8 @@ pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
     let mut losses = Vec::new();
     for (position, &NodePowerLoss { index, node, ref loss, .. }) in all.iter().enumerate() {
         let fault = index as usize;
-        let is_power_failure = matches!(scenario.faults[fault].fault, Fault::PowerFailure(_));
+        let is_power_failure =
+            matches!(scenario.faults[fault].fault, ConcreteFault::PowerFailure(_));
         if is_power_failure && listed_outage(all, fault, node) == Some(position) {
             losses.extend(loss.losses.iter().cloned().map(|loss| ListedLoss { fault, node, loss }));
         }

@@ -71,7 +71,7 @@ use elara_run::{expand, minimize, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation, FailureId, RecordedFailure};
 use elara_simulation::outcome::FaultOrigin;
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 pub use error::ShrinkError;
 
 use crate::diagnosis::{Effort, add_diagnosis};
@@ -154,7 +154,7 @@ impl Size {
         let unlisted = run.overview.faults.iter().filter(|span| {
             matches!(span.origin, FaultOrigin::Step | FaultOrigin::Script)
                 && !span.fault.is_repair()
-                && !matches!(span.fault, Fault::Action { .. })
+                && !matches!(span.fault, ConcreteFault::Action { .. })
         });
 
         Self {

@@ -23,10 +23,10 @@ use elara_run::report::{
 use elara_run::run;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{FaultSpan, LeaderSpan, OperationCounts, RunPhase, TimelineStep};
-use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::cluster::{Region, Topology};
 use elara_simulation::world::disk::DiskStatistics;
 use elara_simulation::world::fault::{
-    Fault, Partition, PartitionMode, PartitionShape, PowerFailure, Target,
+    ConcreteFault, Partition, PartitionMode, PartitionShape, PowerFailure, Target,
 };
 
 fn at(seconds: u64) -> Instant {
@@ -241,13 +241,14 @@ fn overview() -> Overview {
         RunPhase { stage, from: at(from), to: at(to), operations }
     };
 
-    let cut = Fault::Partition(Partition {
+    let cut = ConcreteFault::Partition(Partition {
         shape: PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]),
         mode: PartitionMode::Cut,
         flapping: None,
         keeps_in_flight: false,
     });
-    let power = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(1)), Duration::ZERO));
+    let power =
+        ConcreteFault::PowerFailure(PowerFailure::of(Target::Node(NodeId(1)), Duration::ZERO));
     let fault = |index, fault, nodes: &[u32], from, to| {
         let nodes = nodes.iter().map(|&node| NodeId(node)).collect();
         FaultSpan { to: at(to), ..FaultSpan::new(index, fault, nodes, at(from)) }
@@ -266,7 +267,7 @@ fn overview() -> Overview {
         about:
             "The link between the coasts is cut for a minute. The West must refuse writes and wait."
                 .into(),
-        cluster: Cluster {
+        cluster: Topology {
             roles: Vec::new(),
             spared: Vec::new(),
             other_hosts: 0,

@@ -180,13 +180,13 @@ mod tests {
     use elara_explanation::Explanation;
     use elara_scenario::Scenario;
     use elara_scenario::systems::SystemChoice;
-    use elara_simulation::world::cluster::Cluster;
+    use elara_simulation::world::cluster::Topology;
 
     use super::*;
     use crate::sample;
 
     fn shrunk() -> Shrunk {
-        let cluster = Cluster::of_size(3);
+        let cluster = Topology::of_size(3);
         let after = Size {
             steps: None,
             faults: 1,

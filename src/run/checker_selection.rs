@@ -18,8 +18,8 @@ use elara_scenario::workload::assumes_a_model;
 use elara_scenario::{Scenario, name_hint};
 use elara_simulation::client::step::{SCHEDULED_TIME_MAX, Steps};
 use elara_simulation::world::assumptions::Budget;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, FaultRole, MachineFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, FaultRole, MachineFault, Target};
 use elara_simulation::world::network::RETRANSMISSION;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::level::{Level, Method};
@@ -297,7 +297,7 @@ pub(super) fn options(
 /// or during a fault.
 fn clock_error_max(scenario: &Scenario, within: Duration) -> Duration {
     let in_faults = scenario.faults.iter().filter_map(|scheduled| match scheduled.fault {
-        Fault::Machine { effect: MachineFault::Clock(clock), .. } => clock.bound,
+        ConcreteFault::Machine { effect: MachineFault::Clock(clock), .. } => clock.bound,
         _ => None,
     });
     in_faults.chain(scenario.clock.bound).fold(scenario.clock.error_max(within), Duration::max)
@@ -356,7 +356,7 @@ fn staleness(scenario: &Scenario, config: &SystemConfig) -> Duration {
 }
 
 /// The nodes that a target can match. Targets that are resolved during the run can match any node.
-fn nodes_of(target: &Target, cluster: &Cluster) -> Vec<NodeId> {
+fn nodes_of(target: &Target, cluster: &Topology) -> Vec<NodeId> {
     match target {
         Target::Node(node) => vec![*node],
         Target::Region(region) => cluster.regions[*region].nodes.clone(),

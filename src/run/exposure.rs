@@ -11,7 +11,7 @@ use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_scenario::Scenario;
 use elara_simulation::client::step::Step;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 use serde::{Deserialize, Serialize};
 
 use crate::report::Overview;
@@ -129,7 +129,7 @@ impl Exposure {
 
         let mut actions = BTreeMap::new();
         for span in &overview.faults {
-            if let Fault::Action { action: Some(text), .. } = span.fault {
+            if let ConcreteFault::Action { action: Some(text), .. } = span.fault {
                 // An action is counted under the name of its enum variant.
                 let kind = variant_of(&format_args!("{text}")).unwrap_or("action");
                 *actions.entry(kind.to_owned()).or_default() += 1;

@@ -26,7 +26,7 @@ use elara_simulation::outcome::{
     BoundRole, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, NodeSnapshot, OperationCounts,
     PlayedSchedule, RunPhase, TimelineStep,
 };
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::disk::DiskStatistics;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
@@ -500,7 +500,7 @@ pub struct Overview {
     /// Whether the run had the option of the same name, which its repetitions need too.
     pub stops_at_wrong_answer: bool,
     /// The nodes and the regions.
-    pub cluster: Cluster,
+    pub cluster: Topology,
     /// The system that ran.
     pub system: Option<&'static Description>,
     /// The condition that each running node waits for at the end.

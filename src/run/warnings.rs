@@ -14,7 +14,7 @@ use elara_base::system::{
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::workload::Routing;
-use elara_simulation::world::fault::{Fault, PartitionShape};
+use elara_simulation::world::fault::{ConcreteFault, PartitionShape};
 use elara_simulation::world::nemesis::swarm::{MAELSTROM_KINDS, SwarmObstacle};
 use elara_simulation::world::nemesis::{Nemesis, SwarmEntry};
 
@@ -287,8 +287,8 @@ impl Warnings {
 
         for (index, scheduled) in scenario.faults.iter().enumerate() {
             let needs_peers = match &scheduled.fault {
-                Fault::Partition(cut) => !matches!(cut.shape, PartitionShape::Isolate(_)),
-                fault => matches!(fault, Fault::Link(_)),
+                ConcreteFault::Partition(cut) => !matches!(cut.shape, PartitionShape::Isolate(_)),
+                fault => matches!(fault, ConcreteFault::Link(_)),
             };
             if needs_peers && is_alone {
                 let message =
@@ -304,7 +304,7 @@ impl Warnings {
                 self.add(&[&format!("faults[{index}].at"), "duration"], message);
             }
 
-            let Fault::Partition(partition) = &scheduled.fault else { continue };
+            let ConcreteFault::Partition(partition) = &scheduled.fault else { continue };
             if let Some(on) = partition.flapping
                 && on >= lasts
             {

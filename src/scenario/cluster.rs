@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::NodeKind;
-use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::cluster::{Region, Topology};
 use serde_json::{Value, json};
 
 use crate::codec::Codec;
@@ -21,7 +21,7 @@ use crate::values::{count, expected_number, non_empty_list_of, text};
 const NODES_MAX: u64 = 10_000;
 const REGIONS_MAX: usize = 1_000;
 
-impl Object for Cluster {
+impl Object for Topology {
     fn blank() -> Self {
         Self::default()
     }
@@ -107,7 +107,7 @@ fn read_kind_sizes(json: &Json, kinds: &[NodeKind]) -> Decoded<Vec<String>> {
         sizes[position] = count(1..=NODES_MAX)(&entry.value)? as usize;
         check_size(&entry.value, &kinds[position], sizes[position])?;
     }
-    Ok(Cluster::names_of_kinds(kinds, &sizes))
+    Ok(Topology::names_of_kinds(kinds, &sizes))
 }
 
 /// Rejects a number of nodes with which their kind cannot tolerate the failures that it claims to.
@@ -120,7 +120,7 @@ fn check_size(json: &Json, kind: &NodeKind, size: usize) -> Decoded<()> {
 fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
     if let JsonContent::Number(_) = json.content {
         let size = count(1..=NODES_MAX)(json)?;
-        return Ok(Cluster::numbered_from(first_number, size as usize).names);
+        return Ok(Topology::numbered_from(first_number, size as usize).names);
     }
 
     let JsonContent::List(items) = &json.content else {
@@ -164,7 +164,7 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
 
 /// Reads regions such as `{ "east": ["n1", "n2"] }`. A fault can name a region in the place of a
 /// node, so the two must not share a name.
-fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
+fn read_regions(json: &Json, cluster: &Topology) -> Decoded<Vec<Region>> {
     let object_name = "the regions, each with its nodes";
     let count = entries(json, object_name)?.len();
     if count > REGIONS_MAX {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 
 use crate::error::Decoded;
@@ -26,7 +26,7 @@ pub struct Codec<T> {
     /// Reads the value, and validates it against the keys that were read before.
     pub read: fn(&Json, &Context<'_>) -> Decoded<T>,
     /// Writes the value. The cluster has the names of the nodes.
-    pub write: fn(&T, &Cluster) -> Value,
+    pub write: fn(&T, &Topology) -> Value,
 }
 
 // A derive would require `T: Copy`.
@@ -42,7 +42,7 @@ impl<T> Codec<T> {
     pub const fn new(
         schema: fn() -> Value,
         read: fn(&Json, &Context<'_>) -> Decoded<T>,
-        write: fn(&T, &Cluster) -> Value,
+        write: fn(&T, &Topology) -> Value,
     ) -> Self {
         Self { schema, read, write }
     }
@@ -158,7 +158,7 @@ pub fn read_object<T: Object>(json: &Json, context: &Context<'_>) -> Decoded<T> 
 }
 
 /// Writes a struct as a JSON object. It is cloned because `keys`, which also reads, needs `&mut`.
-pub fn write_object<T: Object>(value: &T, cluster: &Cluster) -> Value {
+pub fn write_object<T: Object>(value: &T, cluster: &Topology) -> Value {
     Keys::write(cluster, |keys| value.clone().keys(keys))
 }
 

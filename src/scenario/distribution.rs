@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 
 use crate::codec::{Codec, DURATION, decimal};
@@ -115,7 +115,7 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
     })
 }
 
-fn write(distribution: &Distribution, cluster: &Cluster) -> Value {
+fn write(distribution: &Distribution, cluster: &Topology) -> Value {
     match *distribution {
         Distribution::Constant(span) => json!(duration_text(span)),
         Distribution::Uniform(low, high) => {

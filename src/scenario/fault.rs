@@ -10,8 +10,10 @@ mod table;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::time::Instant;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{
+    ConcreteFault, MachineFault, PowerFailure, ScheduledFault, Target,
+};
 
 use crate::codec::{
     Codec, DURATION, FLAG, INTERNED_TEXT, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME,
@@ -48,7 +50,7 @@ pub struct FaultSpec {
     /// Whether it takes the key `for`. Other faults happen at one moment.
     pub has_duration: bool,
     /// The fault before its keys are read.
-    pub(super) default_fault: fn() -> Fault,
+    pub(super) default_fault: fn() -> ConcreteFault,
 }
 
 /// Whether a fault is in the timeline or in the nemesis.
@@ -61,43 +63,43 @@ pub(crate) enum Timing {
 }
 
 /// The keys of each kind of fault. The first one is its name.
-pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
+pub(super) fn fault_keys(fault: &mut ConcreteFault, keys: &mut Keys<'_>) {
     let name = fault.kind().name();
     match fault {
-        Fault::Partition(partition) => partition::keys(partition, keys),
-        Fault::Link(link) => {
+        ConcreteFault::Partition(partition) => partition::keys(partition, keys),
+        ConcreteFault::Link(link) => {
             keys.key(name, "which links, and how").nested(|keys| link_keys(link, keys));
         }
-        Fault::DropMessage(drop) => {
+        ConcreteFault::DropMessage(drop) => {
             keys.key(name, "which message").nested(|keys| drop_keys(drop, keys));
         }
-        Fault::Crash { target, restart } => {
+        ConcreteFault::Crash { target, restart } => {
             keys.key(name, "the nodes whose process dies").required(target, TARGET);
             restart_key(restart, keys);
         }
-        Fault::PowerFailure(failure) => power_keys(failure, keys),
-        Fault::Wipe { target, restart } => {
+        ConcreteFault::PowerFailure(failure) => power_keys(failure, keys),
+        ConcreteFault::Wipe { target, restart } => {
             keys.key(name, "the nodes whose disk is replaced").required(target, TARGET);
             restart_key(restart, keys);
         }
-        Fault::Stop { target, restart, grace } => {
+        ConcreteFault::Stop { target, restart, grace } => {
             keys.key(name, "the nodes whose process is asked to end").required(target, TARGET);
             grace_key(grace, keys);
             restart_key(restart, keys);
         }
-        Fault::Upgrade(upgrade) => upgrade_keys(upgrade, keys),
-        Fault::Restore { target, age, restart } => {
+        ConcreteFault::Upgrade(upgrade) => upgrade_keys(upgrade, keys),
+        ConcreteFault::Restore { target, age, restart } => {
             keys.key(name, "the nodes whose disk is replaced").required(target, TARGET);
             keys.key("age", "how long before `at` the copy is made").required(age, DURATION);
             restart_key(restart, keys);
         }
-        Fault::Damage(damage) => {
+        ConcreteFault::Damage(damage) => {
             keys.key(name, "the nodes, the file, and its damage")
                 .nested(|keys| damage_keys(damage, keys));
             restart_key(&mut damage.restart, keys);
         }
-        Fault::Administer { server, command } => administer_keys(server, command, keys),
-        Fault::Machine { target, effect } => match effect {
+        ConcreteFault::Administer { server, command } => administer_keys(server, command, keys),
+        ConcreteFault::Machine { target, effect } => match effect {
             MachineFault::Pause => {
                 keys.key(name, "the nodes to pause").required(target, TARGET);
             }
@@ -118,14 +120,14 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
                 .key(name, "the nodes, and what is wrong with their clocks")
                 .nested(|keys| clock_keys(target, effect, keys)),
         },
-        Fault::Reconfigure { members } => keys
+        ConcreteFault::Reconfigure { members } => keys
             .key(name, "the new members, or random ones: a majority of the nodes, or most of them")
             .required(members, MEMBERS),
-        Fault::Action { target, action } => action_keys(target, action, keys),
-        Fault::Restart { target } => {
+        ConcreteFault::Action { target, action } => action_keys(target, action, keys),
+        ConcreteFault::Restart { target } => {
             keys.key(name, "the nodes to start").required(target, TARGET);
         }
-        Fault::Heal { target } => {
+        ConcreteFault::Heal { target } => {
             keys.key(name, "the nodes to heal; `all` heals everything").required(target, TARGET);
         }
     }
@@ -160,7 +162,7 @@ pub(super) fn check_has_actions(json: &Json, context: &Context<'_>) -> Decoded<(
 /// Lists the key `for`, which says how long a fault lasts. `codec` reads a duration for a fault at
 /// a stated time, and a distribution for a random fault.
 pub(super) fn duration_key<T>(
-    fault: &Fault,
+    fault: &ConcreteFault,
     lasts: &mut Option<T>,
     codec: Codec<T>,
     keys: &mut Keys<'_>,
@@ -220,7 +222,7 @@ const MEMBERS: Codec<Target> = Codec::new(
 const MEMBER_SETS: [&str; 3] = ["all", "majority", "most"];
 
 /// Reads the new members of a reconfiguration: a list of nodes, or one of [`MEMBER_SETS`].
-fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
+fn read_members(json: &Json, cluster: &Topology) -> Decoded<Target> {
     if let JsonContent::Text(_) = json.content {
         return Ok(match one_of("set of members", MEMBER_SETS.to_vec())(json)? {
             "all" => Target::All,
@@ -281,7 +283,7 @@ pub(super) const TIMELINE: Codec<Vec<ScheduledFault>> = Codec::new(
 
 /// A fault on one line, in the syntax of scenarios, without the keys that only a replay needs.
 #[must_use]
-pub fn format_fault(scheduled: &ScheduledFault, cluster: &Cluster) -> String {
+pub fn format_fault(scheduled: &ScheduledFault, cluster: &Topology) -> String {
     let mut plain =
         ScheduledFault { stream_id: None, can_be_held_back: false, ..scheduled.clone() };
     one_line(&Keys::write(cluster, |keys| scheduled_keys(&mut plain, keys)))
@@ -324,7 +326,7 @@ const AT: Codec<Instant> = Codec {
     ..TIME
 };
 
-pub(super) fn spec_of(fault: &Fault) -> &'static FaultSpec {
+pub(super) fn spec_of(fault: &ConcreteFault) -> &'static FaultSpec {
     let spec = FAULTS.iter().find(|spec| spec.name == fault.kind().name());
     spec.expect("every kind of fault is in the table")
 }

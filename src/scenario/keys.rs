@@ -18,7 +18,7 @@ use std::time::Duration;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeKind, OtherHost};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use serde_json::{Map, Value};
@@ -56,11 +56,11 @@ pub struct Context<'a> {
     /// The last time at which a fault may begin. The recovery phase follows.
     pub duration: Cell<Duration>,
     /// The nodes, the regions and the roles.
-    pub with_roles: OnceCell<Cluster>,
+    pub with_roles: OnceCell<Topology>,
     /// The nodes and the regions.
-    pub with_regions: OnceCell<Cluster>,
+    pub with_regions: OnceCell<Topology>,
     /// The cluster without regions, for use while the regions are read.
-    pub nodes: OnceCell<Cluster>,
+    pub nodes: OnceCell<Topology>,
     /// The real servers, if the nodes are such.
     pub deployment: OnceCell<Deployment>,
 }
@@ -98,7 +98,7 @@ impl<'a> Context<'a> {
     }
 
     /// The nodes, and the regions and roles if they were read already.
-    pub fn cluster(&self) -> &Cluster {
+    pub fn cluster(&self) -> &Topology {
         let cluster = self.with_roles.get().or(self.with_regions.get()).or(self.nodes.get());
         cluster.expect("the cluster is read before the keys that name its nodes")
     }
@@ -116,7 +116,7 @@ pub trait Object: Clone {
 /// A visitor of an object's keys. It reads them, writes them, or describes them for the schema.
 pub enum Keys<'a> {
     Read(ObjectReader<'a>),
-    Write(Map<String, Value>, &'a Cluster),
+    Write(Map<String, Value>, &'a Topology),
     Describe(ObjectSchema),
 }
 
@@ -194,7 +194,7 @@ impl<'a> Keys<'a> {
     }
 
     /// Writes an object with the keys that `visit` lists. `cluster` has the names of the nodes.
-    pub fn write(cluster: &Cluster, visit: impl FnOnce(&mut Keys<'_>)) -> Value {
+    pub fn write(cluster: &Topology, visit: impl FnOnce(&mut Keys<'_>)) -> Value {
         let mut keys = Keys::Write(Map::new(), cluster);
         visit(&mut keys);
         let Keys::Write(object, _) = keys else { unreachable!("a visitor keeps its variant") };

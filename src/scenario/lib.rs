@@ -66,7 +66,7 @@ use elara_checkers::ServiceLevel;
 use elara_simulation::client::step::Step;
 use elara_simulation::client::workload::{Repair, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::ScheduledFault;
 use elara_simulation::world::nemesis::{FaultWindow, HealScope, Nemesis};
 use elara_simulation::world::options::{
@@ -128,7 +128,7 @@ pub struct Scenario {
     pub system: SystemChoice,
     /// The nodes and their regions.
     #[doc(hidden)]
-    pub cluster: Cluster,
+    pub cluster: Topology,
     /// The network.
     #[doc(hidden)]
     pub network: NetworkOptions,
@@ -222,7 +222,7 @@ impl Scenario {
     /// seconds, and the default checkers of the system. Set the rest by struct update.
     #[must_use]
     #[doc(hidden)]
-    pub fn new(name: &str, system: SystemChoice, cluster: Cluster) -> Self {
+    pub fn new(name: &str, system: SystemChoice, cluster: Topology) -> Self {
         Self {
             name: name.to_owned(),
             about: String::new(),
@@ -402,7 +402,7 @@ fn root_schema() -> Value {
 
 /// A scenario before any key is read.
 fn blank() -> Scenario {
-    Scenario::new("", SystemChoice::own(), Cluster::default())
+    Scenario::new("", SystemChoice::own(), Topology::default())
 }
 
 impl Scenario {

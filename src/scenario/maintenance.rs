@@ -7,7 +7,7 @@ use elara_base::primitives::fault_kind::FaultKind;
 use elara_base::primitives::names::{INITIAL_VERSION, interned};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::deployment::ServerKind;
-use elara_simulation::world::fault::{DamageKind, Fault, FileDamage, Target, Upgrade};
+use elara_simulation::world::fault::{ConcreteFault, DamageKind, FileDamage, Target, Upgrade};
 use serde_json::json;
 
 use crate::codec::{Codec, Named, POSITIVE_DURATION, SIZE, word, write_named};
@@ -41,8 +41,8 @@ impl Scenario {
 
     /// Presents damage to the `files` of a server as a command that the user must approve: the
     /// damage could turn an approved script into a different one. `None` for any other fault.
-    fn damage_as_command(&self, fault: &Fault) -> Option<ShellCommand> {
-        let Fault::Damage(damage) = fault else { return None };
+    fn damage_as_command(&self, fault: &ConcreteFault) -> Option<ShellCommand> {
+        let ConcreteFault::Damage(damage) = fault else { return None };
         let files = self.system.deployment.as_ref()?.servers.iter().flat_map(|kind| &kind.files);
         let paths = files.map(|(path, _)| path).filter(|path| damage.can_hit_settings(path));
         let paths: Vec<_> = paths.collect();
@@ -57,7 +57,7 @@ impl Scenario {
 
     /// The faults that the scenario spells out, whether their times are stated or random. Kinds of
     /// faults that it only names, as in `{ "swarm": ["crash"] }`, are left out.
-    fn stated_faults(&self) -> impl Iterator<Item = &Fault> {
+    fn stated_faults(&self) -> impl Iterator<Item = &ConcreteFault> {
         let faults = self.faults.iter().map(|scheduled| &scheduled.fault);
         faults.chain(self.nemesis.stated_faults())
     }

@@ -2,7 +2,7 @@
 
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedSet;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
 use serde_json::{Value, json};
 
@@ -128,7 +128,7 @@ fn read_link_end(json: &Json, context: &Context<'_>) -> Decoded<LinkEnd> {
     })
 }
 
-fn link_end_value(link_end: LinkEnd, cluster: &Cluster) -> Value {
+fn link_end_value(link_end: LinkEnd, cluster: &Topology) -> Value {
     match link_end {
         LinkEnd::Node(node) => target::node_value(node, cluster),
         LinkEnd::Client(client) => json!(format!("{CLIENT_PREFIX}{}", client.0)),

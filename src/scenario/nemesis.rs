@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_simulation::client::workload::Repair;
 use elara_simulation::world::assumptions::Budget;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, MachineFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, MachineFault, Target};
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis, SwarmEntry, swarm};
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ fn read_nemesis(json: &Json, context: &Context<'_>) -> Decoded<Nemesis> {
     }
 }
 
-fn write_nemesis(nemesis: &Nemesis, cluster: &Cluster) -> Value {
+fn write_nemesis(nemesis: &Nemesis, cluster: &Topology) -> Value {
     match nemesis {
         Nemesis::Generators(generators) => {
             generators.iter().map(|generator| write_generator(generator, cluster)).collect()
@@ -106,7 +106,7 @@ fn entry_names() -> Vec<&'static str> {
 }
 
 /// Lists the keys of a fault that is spelled out in a swarm's list. It has no times.
-fn entry_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
+fn entry_keys(fault: &mut ConcreteFault, keys: &mut Keys<'_>) {
     let spec = spec_of(fault);
     keys.object(spec.name, spec.about);
     fault_keys(fault, keys);
@@ -154,14 +154,14 @@ fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<(
     let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     let system = context.system.get();
     match (spec.default_fault)() {
-        Fault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
+        ConcreteFault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
             check_host(json, intervention, context)
         }
-        Fault::Machine { effect: MachineFault::Point(_), .. } => {
+        ConcreteFault::Machine { effect: MachineFault::Point(_), .. } => {
             fault_points(json, system).map(drop)
         }
-        Fault::Upgrade(_) => check_version(json, None, context),
-        Fault::Reconfigure { .. } if system.host.has_client_programs => {
+        ConcreteFault::Upgrade(_) => check_version(json, None, context),
+        ConcreteFault::Reconfigure { .. } if system.host.has_client_programs => {
             let problem = "elara does not know how these servers change their members";
             let hint = r#"replace "reconfigure" in the swarm by { "administer": COMMAND }"#;
             Err(Problem::at(json, problem).hint(hint))
@@ -234,7 +234,7 @@ fn read_generator(json: &Json, context: &Context<'_>) -> Decoded<Generator> {
     Ok(generator)
 }
 
-fn write_generator(generator: &Generator, cluster: &Cluster) -> Value {
+fn write_generator(generator: &Generator, cluster: &Topology) -> Value {
     Keys::write(cluster, |keys| generator_keys(&mut generator.clone(), keys))
 }
 

@@ -1,7 +1,7 @@
 //! Partitions: which links are affected, and how.
 
 use elara_base::primitives::ids::NodeId;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{Partition, PartitionMode, PartitionShape, Target};
 use serde_json::{Value, json};
 
@@ -170,7 +170,7 @@ fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
     }
 }
 
-fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<PartitionShape> {
+fn read_sides(json: &Json, items: &[Json], cluster: &Topology) -> Decoded<PartitionShape> {
     let sides: Vec<Target> = items.iter().map(target::read(cluster)).collect::<Decoded<_>>()?;
     if sides.len() < 2 {
         let problem = format!("a partition has at least two sides, found {}", sides.len());
@@ -187,7 +187,7 @@ fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Partiti
 }
 
 /// Rejects two sides that have a node in common.
-fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluster) -> Decoded<()> {
+fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Topology) -> Decoded<()> {
     match target::common_node(first, second, cluster) {
         None => Ok(()),
         Some(node) => {
@@ -199,7 +199,7 @@ fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluste
 
 /// Reads the names of two different nodes. For other targets, such as `leader` or a region, the
 /// error shows how to write them as the sides of a partition.
-fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
+fn read_pair(json: &Json, cluster: &Topology) -> Decoded<(NodeId, NodeId)> {
     let nodes = non_empty_list_of(target::read_node(cluster))(json).map_err(|problem| {
         let Ok(targets) = non_empty_list_of(target::read(cluster))(json) else { return problem };
         let sides = write_shape(&PartitionShape::Sides(targets), cluster);
@@ -221,7 +221,7 @@ fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
     }
 }
 
-fn write_shape(shape: &PartitionShape, cluster: &Cluster) -> Value {
+fn write_shape(shape: &PartitionShape, cluster: &Topology) -> Value {
     let target = |target: &Target| target::write(target, cluster);
     match shape {
         PartitionShape::Sides(sides) => sides.iter().map(target).collect(),

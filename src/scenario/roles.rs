@@ -1,7 +1,7 @@
 //! The key `roles`: names for the nodes that a target means at one moment.
 
 use elara_base::primitives::time::Instant;
-use elara_simulation::world::cluster::{Cluster, NamedRole, NodeName};
+use elara_simulation::world::cluster::{NamedRole, NodeName, Topology};
 use elara_simulation::world::fault::Target;
 
 use crate::cluster::check_name;
@@ -60,7 +60,7 @@ pub const NODE_NAME: Codec<NodeName> = Codec::new(
 );
 
 /// Whether a target always stands for a single node.
-fn is_single(target: &Target, cluster: &Cluster) -> bool {
+fn is_single(target: &Target, cluster: &Topology) -> bool {
     match target {
         Target::Role(role) => is_single(&cluster.roles[*role as usize].target, cluster),
         Target::Region(_)
@@ -74,7 +74,7 @@ fn is_single(target: &Target, cluster: &Cluster) -> bool {
 }
 
 /// Whether a node, a region, a kind of server or a role has this name.
-fn is_taken(name: &str, cluster: &Cluster) -> bool {
+fn is_taken(name: &str, cluster: &Topology) -> bool {
     cluster.names.iter().any(|node| node == name)
         || cluster.regions.iter().chain(&cluster.kinds).any(|group| group.name == name)
         || cluster.roles.iter().any(|role| role.name == name)

@@ -13,7 +13,7 @@ use elara_base::primitives::notice::NoticeKind;
 use elara_base::system::Description;
 use elara_base::system::deployment::{CommandLine, Deployment, PLACEHOLDERS, Placeholders};
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::nemesis::{HealScope, Nemesis};
 use elara_simulation::world::options::DiskOptions;
 use elara_workloads::commands::COMMANDS;
@@ -117,7 +117,7 @@ impl Scenario {
     /// Sets the defaults that differ for real servers. `clients` is the value of `clients.count`.
     fn set_server_defaults(&mut self, deployment: &Deployment, clients: Option<u32>) {
         let description = self.system.description;
-        self.cluster = Cluster::of_servers(deployment);
+        self.cluster = Topology::of_servers(deployment);
 
         let default_clients = deployment.servers[0].count.max(DEFAULT_CLIENTS_MIN);
         self.workload =

@@ -6,7 +6,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionKind, OptionValue, SystemConfig};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 
 use crate::book::{descriptions, synonyms};
@@ -191,7 +191,7 @@ pub(super) const COVERAGE_POINTS: Codec<Vec<String>> = Codec::new(
 fn read_options(
     json: &Json,
     system: &Description,
-    cluster: &Cluster,
+    cluster: &Topology,
 ) -> Decoded<Vec<(String, OptionValue)>> {
     read_pairs(json, "the options of the system", |entry| {
         let Some(option) = system.options.iter().find(|option| option.name == entry.key) else {
@@ -206,7 +206,7 @@ fn read_options(
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<OptionValue> {
+fn read_option(json: &Json, kind: OptionKind, cluster: &Topology) -> Decoded<OptionValue> {
     Ok(match kind {
         OptionKind::Duration(_) => OptionValue::Duration(positive_duration(json)?),
         OptionKind::DurationRange(..) => {
@@ -228,7 +228,7 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opti
 }
 
 /// Reads a list of nodes without duplicates.
-pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<NodeId>> {
+pub(super) fn distinct_nodes(json: &Json, cluster: &Topology) -> Decoded<Vec<NodeId>> {
     let nodes = non_empty_list_of(read_node(cluster))(json)?;
 
     let mut sorted = nodes.clone();
@@ -307,7 +307,7 @@ pub(crate) fn is_coverage_point(text: &str) -> bool {
     text.contains('.') && text.split('.').all(is_part)
 }
 
-fn write_option(value: &OptionValue, cluster: &Cluster) -> Value {
+fn write_option(value: &OptionValue, cluster: &Topology) -> Value {
     match value {
         OptionValue::Duration(span) => json!(duration_text(*span)),
         OptionValue::DurationRange(low, high) => {
@@ -325,5 +325,5 @@ fn write_option(value: &OptionValue, cluster: &Cluster) -> Value {
 /// The default of an option, as a file would state it. `None` for options that name nodes.
 #[must_use]
 pub fn default_value(kind: OptionKind) -> Option<Value> {
-    kind.default_value().map(|value| write_option(&value, &Cluster::default()))
+    kind.default_value().map(|value| write_option(&value, &Topology::default()))
 }

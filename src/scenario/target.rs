@@ -1,7 +1,7 @@
 //! The targets of faults.
 
 use elara_base::primitives::ids::NodeId;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::Target;
 use serde_json::{Value, json};
 
@@ -64,7 +64,7 @@ pub const REGION: Codec<usize> = Codec::new(
 
 /// Reads the nodes that a fault hits: a name such as `"n1"`, `"east"` or `"leader"`, a list of
 /// targets, or a role among them such as `{ "leader": ["n1", "n2"] }`.
-pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
+pub fn read(cluster: &Topology) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
         JsonContent::Text(name) => read_name(json, name, cluster),
         JsonContent::List(_) => non_empty_list_of(read(cluster))(json).map(Target::List),
@@ -81,7 +81,7 @@ pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
 }
 
 /// Reads the name of one fixed node.
-pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
+pub fn read_node(cluster: &Topology) -> impl Fn(&Json) -> Decoded<NodeId> {
     move |json| {
         let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a node"))?;
         cluster.node(name).ok_or_else(|| {
@@ -97,7 +97,7 @@ pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
 
 /// Resolves a name to a role, a region, a kind of server, or a node. A role is a reserved word such
 /// as `leader` or `any`, or a name that the scenario defines in `roles`.
-fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
+fn read_name(json: &Json, name: &str, cluster: &Topology) -> Decoded<Target> {
     if let Some((_, role, _)) = ROLES.iter().find(|(role, ..)| *role == name) {
         return Ok(role.clone());
     }
@@ -133,31 +133,31 @@ fn unknown_name<'a, K: Into<KnownName<'a>>>(
     Problem::at(json, problem).hint(suggest::name_hint(name, known))
 }
 
-fn node_names(cluster: &Cluster) -> impl Iterator<Item = &str> {
+fn node_names(cluster: &Topology) -> impl Iterator<Item = &str> {
     cluster.names.iter().map(String::as_str)
 }
 
-fn region_names(cluster: &Cluster) -> impl Iterator<Item = &str> {
+fn region_names(cluster: &Topology) -> impl Iterator<Item = &str> {
     cluster.regions.iter().map(|region| region.name.as_str())
 }
 
 /// Writes the name of a node. An unknown node gets an invalid name, which reading rejects.
-pub fn node_value(node: NodeId, cluster: &Cluster) -> Value {
+pub fn node_value(node: NodeId, cluster: &Topology) -> Value {
     cluster.names.get(node.index()).map_or_else(|| json!(node.to_string()), |name| json!(name))
 }
 
 /// Writes the names of nodes as a list.
-pub fn nodes_value(nodes: &[NodeId], cluster: &Cluster) -> Value {
+pub fn nodes_value(nodes: &[NodeId], cluster: &Topology) -> Value {
     nodes.iter().map(|&node| node_value(node, cluster)).collect()
 }
 
 /// Writes the name of a region, or an invalid name like `node_value`.
-pub fn region_value(region_index: usize, cluster: &Cluster) -> Value {
+pub fn region_value(region_index: usize, cluster: &Topology) -> Value {
     let region = cluster.regions.get(region_index);
     region.map_or_else(|| json!(format!("region#{region_index}")), |region| json!(region.name))
 }
 
-pub fn write(target: &Target, cluster: &Cluster) -> Value {
+pub fn write(target: &Target, cluster: &Topology) -> Value {
     match target {
         Target::Node(node) => node_value(*node, cluster),
         Target::Region(region) => region_value(*region, cluster),
@@ -176,7 +176,7 @@ pub fn write(target: &Target, cluster: &Cluster) -> Value {
 }
 
 /// A node that is in both targets, if that is known before the run.
-pub fn common_node(first: &Target, second: &Target, cluster: &Cluster) -> Option<NodeId> {
+pub fn common_node(first: &Target, second: &Target, cluster: &Topology) -> Option<NodeId> {
     let first = first.nodes(cluster)?;
     let second = second.nodes(cluster)?;
     first.into_iter().find(|node| second.contains(node))

@@ -5,7 +5,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::{Deployment, PACKET_KINDS};
 use elara_simulation::world::cluster::NodeName;
-use elara_simulation::world::fault::{DiskAction, EventFilter, Fault, Trigger};
+use elara_simulation::world::fault::{ConcreteFault, DiskAction, EventFilter, Trigger};
 use serde_json::json;
 
 use crate::codec::{
@@ -219,7 +219,7 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Trigger> {
 /// a trigger.
 pub fn check(
     json: &Json,
-    fault: &Fault,
+    fault: &ConcreteFault,
     trigger: Option<Trigger>,
     context: &Context<'_>,
 ) -> Decoded<()> {

@@ -41,7 +41,7 @@ use crate::client::recovery::RecoveryWork;
 use crate::client::schedule::Schedule;
 use crate::client::script::ScriptedOperation;
 use crate::client::workload::{Routing, WorkloadOptions};
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 
 /// An action that the simulation carries out for a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,7 +181,7 @@ struct ClientOptions {
 /// reconfigurations.
 pub(crate) fn create_clients(
     seed: u64,
-    cluster: &Cluster,
+    cluster: &Topology,
     workload: &WorkloadOptions,
     sessions: SessionSupport,
     administrators: usize,
@@ -233,7 +233,7 @@ impl Client {
     fn new(
         seed: u64,
         id: ClientId,
-        cluster: &Cluster,
+        cluster: &Topology,
         workload: &WorkloadOptions,
         generator: Mix,
     ) -> Self {
@@ -285,7 +285,7 @@ impl Client {
 
     /// Puts the nodes of the region first. Near and far nodes are shuffled, so that clients start
     /// with different nodes. Only the nodes that serve clients are listed.
-    fn order_nodes(&mut self, cluster: &Cluster, region: Option<usize>) {
+    fn order_nodes(&mut self, cluster: &Topology, region: Option<usize>) {
         let (mut near, mut far): (Vec<_>, Vec<_>) = cluster
             .served()
             .partition(|&node| region.is_some() && cluster.region_of(node) == region);

@@ -42,7 +42,7 @@ use crate::faults::trigger::ArmedFault;
 pub(crate) use crate::faults::trigger::NodeEvent;
 use crate::outcome::{FaultOrigin, FaultSpan, HeldBackFault, MissedFault, NodePowerLoss};
 use crate::world::assumptions::SilentLoss;
-use crate::world::fault::{Fault, FaultEnd, FileDamage, ScheduledFault, Target, Trigger};
+use crate::world::fault::{ConcreteFault, FaultEnd, FileDamage, ScheduledFault, Target, Trigger};
 use crate::world::nemesis::swarm::RoundScheduler;
 use crate::world::network::effect::LinkEffect;
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
@@ -248,7 +248,7 @@ impl Simulation {
 
     /// Appends a fault to the schedule, and begins it at once. It is for the restarts, actions and
     /// membership changes of a stepped run, which are not planned in advance.
-    pub(super) fn begin_fault_of_step(&mut self, fault: Fault) {
+    pub(super) fn begin_fault_of_step(&mut self, fault: ConcreteFault) {
         let index = self.options.faults.len() as ScheduleIndex;
         self.options.faults.push(ScheduledFault::new(self.now, fault));
         let fault_id = self.faults.spans.len();
@@ -257,7 +257,7 @@ impl Simulation {
     }
 
     /// Carries out a fault whose targets have been resolved to `nodes`.
-    fn apply_fault(&mut self, fault_id: FaultId, fault: &Fault, nodes: &[NodeId]) {
+    fn apply_fault(&mut self, fault_id: FaultId, fault: &ConcreteFault, nodes: &[NodeId]) {
         // A fault that may miss is marked later, when it really has an effect.
         if !fault.traits().may_miss {
             self.faults.mark_effective(fault_id);
@@ -266,10 +266,12 @@ impl Simulation {
         let index = self.faults.schedule_index(fault_id);
         let stream = &mut self.fault_stream(index, EFFECT_STREAM);
         match fault {
-            Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
+            ConcreteFault::Partition(_)
+            | ConcreteFault::Link(_)
+            | ConcreteFault::DropMessage(_) => {
                 self.begin_network_fault(fault_id, fault);
             }
-            Fault::Crash { restart, .. } => {
+            ConcreteFault::Crash { restart, .. } => {
                 for &node in nodes {
                     if self.stop_node(node, Stop::Crash, Some(fault_id)) {
                         self.faults.mark_effective(fault_id);
@@ -280,10 +282,10 @@ impl Simulation {
                 }
                 self.end_span_if_all_up(Some(fault_id));
             }
-            Fault::PowerFailure(failure) => {
+            ConcreteFault::PowerFailure(failure) => {
                 self.begin_power_failure(nodes, failure, fault_id, stream);
             }
-            Fault::Restart { .. } => {
+            ConcreteFault::Restart { .. } => {
                 for &node in nodes {
                     let machine = &self.machines[node.index()];
                     if machine.is_up && machine.stopping.is_none() {
@@ -295,7 +297,7 @@ impl Simulation {
                 self.end_due_faults();
                 self.start_nodes_unless_held(nodes, &self.spared_by(fault_id));
             }
-            Fault::Stop { restart, grace, .. } => {
+            ConcreteFault::Stop { restart, grace, .. } => {
                 for &node in nodes {
                     let restart = restart.map(|delay| delay.draw(stream));
                     if !self.request_stop(node, fault_id, *grace, restart) {
@@ -304,30 +306,34 @@ impl Simulation {
                 }
                 self.end_span_if_all_up(Some(fault_id));
             }
-            Fault::Upgrade(_) => self.upgrade_next_node(fault_id),
-            Fault::Wipe { restart, .. }
-            | Fault::Restore { restart, .. }
-            | Fault::Damage(FileDamage { restart, .. }) => {
+            ConcreteFault::Upgrade(_) => self.upgrade_next_node(fault_id),
+            ConcreteFault::Wipe { restart, .. }
+            | ConcreteFault::Restore { restart, .. }
+            | ConcreteFault::Damage(FileDamage { restart, .. }) => {
                 for &node in nodes {
                     match fault {
-                        Fault::Damage(damage) => self.damage(node, fault_id, damage, stream),
-                        Fault::Restore { .. } => self.restore(node, fault_id),
+                        ConcreteFault::Damage(damage) => {
+                            self.damage(node, fault_id, damage, stream)
+                        }
+                        ConcreteFault::Restore { .. } => self.restore(node, fault_id),
                         _ => self.wipe(node, fault_id),
                     }
                     self.restart_after(node, *restart, stream);
                 }
                 self.faults.backups.remove(&index);
             }
-            Fault::Machine { effect, .. } => {
+            ConcreteFault::Machine { effect, .. } => {
                 self.begin_machine_fault(fault_id, effect, nodes, stream);
             }
-            Fault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
-            Fault::Administer { command, .. } => self.administer(fault_id, command, nodes[0]),
-            Fault::Action { action, .. } => {
+            ConcreteFault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
+            ConcreteFault::Administer { command, .. } => {
+                self.administer(fault_id, command, nodes[0])
+            }
+            ConcreteFault::Action { action, .. } => {
                 let action = action.expect("it was drawn with its node");
                 self.deliver_input(nodes[0], self.cause, Input::Action(action));
             }
-            Fault::Heal { target } => match target {
+            ConcreteFault::Heal { target } => match target {
                 Target::All => self.heal_all_but(&self.spared_by(fault_id)),
                 _ => self.heal_nodes(nodes),
             },
@@ -359,28 +365,32 @@ impl Simulation {
         }
 
         match fault {
-            Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
+            ConcreteFault::Partition(_)
+            | ConcreteFault::Link(_)
+            | ConcreteFault::DropMessage(_) => {
                 self.end_network_fault(fault_id);
             }
-            Fault::Machine { effect, .. } => self.end_machine_fault(fault_id, &effect, &nodes),
-            Fault::Crash { .. }
-            | Fault::Stop { .. }
-            | Fault::Upgrade(_)
-            | Fault::PowerFailure(_)
-            | Fault::Wipe { .. }
-            | Fault::Restore { .. }
-            | Fault::Damage(_) => {
+            ConcreteFault::Machine { effect, .. } => {
+                self.end_machine_fault(fault_id, &effect, &nodes)
+            }
+            ConcreteFault::Crash { .. }
+            | ConcreteFault::Stop { .. }
+            | ConcreteFault::Upgrade(_)
+            | ConcreteFault::PowerFailure(_)
+            | ConcreteFault::Wipe { .. }
+            | ConcreteFault::Restore { .. }
+            | ConcreteFault::Damage(_) => {
                 let is_kept_down = |node: &NodeId| self.machines[node.index()].is_held_by(fault_id);
                 let kept_down: Vec<NodeId> = nodes.into_iter().filter(is_kept_down).collect();
                 self.start_nodes(&kept_down);
             }
-            Fault::Reconfigure { .. } if lasts.is_some() => self.give_up_request(fault_id),
-            Fault::Administer { .. } if lasts.is_some() => self.give_up_command(fault_id),
-            Fault::Administer { .. }
-            | Fault::Action { .. }
-            | Fault::Restart { .. }
-            | Fault::Reconfigure { .. }
-            | Fault::Heal { .. } => {}
+            ConcreteFault::Reconfigure { .. } if lasts.is_some() => self.give_up_request(fault_id),
+            ConcreteFault::Administer { .. } if lasts.is_some() => self.give_up_command(fault_id),
+            ConcreteFault::Administer { .. }
+            | ConcreteFault::Action { .. }
+            | ConcreteFault::Restart { .. }
+            | ConcreteFault::Reconfigure { .. }
+            | ConcreteFault::Heal { .. } => {}
         }
     }
 

@@ -8,7 +8,7 @@ use elara_checkers::metrics::{MeasuredClients, Meter, RunTotals};
 use crate::Simulation;
 use crate::options::SimulationOptions;
 use crate::outcome::{FaultSpan, Outcome};
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 use crate::world::fault::{FaultEnd, ProcessEffect, ScheduledFault};
 
 pub(super) fn new_meter(SimulationOptions { workload, cluster, .. }: &SimulationOptions) -> Meter {
@@ -29,7 +29,7 @@ fn is_endless(scheduled: &ScheduledFault) -> bool {
 /// The nodes among which this leader needs a majority: those of its kind, if the cluster lists
 /// kinds. Otherwise they are the leader and the followers of its group, or all members if no node
 /// has claimed to follow.
-fn group_members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId> {
+fn group_members(span: LeaderSpan, outcome: &Outcome, cluster: &Topology) -> Vec<NodeId> {
     if let Some(kind) = cluster.kinds.iter().find(|kind| kind.nodes.contains(&span.node)) {
         return kind.nodes.clone();
     }
@@ -41,7 +41,7 @@ fn group_members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<
 }
 
 /// A leader's time in office, with its members and the faults that stalled it.
-fn leader_term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
+fn leader_term(span: LeaderSpan, outcome: &Outcome, cluster: &Topology) -> LeaderTerm {
     let next =
         outcome.leaders.iter().find(|next| next.group == span.group && span.from < next.from);
 

@@ -16,7 +16,7 @@ use elara_checkers::invariant::StateFormat;
 use crate::client::step::Steps;
 use crate::client::workload::{Repair, WorkloadOptions};
 use crate::world::assumptions::Assumptions;
-use crate::world::cluster::{Cluster, KindTolerance};
+use crate::world::cluster::{KindTolerance, Topology};
 use crate::world::fault::{EventFilter, ScheduledFault, Trigger};
 use crate::world::nemesis::HealScope;
 use crate::world::nemesis::swarm::Swarm;
@@ -33,7 +33,7 @@ pub struct SimulationOptions {
     /// The seed of all random streams.
     pub seed: u64,
     /// The nodes and regions.
-    pub cluster: Cluster,
+    pub cluster: Topology,
     /// The kind of host that runs the nodes.
     pub host: HostProfile,
     /// The real servers, if the nodes are such.
@@ -99,7 +99,7 @@ impl Default for SimulationOptions {
     fn default() -> Self {
         Self {
             seed: 0,
-            cluster: Cluster::of_size(3),
+            cluster: Topology::of_size(3),
             host: HostProfile::RUST_NODES,
             deployment: None,
             network: NetworkOptions::default(),

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::step::PlayedStep;
 use crate::world::assumptions::{PastFault, SilentLoss};
 use crate::world::disk::{DiskStatistics, PowerLoss};
-use crate::world::fault::{Fault, ScheduledFault};
+use crate::world::fault::{ConcreteFault, ScheduledFault};
 use crate::world::network::NetworkStatistics;
 
 /// The result of a run.
@@ -348,7 +348,7 @@ pub struct FaultSpan {
     /// Its source.
     pub origin: FaultOrigin,
     /// The fault, with its roles and random targets replaced by nodes.
-    pub fault: Fault,
+    pub fault: ConcreteFault,
     /// The targeted nodes.
     pub nodes: Vec<NodeId>,
     /// The targeted nodes on which it had no effect, because they were in its state already: down,
@@ -377,7 +377,7 @@ pub enum FaultOrigin {
 impl FaultSpan {
     /// A scheduled fault that has begun, and has not ended yet.
     #[must_use]
-    pub const fn new(index: u32, fault: Fault, nodes: Vec<NodeId>, from: Instant) -> Self {
+    pub const fn new(index: u32, fault: ConcreteFault, nodes: Vec<NodeId>, from: Instant) -> Self {
         let origin =
             if index < FIRST_SCRIPT_FAULT { FaultOrigin::Schedule } else { FaultOrigin::Script };
         Self { index, origin, fault, nodes, unaffected: Vec::new(), from, to: Instant::MAX }

@@ -16,8 +16,8 @@ use elara_simulation::Simulation;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, ScheduledFault, Trigger};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, ScheduledFault, Trigger};
 use elara_simulation::world::options::{DiskOptions, NetworkOptions};
 
 /// Describes a run step by step. The defaults are: no fault, no delay, no client.
@@ -40,12 +40,12 @@ impl SimulationBuilder {
 
     /// Sets the number of nodes. Their names are `n1`, `n2` ...
     pub fn nodes(mut self, count: usize) -> Self {
-        self.options.cluster = Cluster::of_size(count);
+        self.options.cluster = Topology::of_size(count);
         self
     }
 
     /// Sets the nodes and regions.
-    pub fn cluster(mut self, cluster: Cluster) -> Self {
+    pub fn cluster(mut self, cluster: Topology) -> Self {
         self.options.cluster = cluster;
         self
     }
@@ -99,20 +99,20 @@ impl SimulationBuilder {
     }
 
     /// Begins this fault at `at`. It lasts until the recovery phase.
-    pub fn fault(mut self, at: Duration, fault: Fault) -> Self {
+    pub fn fault(mut self, at: Duration, fault: ConcreteFault) -> Self {
         self.options.faults.push(ScheduledFault::new(Instant::ZERO + at, fault));
         self
     }
 
     /// Arms this fault at `at`: it begins at its trigger, and lasts until the recovery phase.
-    pub fn fault_on(mut self, at: Duration, trigger: Trigger, fault: Fault) -> Self {
+    pub fn fault_on(mut self, at: Duration, trigger: Trigger, fault: ConcreteFault) -> Self {
         let scheduled = ScheduledFault::new(Instant::ZERO + at, fault).trigger(Some(trigger));
         self.options.faults.push(scheduled);
         self
     }
 
     /// Begins this fault at `at`, for the duration `lasts`.
-    pub fn fault_for(mut self, at: Duration, lasts: Duration, fault: Fault) -> Self {
+    pub fn fault_for(mut self, at: Duration, lasts: Duration, fault: ConcreteFault) -> Self {
         let fault = ScheduledFault::new(Instant::ZERO + at, fault).lasting(Some(lasts));
         self.options.faults.push(fault);
         self

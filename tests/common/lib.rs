@@ -40,7 +40,7 @@ use std::time::Duration;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::ScheduledFault;
 
 /// The root of the repository.
@@ -123,7 +123,7 @@ pub fn load(file: &str) -> Scenario {
     let mut scenario = Scenario::parse(file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
 
     if scenario.cluster.size() > 100 {
-        scenario.cluster = Cluster::of_size(100);
+        scenario.cluster = Topology::of_size(100);
     }
     scenario
 }

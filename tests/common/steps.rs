@@ -10,7 +10,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Fact;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::fault::{ConcreteFault, Target};
 use elara_simulation::world::options::DiskOptions;
 
 use crate::builder::SimulationBuilder;
@@ -90,7 +90,7 @@ pub fn node_target(node: u32) -> Target {
 }
 
 /// A crash of this node, which starts again after this many milliseconds, or not by itself.
-pub fn crash(node: u32, restart: Option<u32>) -> Fault {
+pub fn crash(node: u32, restart: Option<u32>) -> ConcreteFault {
     let restart = restart.map(|after| Distribution::Constant(millis(after)));
-    Fault::Crash { target: node_target(node), restart }
+    ConcreteFault::Crash { target: node_target(node), restart }
 }

@@ -7,10 +7,10 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::random::Probability;
 use elara_base::words::{format_duration, join_list};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Fault, Intervention, LinkChange, LinkFault, MachineFault, Partition,
-    PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
+    ClockFault, ConcreteFault, DiskFault, Intervention, LinkChange, LinkFault, MachineFault,
+    Partition, PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
 };
 use elara_simulation::world::nemesis::swarm::ANY_PROCESS;
 
@@ -19,9 +19,9 @@ const COMMAND_CHARACTERS_MAX: usize = 200;
 /// Describes a fault on these nodes as a clause, such as "n1 and n2 crash for 2 s". A `duration` of
 /// zero is left out.
 pub(super) fn describe_fault(
-    fault: &Fault,
+    fault: &ConcreteFault,
     nodes: &[NodeId],
-    cluster: &Cluster,
+    cluster: &Topology,
     duration: Duration,
 ) -> String {
     let name = |target| describe_target(target, cluster);
@@ -31,18 +31,18 @@ pub(super) fn describe_fault(
     let outage = format!("{names} {} power{lasts}", if nodes.len() > 1 { "lose" } else { "loses" });
 
     match fault {
-        Fault::Partition(partition) => {
+        ConcreteFault::Partition(partition) => {
             let text = format!("{}{lasts}", partition_effect(partition, &names, cluster));
             // A flapping partition ends in a comma, which must go if no duration follows.
             text.trim_end_matches(',').to_owned()
         }
-        Fault::Link(LinkFault { from, to, both_ways, change }) => {
+        ConcreteFault::Link(LinkFault { from, to, both_ways, change }) => {
             let from = name(from);
             let to = name(to);
             let back = if *both_ways { " and back" } else { "" };
             format!("the links from {from} to {to}{back} {}{lasts}", link_effect(change))
         }
-        Fault::DropMessage(drop) => {
+        ConcreteFault::DropMessage(drop) => {
             let kind = drop.kind.as_deref().unwrap_or("message");
             let from = name(&drop.from);
             let to = name(&drop.to);
@@ -53,16 +53,16 @@ pub(super) fn describe_fault(
                 ),
             }
         }
-        Fault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),
-        Fault::Crash { .. } => format!("{names} crashes{lasts}"),
-        Fault::PowerFailure(PowerFailure { within, .. }) if !within.is_zero() => {
+        ConcreteFault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),
+        ConcreteFault::Crash { .. } => format!("{names} crashes{lasts}"),
+        ConcreteFault::PowerFailure(PowerFailure { within, .. }) if !within.is_zero() => {
             format!("within {}, {outage}", format_duration(*within))
         }
-        Fault::PowerFailure(_) => outage,
-        Fault::Restart { .. } => format!("{each} is started"),
-        Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
-        Fault::Stop { .. } => format!("{each} is asked to stop{lasts}"),
-        Fault::Upgrade(Upgrade { version, .. }) => {
+        ConcreteFault::PowerFailure(_) => outage,
+        ConcreteFault::Restart { .. } => format!("{each} is started"),
+        ConcreteFault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
+        ConcreteFault::Stop { .. } => format!("{each} is asked to stop{lasts}"),
+        ConcreteFault::Upgrade(Upgrade { version, .. }) => {
             let version = match version {
                 Some(version) => format!("the version `{version}`"),
                 None => "another version".into(),
@@ -70,45 +70,48 @@ pub(super) fn describe_fault(
             let rolling = if nodes.len() > 1 { "rolling " } else { "" };
             format!("a {rolling}restart of {names} in {version} begins")
         }
-        Fault::Restore { age, .. } => {
+        ConcreteFault::Restore { age, .. } => {
             let age = format_duration(*age);
             format!("the disk of {each} is replaced by a copy that is {age} old")
         }
-        Fault::Damage(damage) => {
+        ConcreteFault::Damage(damage) => {
             format!("{outage}, with damage aimed at `{}`", damage.file)
         }
-        Fault::Administer { command, .. } => {
+        ConcreteFault::Administer { command, .. } => {
             let command = printable_line(command, COMMAND_CHARACTERS_MAX);
             format!("an administrator runs `{command}` against {names}")
         }
-        Fault::Machine { effect, .. } => machine_effect(effect, &names, &each, lasts),
-        Fault::Reconfigure { .. } => {
+        ConcreteFault::Machine { effect, .. } => machine_effect(effect, &names, &each, lasts),
+        ConcreteFault::Reconfigure { .. } => {
             // The system decides whether these are members, or stand for groups.
             format!("the administrator requests a reconfiguration, and names {names}")
         }
-        Fault::Action { action: Some(action), .. } => format!("{names} takes the action {action}"),
-        Fault::Action { action: None, .. } => format!("{names} takes an action"),
-        Fault::Heal { .. } => format!("all faults on {names} end"),
+        ConcreteFault::Action { action: Some(action), .. } => {
+            format!("{names} takes the action {action}")
+        }
+        ConcreteFault::Action { action: None, .. } => format!("{names} takes an action"),
+        ConcreteFault::Heal { .. } => format!("all faults on {names} end"),
     }
 }
 
 /// The end of a fault's clause, such as " for up to 2 s". It is empty for a duration of zero.
-fn duration_phrase(fault: &Fault, nodes: &[NodeId], duration: Duration) -> String {
+fn duration_phrase(fault: &ConcreteFault, nodes: &[NodeId], duration: Duration) -> String {
     if duration.is_zero() {
         return String::new();
     }
 
     let restart = match fault {
-        Fault::Crash { restart, .. } | Fault::Stop { restart, .. } => *restart,
-        Fault::Damage(damage) => damage.restart,
-        Fault::PowerFailure(failure) => failure.restart,
+        ConcreteFault::Crash { restart, .. } | ConcreteFault::Stop { restart, .. } => *restart,
+        ConcreteFault::Damage(damage) => damage.restart,
+        ConcreteFault::PowerFailure(failure) => failure.restart,
         _ => None,
     };
 
     // With a random restart delay or a delayed power failure, the downtime differs from node to
     // node, so `duration` is only its maximum.
     let is_random = restart.is_some_and(|delay| !matches!(delay, Distribution::Constant(_)));
-    let is_delayed = matches!(fault, Fault::PowerFailure(failure) if !failure.within.is_zero());
+    let is_delayed =
+        matches!(fault, ConcreteFault::PowerFailure(failure) if !failure.within.is_zero());
     let up_to = if (is_random && nodes.len() > 1) || is_delayed { "up to " } else { "" };
     format!(" for {up_to}{}", format_duration(duration))
 }
@@ -157,7 +160,7 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
 
 /// Describes a partition, as in "the links between (n1 and n2) and n3 are cut". `names` lists the
 /// nodes that the fault hits.
-fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> String {
+fn partition_effect(partition: &Partition, names: &str, cluster: &Topology) -> String {
     let state = match partition.mode {
         PartitionMode::Cut => "cut",
         PartitionMode::Stalled => "stalled",
@@ -266,7 +269,7 @@ fn clock_effect(effect: &ClockFault) -> String {
     join_list(text)
 }
 
-fn describe_target(target: &Target, cluster: &Cluster) -> String {
+fn describe_target(target: &Target, cluster: &Topology) -> String {
     let each = |parts: &[Target]| -> Vec<String> {
         parts.iter().map(|part| describe_target(part, cluster)).collect()
     };
@@ -286,9 +289,9 @@ fn describe_target(target: &Target, cluster: &Cluster) -> String {
 mod tests {
     use super::*;
 
-    fn describe(fault: &Fault, nodes: &[u32]) -> String {
+    fn describe(fault: &ConcreteFault, nodes: &[u32]) -> String {
         let nodes: Vec<NodeId> = nodes.iter().copied().map(NodeId).collect();
-        describe_fault(fault, &nodes, &Cluster::of_size(4), Duration::from_secs(1))
+        describe_fault(fault, &nodes, &Topology::of_size(4), Duration::from_secs(1))
     }
 
     #[test]
@@ -300,14 +303,15 @@ mod tests {
             flapping: None,
             keeps_in_flight: false,
         };
-        let partition_effect = describe(&Fault::Partition(partition.clone()), &[0, 1, 2, 3]);
+        let partition_effect =
+            describe(&ConcreteFault::Partition(partition.clone()), &[0, 1, 2, 3]);
         assert_eq!(
             partition_effect,
             "the links between (n1 and n2) and (n3 and n4) are cut for 1 s"
         );
 
         partition.flapping = Some(Duration::from_millis(500));
-        let flaps = describe(&Fault::Partition(partition), &[0, 1, 2, 3]);
+        let flaps = describe(&ConcreteFault::Partition(partition), &[0, 1, 2, 3]);
         assert!(flaps.ends_with("are cut, 500 ms on and 500 ms off, for 1 s"), "{flaps}");
     }
 
@@ -318,7 +322,7 @@ mod tests {
             let change = LinkChange { loss, ..LinkChange::default() };
             let from = Target::Node(NodeId(0));
             let to = Target::All;
-            describe(&Fault::Link(LinkFault { from, to, both_ways: false, change }), &[0])
+            describe(&ConcreteFault::Link(LinkFault { from, to, both_ways: false, change }), &[0])
         };
         assert_eq!(lossy(500_000), "the links from n1 to all lose messages (50 %) for 1 s");
         assert_eq!(lossy(1_000_000), "the links from n1 to all lose every message for 1 s");

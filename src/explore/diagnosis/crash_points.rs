@@ -24,7 +24,7 @@ use elara_run::report::{StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_until, run_valid};
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{Fault, PowerFailure, ScheduledFault, Target};
+use elara_simulation::world::fault::{ConcreteFault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::diagnosis::states::{StateTrials, complaint};
@@ -99,7 +99,7 @@ pub fn crash_test_scenario(
     }
 
     // The power failure becomes fault 0, and loses nothing. The search sets its time and losses.
-    base.faults.insert(0, ScheduledFault::new(Instant::ZERO, Fault::PowerFailure(failure)));
+    base.faults.insert(0, ScheduledFault::new(Instant::ZERO, ConcreteFault::PowerFailure(failure)));
     let base = losses::with_only(&base, &[]);
     let has_steps = !steps.is_empty();
     let (moments, steps) = steps.into_iter().unzip();
@@ -172,7 +172,7 @@ fn without_power_failures(
     base.heal_scope = base.system.deployment.as_ref().map(|_| HealScope::All);
 
     let failures = base.faults.iter().filter_map(|scheduled| match &scheduled.fault {
-        Fault::PowerFailure(failure) => Some((scheduled.at, failure)),
+        ConcreteFault::PowerFailure(failure) => Some((scheduled.at, failure)),
         _ => None,
     });
     let first = failures.min_by_key(|(at, _)| *at).map(|(_, failure)| {
@@ -186,7 +186,7 @@ fn without_power_failures(
         PowerFailure::of(target, OUTAGE)
     });
 
-    base.faults.retain(|scheduled| !matches!(scheduled.fault, Fault::PowerFailure(_)));
+    base.faults.retain(|scheduled| !matches!(scheduled.fault, ConcreteFault::PowerFailure(_)));
     (base, first)
 }
 

@@ -7,7 +7,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
 use elara_base::system::OptionKind;
 use elara_scenario::{Scenario, duration_text};
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 
 /// The settings that are harsher in `new`, each as `key value (was value)`.
 pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
@@ -33,7 +33,8 @@ pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
         add(key, new > old, &shown(old), &shown(new));
     }
 
-    if new.faults.iter().any(|scheduled| matches!(scheduled.fault, Fault::PowerFailure(_))) {
+    if new.faults.iter().any(|scheduled| matches!(scheduled.fault, ConcreteFault::PowerFailure(_)))
+    {
         let old = old.disk;
         let new = new.disk;
         add("disk.tearing", new.tearing > old.tearing, &shown(old.tearing), &shown(new.tearing));

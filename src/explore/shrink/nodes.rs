@@ -10,9 +10,9 @@ use elara_base::system::OptionValue;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::WatchedMinority;
 use elara_simulation::client::step::Step;
-use elara_simulation::world::cluster::{Cluster, NodeName};
+use elara_simulation::world::cluster::{NodeName, Topology};
 use elara_simulation::world::fault::{
-    Fault, Partition, PartitionShape, ScheduledFault, Target, Trigger,
+    ConcreteFault, Partition, PartitionShape, ScheduledFault, Target, Trigger,
 };
 use elara_simulation::world::network::fates::LinkEnd;
 
@@ -30,7 +30,7 @@ struct Renaming(Vec<Option<NodeId>>);
 
 impl Renaming {
     /// Removes these nodes of a cluster, and keeps the order of the others.
-    fn removing(removed: &[NodeId], cluster: &Cluster) -> Self {
+    fn removing(removed: &[NodeId], cluster: &Topology) -> Self {
         let mut ids = (0..).map(NodeId);
         let new_id = |node| if removed.contains(&node) { None } else { ids.next() };
         Self(cluster.nodes().map(new_id).collect())
@@ -157,7 +157,7 @@ fn renamed(scenario: &Scenario, ids: &Renaming) -> Option<Scenario> {
 }
 
 /// The cluster of the remaining nodes; `None` if the system does not allow it.
-fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
+fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
     let cluster = &scenario.cluster;
     let system = scenario.system.description;
     let members: Vec<NodeId> = cluster.members().collect();
@@ -182,12 +182,12 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Cluster> {
 
     let mut smaller = cluster.clone();
     if system.is_built_by_user() && !cluster.is_uniform() {
-        smaller = Cluster { regions: smaller.regions, ..cluster.resized(system.kinds, &sizes) };
+        smaller = Topology { regions: smaller.regions, ..cluster.resized(system.kinds, &sizes) };
     } else {
         // Numbered names must match the ids, which appear in messages. Other names stay with their
         // nodes, unless the run is stepped or the nodes know their names.
         let first = system.host.first_node_number.unwrap_or(1);
-        let numbered = Cluster::numbered_from(first, members.len()).names;
+        let numbered = Topology::numbered_from(first, members.len()).names;
         let keeps_names = !cluster.names.starts_with(&numbered)
             && system.host.first_node_number.is_none()
             && scenario.steps.is_none();
@@ -232,14 +232,16 @@ fn renamed_fault(scheduled: &ScheduledFault, ids: &Renaming) -> Option<Scheduled
         *target = renamed_target(target, ids)?;
     }
 
-    if let Fault::Partition(Partition { shape: PartitionShape::Pairs(pairs), .. }) = &mut fault {
+    if let ConcreteFault::Partition(Partition { shape: PartitionShape::Pairs(pairs), .. }) =
+        &mut fault
+    {
         *pairs = pairs.iter().filter_map(|&(one, other)| ids.of(one).zip(ids.of(other))).collect();
         if pairs.is_empty() {
             return None;
         }
     }
 
-    if let Fault::PowerFailure(failure) = &mut fault {
+    if let ConcreteFault::PowerFailure(failure) = &mut fault {
         let renamed = |(node, losses)| Some((ids.of(node)?, losses));
         failure.loses = failure.loses.drain(..).filter_map(renamed).collect();
     }
@@ -277,8 +279,8 @@ mod tests {
 
     use super::*;
 
-    fn scenario_with(fault: Fault) -> Scenario {
-        let cluster = Cluster::of_size(4);
+    fn scenario_with(fault: ConcreteFault) -> Scenario {
+        let cluster = Topology::of_size(4);
         Scenario {
             faults: vec![ScheduledFault::new(Instant::ZERO, fault)],
             ..Scenario::new("four", SystemChoice::named("raft-kv"), cluster)
@@ -289,7 +291,7 @@ mod tests {
         renamed(scenario, &Renaming::removing(&[node], &scenario.cluster))
     }
 
-    fn pause(nodes: &[u32]) -> Fault {
+    fn pause(nodes: &[u32]) -> ConcreteFault {
         let nodes: Vec<NodeId> = nodes.iter().map(|&node| NodeId(node)).collect();
         MachineFault::Pause.on(Target::of(&nodes))
     }
@@ -313,6 +315,6 @@ mod tests {
             flapping: None,
             keeps_in_flight: false,
         };
-        assert_eq!(without_node(&scenario_with(Fault::Partition(cut)), NodeId(2)), None);
+        assert_eq!(without_node(&scenario_with(ConcreteFault::Partition(cut)), NodeId(2)), None);
     }
 }

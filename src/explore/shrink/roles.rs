@@ -4,7 +4,7 @@
 //! seed has the same effect, so a role replaces a name if more seeds fail with it.
 
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{Fault, PartitionShape, Target};
+use elara_simulation::world::fault::{ConcreteFault, PartitionShape, Target};
 
 use crate::shrink::Shrinker;
 
@@ -13,9 +13,9 @@ const SEEDS: u64 = 8;
 
 /// The fault with a role in place of the node that it hits: "crash n2" becomes "crash the leader".
 /// `None` unless it names exactly one node, or cuts one off from another side.
-pub(crate) fn with_role(fault: &Fault, role: &Target) -> Option<Fault> {
+pub(crate) fn with_role(fault: &ConcreteFault, role: &Target) -> Option<ConcreteFault> {
     let mut changed = fault.clone();
-    if let Fault::Partition(partition) = &mut changed
+    if let ConcreteFault::Partition(partition) = &mut changed
         && let PartitionShape::Sides(sides) = &partition.shape
         && let [lone @ Target::Node(_), _] | [_, lone @ Target::Node(_)] = &sides[..]
     {

@@ -11,7 +11,7 @@ use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::Scenario;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Fault, LinkChange, MachineFault, PartitionMode, PartitionShape,
+    ClockFault, ConcreteFault, DiskFault, LinkChange, MachineFault, PartitionMode, PartitionShape,
     ScheduledFault, Target,
 };
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
@@ -236,7 +236,7 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
         edits.extend(property_edits(index));
 
         // A partition with a complex shape may only need to isolate one node.
-        if let Fault::Partition(partition) = &scheduled.fault
+        if let ConcreteFault::Partition(partition) = &scheduled.fault
             && !has_fixed_clients(best)
             && !matches!(
                 partition.shape,
@@ -245,7 +245,7 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
         {
             for node in best.cluster.nodes() {
                 edits.push(edit_fault(index, move |scheduled| {
-                    if let Fault::Partition(partition) = &mut scheduled.fault {
+                    if let ConcreteFault::Partition(partition) = &mut scheduled.fault {
                         partition.shape = PartitionShape::Isolate(Target::Node(node));
                     }
                 }));
@@ -288,7 +288,7 @@ fn duration_edits(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit>
 
 /// Edits that remove a fault's properties one by one, or make them constant.
 fn property_edits(index: usize) -> Vec<ScenarioEdit> {
-    let changes: [fn(&mut Fault); 6] = [
+    let changes: [fn(&mut ConcreteFault); 6] = [
         never_restart,
         restart_after_constant_time,
         single_power_failure,
@@ -303,7 +303,8 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     }
     for keep_one in DISK_EDITS {
         edits.push(edit_fault(index, move |scheduled| {
-            if let Fault::Machine { effect: MachineFault::Disk(effect), .. } = &mut scheduled.fault
+            if let ConcreteFault::Machine { effect: MachineFault::Disk(effect), .. } =
+                &mut scheduled.fault
             {
                 keep_one(effect);
             }
@@ -312,21 +313,21 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     edits
 }
 
-fn never_restart(fault: &mut Fault) {
+fn never_restart(fault: &mut ConcreteFault) {
     if let Some(restart) = fault.restart_mut() {
         *restart = None;
     }
 }
 
-fn restart_after_constant_time(fault: &mut Fault) {
+fn restart_after_constant_time(fault: &mut ConcreteFault) {
     if let Some(restart) = fault.restart_mut() {
         *restart = restart.map(constant);
     }
 }
 
 /// Makes a power failure hit all of its nodes at the same moment, and never repeat.
-fn single_power_failure(fault: &mut Fault) {
-    if let Fault::PowerFailure(failure) = fault {
+fn single_power_failure(fault: &mut ConcreteFault) {
+    if let ConcreteFault::PowerFailure(failure) = fault {
         failure.again = Probability::NEVER;
         // This span no longer matters, so it gets the default of scenario files.
         failure.again_within = Duration::from_secs(1);
@@ -336,27 +337,29 @@ fn single_power_failure(fault: &mut Fault) {
 }
 
 /// Makes a power failure happen when it is due, without waiting for a node to have unsynced data.
-fn remove_wait_for_unsynced_data(fault: &mut Fault) {
-    if let Fault::PowerFailure(failure) = fault {
+fn remove_wait_for_unsynced_data(fault: &mut ConcreteFault) {
+    if let ConcreteFault::PowerFailure(failure) = fault {
         failure.aim = Duration::ZERO;
     }
 }
 
 /// Keeps one effect: a lossy link loses every message, and a clock that steps does not drift.
-fn keep_main_effect(fault: &mut Fault) {
+fn keep_main_effect(fault: &mut ConcreteFault) {
     match fault {
-        Fault::Link(link) if link.change.loss.is_some() => {
+        ConcreteFault::Link(link) if link.change.loss.is_some() => {
             link.change = LinkChange { loss: Some(Probability::ALWAYS), ..LinkChange::default() };
         }
-        Fault::Machine { effect: MachineFault::Clock(effect), .. } if effect.step.is_some() => {
+        ConcreteFault::Machine { effect: MachineFault::Clock(effect), .. }
+            if effect.step.is_some() =>
+        {
             *effect = ClockFault { step: effect.step, ..ClockFault::default() };
         }
         _ => {}
     }
 }
 
-fn plain_partition(fault: &mut Fault) {
-    if let Fault::Partition(partition) = fault {
+fn plain_partition(fault: &mut ConcreteFault) {
+    if let ConcreteFault::Partition(partition) = fault {
         partition.mode = PartitionMode::Cut;
         partition.flapping = None;
         partition.keeps_in_flight = false;

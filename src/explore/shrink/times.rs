@@ -290,7 +290,7 @@ fn round_up(span: Duration, unit: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use elara_scenario::systems::SystemChoice;
-    use elara_simulation::world::cluster::Cluster;
+    use elara_simulation::world::cluster::Topology;
     use elara_simulation::world::fault::{MachineFault, ScheduledFault, Target};
 
     use super::*;
@@ -306,7 +306,7 @@ mod tests {
         Scenario {
             faults: millis.iter().map(pause).collect(),
             duration: Duration::from_secs(10),
-            ..Scenario::new("pauses", SystemChoice::named("raft-kv"), Cluster::of_size(3))
+            ..Scenario::new("pauses", SystemChoice::named("raft-kv"), Topology::of_size(3))
         }
     }
 

@@ -18,7 +18,7 @@ use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
 use elara_simulation::client::step::{Firings, Step};
-use elara_simulation::world::fault::{Fault, Target, Trigger};
+use elara_simulation::world::fault::{ConcreteFault, Target, Trigger};
 use elara_simulation::world::options::DiskOptions;
 
 use crate::shrink::explicit::fix_stream_ids;
@@ -348,7 +348,7 @@ fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     let survival =
         if random.one_in(2) { Probability::NEVER } else { DiskOptions::default().survival };
     for scheduled in &mut scenario.faults {
-        if let Fault::PowerFailure(failure) = &mut scheduled.fault
+        if let ConcreteFault::PowerFailure(failure) = &mut scheduled.fault
             && std::mem::take(&mut failure.loses).iter().any(|(_, losses)| !losses.is_empty())
         {
             scenario.disk.survival = survival;

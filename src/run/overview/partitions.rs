@@ -3,8 +3,8 @@
 use elara_base::primitives::ids::NodeId;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::FaultSpan;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, LinkFault, Partition, PartitionShape, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, LinkFault, Partition, PartitionShape, Target};
 
 use crate::report::Overview;
 
@@ -19,15 +19,17 @@ impl Overview {
 
         let nodes_of = |target: &Target| target.nodes(&self.cluster).unwrap_or_default();
         match &span.fault {
-            Fault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
+            ConcreteFault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
                 sides.iter().map(nodes_of).collect()
             }
-            Fault::Partition(Partition { shape: PartitionShape::Isolate(target), .. }) => {
+            ConcreteFault::Partition(Partition {
+                shape: PartitionShape::Isolate(target), ..
+            }) => {
                 let isolated = nodes_of(target);
                 let others = self.cluster.nodes().filter(|node| !isolated.contains(node)).collect();
                 vec![isolated, others]
             }
-            Fault::Link(LinkFault { from, to, both_ways: true, .. }) => {
+            ConcreteFault::Link(LinkFault { from, to, both_ways: true, .. }) => {
                 let one = nodes_of(from);
                 let other = nodes_of(to);
                 let overlap = one.iter().any(|node| other.contains(node));
@@ -47,16 +49,18 @@ pub(super) fn sides(scenario: &Scenario, span: &FaultSpan) -> Option<String> {
 }
 
 /// For example `n1 n2 | n3`, or `n1 to n2` for a one-way cut. `None` if the fault lists no sides.
-fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
+fn describe_sides(cluster: &Topology, fault: &ConcreteFault) -> Option<String> {
     let name = |target: &Target| name_of(cluster, target);
     match fault {
-        Fault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
+        ConcreteFault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
             Some(sides.iter().map(name).collect::<Vec<_>>().join(" | "))
         }
-        Fault::Partition(Partition { shape: PartitionShape::OneWay(from, to), .. }) => {
+        ConcreteFault::Partition(Partition { shape: PartitionShape::OneWay(from, to), .. }) => {
             Some(format!("{} to {}", name(from), name(to)))
         }
-        Fault::Link(LinkFault { from, to, both_ways, .. }) if fault.traits().severs_links() => {
+        ConcreteFault::Link(LinkFault { from, to, both_ways, .. })
+            if fault.traits().severs_links() =>
+        {
             let separator = if *both_ways { "|" } else { "to" };
             Some(format!("{} {separator} {}", name(from), name(to)))
         }
@@ -65,7 +69,7 @@ fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
 }
 
 /// A target as text: the names of its nodes and regions, or a word such as `leader`.
-fn name_of(cluster: &Cluster, target: &Target) -> String {
+fn name_of(cluster: &Topology, target: &Target) -> String {
     let names = |targets: &[Target]| -> Vec<String> {
         targets.iter().map(|target| name_of(cluster, target)).collect()
     };

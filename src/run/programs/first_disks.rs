@@ -18,7 +18,7 @@ use elara_process::inputs::RunInputs;
 use elara_process::servers::init;
 use elara_simulation::Simulation;
 use elara_simulation::options::SimulationOptions;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::disk::DiskImage;
 use elara_simulation::world::options::ClockOptions;
 
@@ -59,7 +59,7 @@ pub(crate) fn first_disks(deployment: &Deployment) -> DisksResult {
 fn run_init(deployment: &Deployment) -> DisksResult {
     let offset_ns = -(TIME_MAX.as_nanos() as i64);
     let options = SimulationOptions {
-        cluster: Cluster::of_servers(deployment),
+        cluster: Topology::of_servers(deployment),
         clock: ClockOptions { offset: (offset_ns, offset_ns), ..ClockOptions::default() },
         // These nodes only run one command each, without a supervisor or client programs. The
         // clients wait for a set-up that never ends, and the recovery phase, which would start the

@@ -6,7 +6,9 @@ use elara_base::words::{count_of, format_duration};
 use elara_checkers::{Property, Verdict};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{MissedFault, Outcome};
-use elara_simulation::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
+use elara_simulation::world::fault::{
+    ConcreteFault, Intervention, MachineFault, ScheduledFault, Target,
+};
 use elara_workloads::commands::COMMANDS;
 
 use crate::report::Overview;
@@ -145,31 +147,33 @@ fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'stat
     let is_role = |target: &Target| matches!(target, Target::LeaderOf(_) | Target::Role(_));
     let targets_role = fault.targets().iter().any(|target| target.contains(&is_role));
     match fault {
-        Fault::DropMessage(_) => "no such message was sent",
-        Fault::Partition(_) | Fault::Link(_) if has_begun => {
+        ConcreteFault::DropMessage(_) => "no such message was sent",
+        ConcreteFault::Partition(_) | ConcreteFault::Link(_) if has_begun => {
             "there is no link between the nodes that it named"
         }
-        Fault::Administer { .. } if has_begun => {
+        ConcreteFault::Administer { .. } if has_begun => {
             "its command did not succeed; `--logs DIR` keeps its output, and with `for` it may fail"
         }
-        Fault::Machine { effect: MachineFault::Kernel(action), .. } if has_begun => match action {
-            Intervention::KillProcess(_) | Intervention::PauseProcess(_) => {
-                "no process had such a command line"
+        ConcreteFault::Machine { effect: MachineFault::Kernel(action), .. } if has_begun => {
+            match action {
+                Intervention::KillProcess(_) | Intervention::PauseProcess(_) => {
+                    "no process had such a command line"
+                }
+                Intervention::PauseThread(_) => {
+                    "no process had such a command line, or it wrote and sent too little meanwhile"
+                }
+                Intervention::ResetConnections => "no connection was open",
+                Intervention::Execute(_) => {
+                    "its command failed or never started; `--logs DIR` keeps its output"
+                }
             }
-            Intervention::PauseThread(_) => {
-                "no process had such a command line, or it wrote and sent too little meanwhile"
-            }
-            Intervention::ResetConnections => "no connection was open",
-            Intervention::Execute(_) => {
-                "its command failed or never started; `--logs DIR` keeps its output"
-            }
-        },
+        }
         _ if fault.needs_administrator() => {
             "too many earlier changes were still unanswered, or no node matched"
         }
-        Fault::Action { .. } => "no matching node was up and had such an action",
-        Fault::Damage(_) => "no matching node had such a file with data at that place",
-        Fault::Upgrade(_) => "no matching node had that version",
+        ConcreteFault::Action { .. } => "no matching node was up and had such an action",
+        ConcreteFault::Damage(_) => "no matching node had such a file with data at that place",
+        ConcreteFault::Upgrade(_) => "no matching node had that version",
         _ if targets_role && !has_begun => "no running node had that role",
         _ => NO_NODE,
     }

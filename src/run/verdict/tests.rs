@@ -10,8 +10,8 @@ use elara_scenario::expectations::Checks;
 use elara_scenario::known::KnownFailure;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::outcome::{Cutoff, FaultSpan, StopCause};
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, MachineFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, MachineFault, Target};
 use elara_workloads::WORKLOADS;
 
 use super::*;
@@ -49,7 +49,7 @@ const CASES: [Case; 7] = {
 };
 
 fn scenario() -> Scenario {
-    Scenario::new("synthetic", SystemChoice::own(), Cluster::of_size(3))
+    Scenario::new("synthetic", SystemChoice::own(), Topology::of_size(3))
 }
 
 /// The report on a run with one violation of `property`, under the circumstances of `case`.
@@ -171,7 +171,7 @@ fn a_wipe_excuses_failures_until_the_node_has_run_for_the_repair_time() {
         fact,
     });
 
-    let wipe = Fault::Wipe { target: Target::Node(node), restart: None };
+    let wipe = ConcreteFault::Wipe { target: Target::Node(node), restart: None };
     let overview = &Overview {
         faults: vec![span(wipe, 1, 2), span(MachineFault::Pause.on(Target::All), 12, 17)],
         health: events.iter().collect(),

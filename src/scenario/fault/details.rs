@@ -7,7 +7,7 @@ use elara_base::primitives::fault_kind::FaultKind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
     ClockFault, DiskFault, DropMessage, Intervention, LinkChange, LinkFault, Loss, Target,
 };
@@ -280,7 +280,7 @@ pub const LOSES: Codec<Vec<(NodeId, Vec<Loss>)>> = Codec::new(
 );
 
 /// Reads an object such as `{ "n1": ["rename count.new"] }`.
-fn read_losses(json: &Json, cluster: &Cluster) -> Decoded<Vec<(NodeId, Vec<Loss>)>> {
+fn read_losses(json: &Json, cluster: &Topology) -> Decoded<Vec<(NodeId, Vec<Loss>)>> {
     if matches!(json.content, JsonContent::List(_) | JsonContent::Text(_)) {
         let hint =
             format!(r#"name the node, as in {{ "{}": ["rename count.new"] }}"#, cluster.names[0]);

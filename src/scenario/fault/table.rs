@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use elara_simulation::world::fault::{
-    ClockFault, DEFAULT_GRACE, DamageKind, DiskFault, DropMessage, Fault, FileDamage, Intervention,
-    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
-    Target, Upgrade,
+    ClockFault, ConcreteFault, DEFAULT_GRACE, DamageKind, DiskFault, DropMessage, FileDamage,
+    Intervention, LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape,
+    PowerFailure, Target, Upgrade,
 };
 
 use crate::fault::FaultSpec;
@@ -33,7 +33,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         example: r#"{ "at": "10s", "partition": ["east", "west"], "for": "60s" }"#,
         has_duration: true,
         default_fault: || {
-            Fault::Partition(Partition {
+            ConcreteFault::Partition(Partition {
                 shape: PartitionShape::RandomSides,
                 mode: PartitionMode::Cut,
                 flapping: None,
@@ -61,7 +61,12 @@ pub const FAULTS: [FaultSpec; 26] = [
         has_duration: true,
         default_fault: || {
             let change = LinkChange::default();
-            Fault::Link(LinkFault { from: Target::All, to: Target::All, both_ways: false, change })
+            ConcreteFault::Link(LinkFault {
+                from: Target::All,
+                to: Target::All,
+                both_ways: false,
+                change,
+            })
         },
     },
     FaultSpec {
@@ -74,7 +79,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         ),
         has_duration: false,
         default_fault: || {
-            Fault::DropMessage(DropMessage {
+            ConcreteFault::DropMessage(DropMessage {
                 from: Target::All,
                 to: Target::All,
                 kind: None,
@@ -88,7 +93,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "The process dies; what it wrote survives in the operating system's page cache.",
         example: r#"{ "at": "5s", "crash": "leader", "restart": "2s" }"#,
         has_duration: false,
-        default_fault: || Fault::Crash { target: Target::All, restart: None },
+        default_fault: || ConcreteFault::Crash { target: Target::All, restart: None },
     },
     FaultSpec {
         name: "stop",
@@ -96,7 +101,11 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "The process is asked to end, as by SIGTERM, and is killed if it takes too long.",
         example: r#"{ "at": "5s", "stop": "leader", "grace": "3s", "restart": "2s" }"#,
         has_duration: false,
-        default_fault: || Fault::Stop { target: Target::All, restart: None, grace: DEFAULT_GRACE },
+        default_fault: || ConcreteFault::Stop {
+            target: Target::All,
+            restart: None,
+            grace: DEFAULT_GRACE,
+        },
     },
     FaultSpec {
         name: "upgrade",
@@ -104,7 +113,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "The nodes are stopped one after the other, and start in another version.",
         example: r#"{ "at": "5s", "upgrade": "all", "gap": "1s" }"#,
         has_duration: false,
-        default_fault: || Fault::Upgrade(Upgrade::of(Target::All)),
+        default_fault: || ConcreteFault::Upgrade(Upgrade::of(Target::All)),
     },
     FaultSpec {
         name: "power-failure",
@@ -126,7 +135,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         default_fault: || {
             let base = PowerFailure::of(Target::All, Duration::ZERO);
             let again_within = Duration::from_secs(1);
-            Fault::PowerFailure(PowerFailure { restart: None, again_within, ..base })
+            ConcreteFault::PowerFailure(PowerFailure { restart: None, again_within, ..base })
         },
     },
     FaultSpec {
@@ -135,7 +144,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "The disk is replaced by an empty one; a node that runs loses power first.",
         example: r#"{ "at": "9s", "wipe": "n3", "restart": "1s" }"#,
         has_duration: false,
-        default_fault: || Fault::Wipe { target: Target::All, restart: None },
+        default_fault: || ConcreteFault::Wipe { target: Target::All, restart: None },
     },
     FaultSpec {
         name: "restore",
@@ -144,7 +153,7 @@ pub const FAULTS: [FaultSpec; 26] = [
             first.",
         example: r#"{ "at": "9s", "restore": "n3", "age": "5s", "restart": "1s" }"#,
         has_duration: false,
-        default_fault: || Fault::Restore {
+        default_fault: || ConcreteFault::Restore {
             target: Target::All,
             age: Duration::ZERO,
             restart: None,
@@ -160,7 +169,7 @@ pub const FAULTS: [FaultSpec; 26] = [
             r#""restart": "1s" }"#
         ),
         has_duration: false,
-        default_fault: || Fault::Damage(FileDamage::of(Target::All, "*", DamageKind::Flip)),
+        default_fault: || ConcreteFault::Damage(FileDamage::of(Target::All, "*", DamageKind::Flip)),
     },
     FaultSpec {
         name: "pause",
@@ -272,7 +281,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "An administrator asks the system to change its members to this set.",
         example: r#"{ "at": "12s", "reconfigure": ["n1", "n2", "n4"] }"#,
         has_duration: true,
-        default_fault: || Fault::Reconfigure { members: Target::All },
+        default_fault: || ConcreteFault::Reconfigure { members: Target::All },
     },
     FaultSpec {
         name: "administer",
@@ -283,7 +292,7 @@ pub const FAULTS: [FaultSpec; 26] = [
             r#""administer": "etcdctl --endpoints {server}:2379 defrag", "for": "3s" }"#
         ),
         has_duration: true,
-        default_fault: || Fault::Administer { server: Target::Any, command: String::new() },
+        default_fault: || ConcreteFault::Administer { server: Target::Any, command: String::new() },
     },
     FaultSpec {
         name: "action",
@@ -291,7 +300,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "A Rust node takes one of the actions that its cluster defines. It is no fault.",
         example: r#"{ "at": "2s", "action": "Compact { keep: 2 }", "on": "leader" }"#,
         has_duration: false,
-        default_fault: || Fault::Action { target: Target::All, action: None },
+        default_fault: || ConcreteFault::Action { target: Target::All, action: None },
     },
     FaultSpec {
         name: "restart",
@@ -299,7 +308,7 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "A node that is down starts.",
         example: r#"{ "at": "25s", "restart": "n1" }"#,
         has_duration: false,
-        default_fault: || Fault::Restart { target: Target::All },
+        default_fault: || ConcreteFault::Restart { target: Target::All },
     },
     FaultSpec {
         name: "heal",
@@ -307,6 +316,6 @@ pub const FAULTS: [FaultSpec; 26] = [
         about: "All current faults on the target end, and nodes that are down start.",
         example: r#"{ "at": "30s", "heal": "all" }"#,
         has_duration: false,
-        default_fault: || Fault::Heal { target: Target::All },
+        default_fault: || ConcreteFault::Heal { target: Target::All },
     },
 ];

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elara_base::primitives::names::INITIAL_VERSION;
 use elara_base::system::deployment::{Deployment, Readiness, ServerKind};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use serde_json::json;
 
 use crate::cluster::check_name;
@@ -150,7 +150,7 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
     }
 
     // Host names ignore case, and a target may name a kind in the place of a server.
-    let mut names = Cluster::of_servers(&deployment).names;
+    let mut names = Topology::of_servers(&deployment).names;
     names.extend(deployment.servers.iter().map(|kind| kind.name.clone()));
     names.sort_by_key(|name| name.to_ascii_lowercase());
     if let Some([twice, _]) = names.windows(2).find(|pair| pair[0].eq_ignore_ascii_case(&pair[1])) {

@@ -15,7 +15,7 @@ fn client() -> Client {
         operations: vec![("write".into(), 1)],
         ..WorkloadOptions::default()
     };
-    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Required, 1).swap_remove(0)
+    create_clients(1, &Topology::of_size(3), &workload, SessionSupport::Required, 1).swap_remove(0)
 }
 
 fn sent(actions: &[Action]) -> &Request {
@@ -88,7 +88,7 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
     let script = [scripted(0, functions::READ), scripted(5, functions::READ_SESSION)];
     let workload = WorkloadOptions { script: Some(script.into()), ..WorkloadOptions::of(1, &[]) };
     let mut client =
-        create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Required, 0)
+        create_clients(1, &Topology::of_size(3), &workload, SessionSupport::Required, 0)
             .swap_remove(0);
 
     let mut actions = Vec::new();
@@ -221,7 +221,7 @@ fn without_sessions_updates_are_never_retried() {
 fn client_without_session() -> (Client, ReplyToken) {
     let workload =
         WorkloadOptions { clients: vec![ClientGroup::of(1)], ..WorkloadOptions::default() };
-    let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 1);
+    let mut clients = create_clients(1, &Topology::of_size(1), &workload, SessionSupport::None, 1);
     let mut client = clients.swap_remove(0);
 
     let mut actions = Vec::new();
@@ -296,7 +296,7 @@ fn consumer(script: impl IntoIterator<Item = Operation>) -> Client {
         script: Some(script.into_iter().map(entry).collect()),
         ..WorkloadOptions::of(1, &[(functions::LIST_COMMITTED_OFFSETS, 1)])
     };
-    create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 0).swap_remove(0)
+    create_clients(1, &Topology::of_size(1), &workload, SessionSupport::None, 0).swap_remove(0)
 }
 
 /// The reply of a node whose log 7 has events at the offsets 0 and 2, and that returns one at a

@@ -10,7 +10,7 @@ use elara_workloads::level::Level;
 use elara_workloads::{Workload, resolve};
 
 use crate::client::script::ScriptedOperation;
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 
 /// How a system repairs replicas that differ. Each variant allows more traffic than the one before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +91,7 @@ impl WorkloadOptions {
     /// The name of each group of clients: its region or `clients`, with the range of ids if several
     /// groups share that name.
     #[must_use]
-    pub fn group_names(&self, cluster: &Cluster) -> Vec<String> {
+    pub fn group_names(&self, cluster: &Topology) -> Vec<String> {
         let groups = &self.clients;
         let regions = &cluster.regions;
         let name_of = |group: &ClientGroup| {

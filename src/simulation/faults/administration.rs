@@ -19,7 +19,7 @@ use elara_base::trace::{CommandEnd, Fact};
 use crate::Simulation;
 use crate::client::Client;
 use crate::faults::FaultId;
-use crate::world::fault::Fault;
+use crate::world::fault::ConcreteFault;
 
 /// Marks the reply token of a command. The other bits of the token's `attempt` are the fault's id.
 /// No operation has enough attempts to set this bit.
@@ -46,7 +46,7 @@ impl Simulation {
     }
 
     fn is_command(&self, fault_id: FaultId) -> bool {
-        matches!(self.scheduled_fault(fault_id).fault, Fault::Administer { .. })
+        matches!(self.scheduled_fault(fault_id).fault, ConcreteFault::Administer { .. })
     }
 
     /// Whether the command of a fault or of the key `check` is still running.

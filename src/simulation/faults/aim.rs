@@ -10,7 +10,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::faults::trigger::ArmedFault;
 use crate::faults::{AIM_STREAM, ScheduleIndex};
-use crate::world::fault::Fault;
+use crate::world::fault::ConcreteFault;
 use crate::{QueuedEvent, Simulation};
 
 /// Power fails after at most this many actions. An update by a rename has five to seven.
@@ -32,7 +32,9 @@ impl Simulation {
             return false;
         }
 
-        let Fault::PowerFailure(failure) = &self.options.fault(index).fault else { return false };
+        let ConcreteFault::PowerFailure(failure) = &self.options.fault(index).fault else {
+            return false;
+        };
         // No fault begins in the recovery phase, so the wait ends just before it.
         let last_chance =
             Instant::from_nanos(self.options.recovery_start().as_nanos().saturating_sub(1));

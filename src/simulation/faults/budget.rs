@@ -10,7 +10,7 @@ use crate::Simulation;
 use crate::faults::ScheduleIndex;
 use crate::outcome::{FaultSpan, HeldBackFault};
 use crate::world::assumptions::{Assumptions, PastFault, TOO_MANY_DOWN, exclusion_reason};
-use crate::world::fault::{Fault, ProcessEffect, ScheduledFault};
+use crate::world::fault::{ConcreteFault, ProcessEffect, ScheduledFault};
 
 impl Simulation {
     /// Drops a random fault on these nodes if the system does not claim to survive it, and notes
@@ -73,7 +73,7 @@ impl Simulation {
     fn broken_assumption(
         &self,
         assumptions: &Assumptions,
-        fault: &Fault,
+        fault: &ConcreteFault,
         nodes: &[NodeId],
     ) -> Option<String> {
         let mut past_faults =

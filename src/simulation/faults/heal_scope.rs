@@ -27,7 +27,7 @@ use crate::faults::{FaultState, ScheduleIndex};
 use crate::outcome::{FaultOrigin, FaultSpan, LingeringEffect};
 use crate::world::cluster::KindTolerance;
 use crate::world::fault::{
-    Fault, FaultEnd, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target,
+    ConcreteFault, FaultEnd, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target,
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::effect::Impairment;
@@ -258,7 +258,7 @@ impl Simulation {
         }
 
         let failure = PowerFailure::of(Target::of(nodes), Duration::ZERO);
-        let fault = Fault::PowerFailure(PowerFailure { restart: None, ..failure });
+        let fault = ConcreteFault::PowerFailure(PowerFailure { restart: None, ..failure });
         let index = self.options.faults.len() as ScheduleIndex;
         self.options.faults.push(ScheduledFault::new(self.now, fault.clone()));
 

@@ -10,7 +10,7 @@ use elara_base::trace::{CommandEnd, Fact};
 
 use crate::faults::FaultId;
 use crate::machine::QueuedInput;
-use crate::world::fault::{Fault, MachineFault};
+use crate::world::fault::{ConcreteFault, MachineFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
@@ -83,7 +83,7 @@ impl Simulation {
     pub(super) fn end_interventions_on(&mut self, node: NodeId) {
         for fault_id in 0..self.faults.spans.len() {
             let span = &self.faults.spans[fault_id];
-            if matches!(span.fault, Fault::Machine { effect: MachineFault::Kernel(_), .. })
+            if matches!(span.fault, ConcreteFault::Machine { effect: MachineFault::Kernel(_), .. })
                 && span.nodes.contains(&node)
             {
                 self.end_intervention_on(node, fault_id as FaultId);

@@ -12,7 +12,7 @@ use elara_base::trace::Fact;
 use crate::faults::FaultId;
 use crate::outcome::LingeringEffect;
 use crate::world::clock::Clocks;
-use crate::world::fault::{ClockEffect, Fault, MachineFault, ScheduledFault};
+use crate::world::fault::{ClockEffect, ConcreteFault, MachineFault, ScheduledFault};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 impl Simulation {
@@ -172,7 +172,7 @@ impl Simulation {
     /// ignored, because their nodes are not known yet.
     fn next_heal_time(&self, nodes: &[NodeId]) -> Option<Instant> {
         let heals_any = |fault: &&ScheduledFault| match &fault.fault {
-            Fault::Heal { target } if fault.trigger.is_none() => target
+            ConcreteFault::Heal { target } if fault.trigger.is_none() => target
                 .nodes(&self.options.cluster)
                 .is_some_and(|healed| healed.iter().any(|node| nodes.contains(node))),
             _ => false,

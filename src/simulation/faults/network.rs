@@ -5,7 +5,7 @@ use std::sync::Arc;
 use elara_base::trace::Fact;
 
 use crate::faults::{FaultId, FaultState};
-use crate::world::fault::Fault;
+use crate::world::fault::ConcreteFault;
 use crate::world::network::effect::{Impairment, LinkEffect, PendingDrop};
 use crate::world::network::shape::{drop_links, fault_links, partition_links};
 use crate::{QueuedEvent, Simulation};
@@ -13,14 +13,16 @@ use crate::{QueuedEvent, Simulation};
 impl Simulation {
     /// Applies a partition or a link fault to the network, or tells it which future message to
     /// drop.
-    pub(crate) fn begin_network_fault(&mut self, fault_id: FaultId, fault: &Fault) {
+    pub(crate) fn begin_network_fault(&mut self, fault_id: FaultId, fault: &ConcreteFault) {
         let endpoints = self.network.endpoints();
         let (links, impairment) = match fault {
-            Fault::Partition(partition) => {
+            ConcreteFault::Partition(partition) => {
                 (partition_links(endpoints, &partition.shape), Impairment::from(partition))
             }
-            Fault::Link(link) => (fault_links(endpoints, link), Impairment::Changed(link.change)),
-            Fault::DropMessage(drop) => {
+            ConcreteFault::Link(link) => {
+                (fault_links(endpoints, link), Impairment::Changed(link.change))
+            }
+            ConcreteFault::DropMessage(drop) => {
                 let pending = PendingDrop {
                     links: drop_links(endpoints, drop),
                     kind: drop.kind.clone(),
@@ -74,7 +76,7 @@ impl Simulation {
 
     /// Queues the next switch of a flapping partition. Does nothing for another fault.
     fn schedule_flap(&mut self, fault_id: FaultId) {
-        if let Fault::Partition(partition) = &self.scheduled_fault(fault_id).fault
+        if let ConcreteFault::Partition(partition) = &self.scheduled_fault(fault_id).fault
             && let Some(period) = partition.flapping
         {
             self.queue.push(self.now + period, QueuedEvent::FaultFlaps(fault_id));

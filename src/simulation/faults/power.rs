@@ -30,7 +30,7 @@ use crate::outcome::{FaultOrigin, NodePowerLoss};
 use crate::panics::run_node_code;
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::PowerLoss;
-use crate::world::fault::{Fault, PowerFailure};
+use crate::world::fault::{ConcreteFault, PowerFailure};
 use crate::{QueuedEvent, Simulation};
 
 /// The maximum number of consecutive power failures during recovery.
@@ -132,7 +132,8 @@ impl Simulation {
     fn drop_cache(&mut self, node: NodeId, fault_id: Option<FaultId>) -> PowerLoss {
         let listed = fault_id.and_then(|fault_id| {
             let injected = &mut self.faults.injected[fault_id as usize];
-            let Fault::PowerFailure(failure) = &self.options.fault(injected.index).fault else {
+            let ConcreteFault::PowerFailure(failure) = &self.options.fault(injected.index).fault
+            else {
                 return None;
             };
             if injected.handled_nodes.contains(&node) {
@@ -339,7 +340,7 @@ impl Simulation {
 
     fn power_failure(&self, fault_id: FaultId) -> &PowerFailure {
         match &self.scheduled_fault(fault_id).fault {
-            Fault::PowerFailure(failure) => failure,
+            ConcreteFault::PowerFailure(failure) => failure,
             other => unreachable!("a {} does not cut the power", other.kind()),
         }
     }

@@ -13,7 +13,7 @@ use elara_base::trace::Stage;
 use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
 use crate::outcome::{FaultOrigin, LeaderSpan};
-use crate::world::fault::{Fault, ScheduledFault};
+use crate::world::fault::{ConcreteFault, ScheduledFault};
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation};
 
@@ -60,8 +60,9 @@ impl Simulation {
         self.note_failed_update(client, event);
 
         // A `drop-message` fault harms nothing while it waits for its message.
-        let is_harmful =
-            |fault: &Fault| fault.is_disturbance() && !matches!(fault, Fault::DropMessage(_));
+        let is_harmful = |fault: &ConcreteFault| {
+            fault.is_disturbance() && !matches!(fault, ConcreteFault::DropMessage(_))
+        };
         let mut scheduled =
             self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
         let is_during_steps =

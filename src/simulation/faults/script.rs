@@ -11,8 +11,8 @@ use crate::Simulation;
 use crate::faults::{FaultId, ScheduleIndex};
 use crate::outcome::FaultOrigin;
 use crate::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
-    Target,
+    ConcreteFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ScheduledFault, Target,
 };
 
 impl Simulation {
@@ -45,7 +45,7 @@ impl Simulation {
 
     /// Begins a script's fault at once, and enters the phase `Chaos` if the run is still calm.
     /// Returns the id that ends the fault.
-    fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
+    fn begin_script_fault(&mut self, fault: ConcreteFault) -> FaultId {
         if self.is_phase_due(Stage::Chaos) {
             self.enter_phase(Stage::Chaos);
         }
@@ -61,12 +61,12 @@ impl Simulation {
 }
 
 /// The fault of a script, as a scenario would state it.
-fn to_scenario_fault(fault: ScriptFault) -> Fault {
+fn to_scenario_fault(fault: ScriptFault) -> ConcreteFault {
     let sides = |groups: [Vec<NodeId>; 2]| {
         PartitionShape::Sides(groups.iter().map(|nodes| Target::of(nodes)).collect())
     };
     let partition = |shape, mode| {
-        Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
+        ConcreteFault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
     };
 
     match fault {
@@ -76,13 +76,15 @@ fn to_scenario_fault(fault: ScriptFault) -> Fault {
             let shape = PartitionShape::OneWay(Target::of(&from), Target::of(&to));
             partition(shape, PartitionMode::Cut)
         }
-        ScriptFault::Crash(nodes) => Fault::Crash { target: Target::of(&nodes), restart: None },
+        ScriptFault::Crash(nodes) => {
+            ConcreteFault::Crash { target: Target::of(&nodes), restart: None }
+        }
         ScriptFault::PowerFailure(nodes) => {
             let brief = PowerFailure::of(Target::of(&nodes), Duration::ZERO);
-            Fault::PowerFailure(PowerFailure { restart: None, ..brief })
+            ConcreteFault::PowerFailure(PowerFailure { restart: None, ..brief })
         }
         ScriptFault::Pause(nodes) => MachineFault::Pause.on(Target::of(&nodes)),
-        ScriptFault::Restart(nodes) => Fault::Restart { target: Target::of(&nodes) },
-        ScriptFault::Heal => Fault::Heal { target: Target::All },
+        ScriptFault::Restart(nodes) => ConcreteFault::Restart { target: Target::of(&nodes) },
+        ScriptFault::Heal => ConcreteFault::Heal { target: Target::All },
     }
 }

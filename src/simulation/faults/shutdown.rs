@@ -18,7 +18,7 @@ use elara_base::trace::{Fact, Stop};
 
 use crate::faults::{FIRST_UPGRADE_STREAM, FaultId, FaultState};
 use crate::machine::Stopping;
-use crate::world::fault::{Fault, Upgrade};
+use crate::world::fault::{ConcreteFault, Upgrade};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
@@ -101,7 +101,7 @@ impl Simulation {
     /// Schedules the next node of a rolling upgrade: after `delay`, in which the current node
     /// restarts, plus the upgrade's gap between nodes. Does nothing for another fault.
     pub(super) fn plan_next_upgrade(&mut self, fault: FaultId, delay: Duration) {
-        if let Fault::Upgrade(upgrade) = &self.scheduled_fault(fault).fault {
+        if let ConcreteFault::Upgrade(upgrade) = &self.scheduled_fault(fault).fault {
             self.queue.push(self.now + delay + upgrade.gap, QueuedEvent::UpgradeContinues(fault));
         }
     }
@@ -109,7 +109,7 @@ impl Simulation {
     /// Restarts the next node of a rolling upgrade with its new version. A node that is down or
     /// stopping only gets the version, for its next start.
     pub(crate) fn upgrade_next_node(&mut self, fault_id: FaultId) {
-        let Fault::Upgrade(upgrade) = self.scheduled_fault(fault_id).fault.clone() else {
+        let ConcreteFault::Upgrade(upgrade) = self.scheduled_fault(fault_id).fault.clone() else {
             unreachable!("only an upgrade has a next node");
         };
 

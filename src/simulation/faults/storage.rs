@@ -14,7 +14,7 @@ use elara_base::trace::Fact;
 use crate::faults::{FaultId, ScheduleIndex};
 use crate::outcome::FaultSpan;
 use crate::world::disk::DiskCopy;
-use crate::world::fault::{DataEffect, Fault, FileDamage};
+use crate::world::fault::{ConcreteFault, DataEffect, FileDamage};
 use crate::{QueuedEvent, Simulation};
 
 /// The copies of the disks that one `restore` may need, and the time at which they were made.
@@ -28,7 +28,7 @@ impl Simulation {
     /// fault. So only runs with this fault copy any disk.
     pub(crate) fn plan_backup(&mut self, index: ScheduleIndex) {
         let scheduled = self.options.fault(index);
-        if let Fault::Restore { age, .. } = scheduled.fault {
+        if let ConcreteFault::Restore { age, .. } = scheduled.fault {
             let at = Instant::ZERO + scheduled.at.since(Instant::ZERO).saturating_sub(age);
             self.queue.push(at.max(self.now), QueuedEvent::Backup(index));
         }

@@ -15,7 +15,7 @@ use elara_base::system::deployment::ServerKind;
 use crate::Simulation;
 use crate::faults::{EFFECT_STREAM, ScheduleIndex, TARGET_STREAM};
 use crate::panics::run_node_code;
-use crate::world::fault::{Fault, MachineFault, Target};
+use crate::world::fault::{ConcreteFault, MachineFault, Target};
 use crate::world::network::shape::draw_shape;
 
 /// The limits on a random choice of nodes.
@@ -45,7 +45,10 @@ impl NodeChoice<'_> {
 impl Simulation {
     /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target
     /// does not exist now, or if the fault can affect none of its nodes.
-    pub(crate) fn resolve_targets(&self, index: ScheduleIndex) -> Option<(Fault, Vec<NodeId>)> {
+    pub(crate) fn resolve_targets(
+        &self,
+        index: ScheduleIndex,
+    ) -> Option<(ConcreteFault, Vec<NodeId>)> {
         let mut fault = self.options.fault(index).fault.clone();
         let mut stream = self.fault_stream(index, TARGET_STREAM);
         let cluster = &self.options.cluster;
@@ -71,26 +74,26 @@ impl Simulation {
         nodes.dedup();
 
         match &mut fault {
-            Fault::Partition(partition) => {
+            ConcreteFault::Partition(partition) => {
                 let mut stream = self.fault_stream(index, EFFECT_STREAM);
                 partition.shape = draw_shape(&partition.shape, cluster, &mut stream);
             }
-            Fault::Restore { age, .. } => *age = self.backup_age(index)?,
-            Fault::Upgrade(_)
-            | Fault::Damage(_)
-            | Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
+            ConcreteFault::Restore { age, .. } => *age = self.backup_age(index)?,
+            ConcreteFault::Upgrade(_)
+            | ConcreteFault::Damage(_)
+            | ConcreteFault::Machine { effect: MachineFault::Kernel(_), .. } => {
                 nodes.retain(|&node| self.can_hit(index, &fault, node));
             }
-            Fault::Action { .. } => {
+            ConcreteFault::Action { .. } => {
                 nodes.retain(|&node| self.can_hit(index, &fault, node));
                 (fault, nodes) = self.draw_action(&fault, &nodes, &mut stream)?;
             }
             // Only the nodes that serve clients can be members. They come first in the cluster.
-            Fault::Reconfigure { members } if cluster.served().count() < cluster.size() => {
+            ConcreteFault::Reconfigure { members } if cluster.served().count() < cluster.size() => {
                 nodes.retain(|node| node.index() < cluster.served().count());
                 *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
             }
-            Fault::Administer { server, .. } => {
+            ConcreteFault::Administer { server, .. } => {
                 nodes = self.pick_running(nodes, &mut stream).into_iter().collect();
                 *server = Target::of(&nodes);
             }
@@ -100,7 +103,7 @@ impl Simulation {
     }
 
     /// Whether `fault`, the entry `index` of the schedule, would have an effect on this node now.
-    fn can_hit(&self, index: ScheduleIndex, fault: &Fault, node: NodeId) -> bool {
+    fn can_hit(&self, index: ScheduleIndex, fault: &ConcreteFault, node: NodeId) -> bool {
         // A power failure that has waited for the unsynced data of some nodes hits those.
         if let Some(nodes) = self.faults.aimed.get(&index) {
             return nodes.contains(&node);
@@ -109,25 +112,27 @@ impl Simulation {
         let machine = &self.machines[node.index()];
         let stays_up = machine.is_up && machine.stopping.is_none();
         match fault {
-            Fault::Crash { .. }
-            | Fault::Administer { .. }
-            | Fault::Machine { effect: MachineFault::Kernel(_), .. } => machine.is_up,
-            Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => {
-                machine.is_up && machine.paused_by.is_empty()
+            ConcreteFault::Crash { .. }
+            | ConcreteFault::Administer { .. }
+            | ConcreteFault::Machine { effect: MachineFault::Kernel(_), .. } => machine.is_up,
+            ConcreteFault::Machine {
+                effect: MachineFault::Pause | MachineFault::Freeze, ..
+            } => machine.is_up && machine.paused_by.is_empty(),
+            ConcreteFault::Action { action, .. } => machine.is_up && self.has_action(node, *action),
+            ConcreteFault::Stop { .. } => stays_up,
+            ConcreteFault::Restart { .. } => !stays_up,
+            ConcreteFault::PowerFailure(_) => machine.outage.is_none(),
+            ConcreteFault::Upgrade(upgrade) => self.new_version(node, upgrade).is_some(),
+            ConcreteFault::Damage(damage) => machine.disk.has_file_to_damage(damage),
+            ConcreteFault::Partition(_) | ConcreteFault::Link(_) => {
+                !self.is_sole_link_end(fault, node)
             }
-            Fault::Action { action, .. } => machine.is_up && self.has_action(node, *action),
-            Fault::Stop { .. } => stays_up,
-            Fault::Restart { .. } => !stays_up,
-            Fault::PowerFailure(_) => machine.outage.is_none(),
-            Fault::Upgrade(upgrade) => self.new_version(node, upgrade).is_some(),
-            Fault::Damage(damage) => machine.disk.has_file_to_damage(damage),
-            Fault::Partition(_) | Fault::Link(_) => !self.is_sole_link_end(fault, node),
-            Fault::DropMessage(_) => machine.is_up && !self.is_sole_link_end(fault, node),
-            Fault::Machine { .. }
-            | Fault::Wipe { .. }
-            | Fault::Restore { .. }
-            | Fault::Reconfigure { .. }
-            | Fault::Heal { .. } => true,
+            ConcreteFault::DropMessage(_) => machine.is_up && !self.is_sole_link_end(fault, node),
+            ConcreteFault::Machine { .. }
+            | ConcreteFault::Wipe { .. }
+            | ConcreteFault::Restore { .. }
+            | ConcreteFault::Reconfigure { .. }
+            | ConcreteFault::Heal { .. } => true,
         }
     }
 
@@ -144,11 +149,11 @@ impl Simulation {
     /// actions do something only at a leader, so leaders get half of them.
     fn draw_action(
         &self,
-        fault: &Fault,
+        fault: &ConcreteFault,
         nodes: &[NodeId],
         stream: &mut Stream,
-    ) -> Option<(Fault, Vec<NodeId>)> {
-        let Fault::Action { action, .. } = *fault else {
+    ) -> Option<(ConcreteFault, Vec<NodeId>)> {
+        let ConcreteFault::Action { action, .. } = *fault else {
             unreachable!("the caller has matched it")
         };
         let prefers_leader = stream.one_in(2);
@@ -157,12 +162,12 @@ impl Simulation {
 
         let word = stream.word();
         let action = action.or_else(|| run_node_code(node, || self.host.choose_action(node, word)));
-        Some((Fault::Action { target: Target::Node(node), action }, vec![node]))
+        Some((ConcreteFault::Action { target: Target::Node(node), action }, vec![node]))
     }
 
     /// Whether this node alone is one end of a network fault. It has no link to itself, so it
     /// cannot be the other end too.
-    fn is_sole_link_end(&self, fault: &Fault, node: NodeId) -> bool {
+    fn is_sole_link_end(&self, fault: &ConcreteFault, node: NodeId) -> bool {
         fault.targets().into_iter().any(|end| match end {
             Target::Leader => self.leader() == Some(node),
             Target::TriggerNode => self.faults.trigger_node == Some(node),

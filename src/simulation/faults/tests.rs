@@ -25,11 +25,11 @@ use proptest::sample::select;
 use crate::Simulation;
 use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
-use crate::world::cluster::{Cluster, KindTolerance};
+use crate::world::cluster::{KindTolerance, Topology};
 use crate::world::fault::{
-    ClockFault, DamageKind, DiskFault, DropMessage, Fault, FaultEnd, FileDamage, Intervention,
-    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
-    ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
+    ClockFault, ConcreteFault, DamageKind, DiskFault, DropMessage, FaultEnd, FileDamage,
+    Intervention, LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape,
+    PowerFailure, ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::{ArrivalOutcome, Envelope, Frame, Network, SendOutcome};
@@ -126,7 +126,10 @@ struct Parameters {
     variant: usize,
 }
 
-fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Parameters) -> Fault {
+fn fault_of(
+    kind: FaultKind,
+    Parameters { target, other, delay, variant }: Parameters,
+) -> ConcreteFault {
     let restart = delay.map(Distribution::Constant);
     let half = Some(Probability::per_million(500_000));
     let all = Some(Probability::ALWAYS);
@@ -141,7 +144,7 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
                 PartitionShape::OneWay(target, other),
             ];
             let slowed = PartitionMode::Slowed(Distribution::Constant(STEP));
-            Fault::Partition(Partition {
+            ConcreteFault::Partition(Partition {
                 shape: shapes[variant % 4].clone(),
                 mode: [PartitionMode::Cut, PartitionMode::Stalled, slowed][variant % 3],
                 flapping: if variant < 30 { delay } else { None },
@@ -153,28 +156,34 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
             let (loss, corruption) =
                 [(all, None), (None, all), (half, None), (never, None), (all, half)][variant % 5];
             let change = LinkChange { loss, corruption, ..LinkChange::default() };
-            Fault::Link(LinkFault { from: target, to: other, both_ways: variant < 30, change })
+            ConcreteFault::Link(LinkFault {
+                from: target,
+                to: other,
+                both_ways: variant < 30,
+                change,
+            })
         }
         FaultKind::DropMessage => {
-            Fault::DropMessage(DropMessage { from: target, to: other, kind: None, nth: 2 })
+            ConcreteFault::DropMessage(DropMessage { from: target, to: other, kind: None, nth: 2 })
         }
-        FaultKind::Crash => Fault::Crash { target, restart },
-        FaultKind::Stop => Fault::Stop { target, restart, grace: 2 * STEP },
+        FaultKind::Crash => ConcreteFault::Crash { target, restart },
+        FaultKind::Stop => ConcreteFault::Stop { target, restart, grace: 2 * STEP },
         FaultKind::Upgrade => {
-            Fault::Upgrade(Upgrade { grace: STEP, gap: STEP, ..Upgrade::of(target) })
+            ConcreteFault::Upgrade(Upgrade { grace: STEP, gap: STEP, ..Upgrade::of(target) })
         }
-        FaultKind::PowerFailure => Fault::PowerFailure(PowerFailure {
+        FaultKind::PowerFailure => ConcreteFault::PowerFailure(PowerFailure {
             restart,
             within: STEP * (variant % 3) as u32,
             again: [Probability::NEVER, Probability::ALWAYS][variant % 2],
             again_within: 3 * STEP,
             ..PowerFailure::of(target, STEP)
         }),
-        FaultKind::Wipe => Fault::Wipe { target, restart },
-        FaultKind::Restore => Fault::Restore { target, age: STEP, restart },
-        FaultKind::Damage => {
-            Fault::Damage(FileDamage { restart, ..FileDamage::of(target, "*", DamageKind::Flip) })
-        }
+        FaultKind::Wipe => ConcreteFault::Wipe { target, restart },
+        FaultKind::Restore => ConcreteFault::Restore { target, age: STEP, restart },
+        FaultKind::Damage => ConcreteFault::Damage(FileDamage {
+            restart,
+            ..FileDamage::of(target, "*", DamageKind::Flip)
+        }),
         FaultKind::Pause => MachineFault::Pause.on(target),
         FaultKind::Freeze => MachineFault::Freeze.on(target),
         FaultKind::KillProcess => kernel(Intervention::KillProcess("worker")),
@@ -196,11 +205,11 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
             let drift_ppm = variant.is_multiple_of(2).then_some(100);
             MachineFault::Clock(ClockFault { step: Some(1_000), drift_ppm, bound: None }).on(target)
         }
-        FaultKind::Reconfigure => Fault::Reconfigure { members: target },
+        FaultKind::Reconfigure => ConcreteFault::Reconfigure { members: target },
         FaultKind::Administer => unreachable!("it needs real servers"),
         FaultKind::Action => unreachable!("it harms nothing"),
-        FaultKind::Restart => Fault::Restart { target },
-        FaultKind::Heal => Fault::Heal { target },
+        FaultKind::Restart => ConcreteFault::Restart { target },
+        FaultKind::Heal => ConcreteFault::Heal { target },
     }
 }
 
@@ -242,7 +251,7 @@ fn options(kind: FaultKind) -> impl Strategy<Value = SimulationOptions> {
         faults.push(fault);
         let mut options = SimulationOptions {
             seed,
-            cluster: Cluster::of_size(NODES as usize),
+            cluster: Topology::of_size(NODES as usize),
             faults,
             duration: 20 * STEP,
             tolerance: vec![KindTolerance {
@@ -305,14 +314,16 @@ impl Simulation {
         }
 
         match &span.fault {
-            Fault::Partition(_) | Fault::Link(_) => Some(self.network.has_fault(fault_id)),
-            Fault::DropMessage(_) => Some(!self.faults.took_effect[&span.index]),
+            ConcreteFault::Partition(_) | ConcreteFault::Link(_) => {
+                Some(self.network.has_fault(fault_id))
+            }
+            ConcreteFault::DropMessage(_) => Some(!self.faults.took_effect[&span.index]),
             // It is active from its start, though its first node may lose power only later.
-            Fault::PowerFailure(failure) if self.now <= span.from + failure.within => {
+            ConcreteFault::PowerFailure(failure) if self.now <= span.from + failure.within => {
                 machines.any(|machine| machine.is_held_by(fault_id)).then_some(true)
             }
             // A kernel takes a moment for its order, but a machine that is down has no processes.
-            Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
+            ConcreteFault::Machine { effect: MachineFault::Kernel(_), .. } => {
                 machines.all(|machine| !machine.is_up).then_some(false)
             }
             _ if traits.process == ProcessEffect::Paused => Some(

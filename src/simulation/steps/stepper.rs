@@ -21,7 +21,7 @@ use crate::client::step::{PlayedStep, SYNC_WORK, Step};
 use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
 use crate::steps::work::PendingWork;
-use crate::world::fault::{Fault, PowerFailure, Target};
+use crate::world::fault::{ConcreteFault, PowerFailure, Target};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The time for which a restarted node is down.
@@ -324,7 +324,7 @@ impl<'a> Stepper<'a> {
             return false;
         }
 
-        let input = Fault::Action { target: Target::Node(node), action: Some(action) };
+        let input = ConcreteFault::Action { target: Target::Node(node), action: Some(action) };
         self.simulation.begin_fault_of_step(input);
         true
     }
@@ -343,9 +343,9 @@ impl<'a> Stepper<'a> {
 
         let target = Target::Node(node);
         self.simulation.begin_fault_of_step(if loses_power {
-            Fault::PowerFailure(PowerFailure::of(target, DOWNTIME))
+            ConcreteFault::PowerFailure(PowerFailure::of(target, DOWNTIME))
         } else {
-            Fault::Crash { target, restart: Some(Distribution::Constant(DOWNTIME)) }
+            ConcreteFault::Crash { target, restart: Some(Distribution::Constant(DOWNTIME)) }
         });
         if self.simulation.options.network.ordered {
             self.lose_messages(|_, to| to == node);
@@ -384,8 +384,9 @@ impl<'a> Stepper<'a> {
                 // An extra client requests the change. It first abandons its previous request.
                 let administrator = simulation.clients.administrators().start;
                 simulation.with_client(administrator, NO_CAUSE, Client::give_up);
-                simulation
-                    .begin_fault_of_step(Fault::Reconfigure { members: Target::of(&members) });
+                simulation.begin_fault_of_step(ConcreteFault::Reconfigure {
+                    members: Target::of(&members),
+                });
                 simulation.with_client(administrator, NO_CAUSE, |client, now, actions| {
                     client.invoke_now(to, None, now, actions);
                 });

@@ -28,7 +28,9 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Assumption;
 
-use crate::world::fault::{ClockEffect, DataEffect, Fault, FaultRole, MachineFault, RepairDelay};
+use crate::world::fault::{
+    ClockEffect, ConcreteFault, DataEffect, FaultRole, MachineFault, RepairDelay,
+};
 
 const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the \
     system relies on the error bounds of its clocks";
@@ -70,7 +72,7 @@ pub struct Assumptions {
 #[derive(Clone, Copy, Debug)]
 pub struct PastFault<'a> {
     /// The fault.
-    pub fault: &'a Fault,
+    pub fault: &'a ConcreteFault,
     /// The nodes that it affected.
     pub nodes: &'a [NodeId],
     /// When it began.
@@ -190,7 +192,10 @@ impl Assumptions {
 
 /// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it
 /// may.
-pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
+pub(crate) fn exclusion_reason(
+    relies_on: &[Assumption],
+    fault: &ConcreteFault,
+) -> Option<&'static str> {
     if fault.traits().has_lying_sync {
         return Some(LYING_DISK);
     }
@@ -199,7 +204,7 @@ pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Optio
 
 /// Why a system with these assumptions cannot survive this fault on even one node; `None` if it
 /// can.
-fn unsurvivable_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
+fn unsurvivable_reason(relies_on: &[Assumption], fault: &ConcreteFault) -> Option<&'static str> {
     use Assumption::{
         BoundedClockError, DurableDisks, FixedMembers, NoRestoredDisks, NoWipedDisks,
     };
@@ -253,9 +258,9 @@ fn describe_damage(
 
 /// The names under which a report lists this fault's damage to data: the effects of a disk fault,
 /// such as `bit-rot`, or else the fault's kind, such as `wipe`.
-fn silent_damage(fault: &Fault) -> Vec<&'static str> {
+fn silent_damage(fault: &ConcreteFault) -> Vec<&'static str> {
     match fault {
-        Fault::Machine { effect: MachineFault::Disk(effect), .. } => {
+        ConcreteFault::Machine { effect: MachineFault::Disk(effect), .. } => {
             effect.silent_damage().collect()
         }
         _ => vec![fault.kind().name()],
@@ -269,7 +274,7 @@ mod tests {
     use super::*;
     use crate::world::fault::{ClockFault, DiskFault, Target};
 
-    fn misdirecting() -> Fault {
+    fn misdirecting() -> ConcreteFault {
         disk(DiskFault { misdirected_write: Some(Probability::ALWAYS), ..DiskFault::default() })
     }
 
@@ -279,7 +284,7 @@ mod tests {
 
     /// A cluster of five voters. One fault begins each second, on these nodes, and lasts for this
     /// many seconds.
-    fn broken(faults: &[(Fault, &[u32], u64)]) -> Option<BrokenAssumption> {
+    fn broken(faults: &[(ConcreteFault, &[u32], u64)]) -> Option<BrokenAssumption> {
         let nodes = |nodes: &[u32]| nodes.iter().map(|&node| NodeId(node)).collect::<Vec<_>>();
         let damaged: Vec<Vec<NodeId>> =
             faults.iter().map(|(_, damaged, _)| nodes(damaged)).collect();
@@ -296,20 +301,20 @@ mod tests {
         Assumptions { voters, repair, ..Assumptions::default() }.broken_by(&all)
     }
 
-    fn disk(effect: DiskFault) -> Fault {
+    fn disk(effect: DiskFault) -> ConcreteFault {
         MachineFault::Disk(effect).on(Target::All)
     }
 
-    fn wipe() -> Fault {
-        Fault::Wipe { target: Target::Any, restart: None }
+    fn wipe() -> ConcreteFault {
+        ConcreteFault::Wipe { target: Target::Any, restart: None }
     }
 
-    fn pause() -> Fault {
+    fn pause() -> ConcreteFault {
         MachineFault::Pause.on(Target::Any)
     }
 
-    fn reconfigure() -> Fault {
-        Fault::Reconfigure { members: Target::List(Vec::new()) }
+    fn reconfigure() -> ConcreteFault {
+        ConcreteFault::Reconfigure { members: Target::List(Vec::new()) }
     }
 
     #[test]
@@ -336,7 +341,7 @@ mod tests {
 
     /// Two disks are replaced, at 0 s and 1 s; their nodes are up a second later. `meanwhile`
     /// begins at 2 s and lasts for `lasts` seconds. The third disk is replaced at `at`.
-    fn third_wipe(at: u64, meanwhile: Fault, lasts: u64) -> Option<BrokenAssumption> {
+    fn third_wipe(at: u64, meanwhile: ConcreteFault, lasts: u64) -> Option<BrokenAssumption> {
         let mut all = vec![(wipe(), &[0][..], 1), (wipe(), &[1], 1), (meanwhile, &[3], lasts)];
         let nothing = disk(DiskFault::default());
         all.resize(at as usize, (nothing, &[], 0));

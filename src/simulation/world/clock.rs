@@ -29,7 +29,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream, scaled};
 use elara_base::primitives::time::{Instant, LinearClock, LocalTime, RATE_TRUE, WallTime, nanos};
 
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 use crate::world::fault::ClockFault;
 use crate::world::options::ClockOptions;
 
@@ -65,7 +65,7 @@ struct Clock {
 
 impl Clocks {
     /// The clocks of a cluster at the start of the run.
-    pub fn new(seed: u64, cluster: &Cluster, options: &ClockOptions) -> Self {
+    pub fn new(seed: u64, cluster: &Topology, options: &ClockOptions) -> Self {
         let is_random = [options.offset, options.drift_ppm].iter().any(|(low, high)| low < high);
 
         let mut clocks = Self { options: *options, clocks: Vec::new() };
@@ -268,7 +268,7 @@ mod tests {
     }
 
     fn perfect() -> Clocks {
-        Clocks::new(1, &Cluster::of_size(3), &ClockOptions::default())
+        Clocks::new(1, &Topology::of_size(3), &ClockOptions::default())
     }
 
     impl Clocks {
@@ -295,7 +295,7 @@ mod tests {
         let mut offsets = Vec::new();
         let mut rates = Vec::new();
         for seed in 0..1_000 {
-            let clocks = Clocks::new(seed, &Cluster::of_size(2), &options());
+            let clocks = Clocks::new(seed, &Topology::of_size(2), &options());
             offsets.push(wall_reading(&clocks, Instant::ZERO));
             rates.push(clocks.line(NODE).rate as i64 - RATE_TRUE as i64);
         }
@@ -310,8 +310,8 @@ mod tests {
 
     #[test]
     fn a_clock_depends_only_on_the_name_of_its_node() {
-        let full = Clocks::new(7, &Cluster::of_size(3), &options());
-        let mut cluster = Cluster::of_size(3);
+        let full = Clocks::new(7, &Topology::of_size(3), &options());
+        let mut cluster = Topology::of_size(3);
         cluster.names.remove(0);
         let smaller = Clocks::new(7, &cluster, &options());
 
@@ -380,7 +380,7 @@ mod tests {
     #[test]
     fn the_default_bound_is_honest_without_faults() {
         for seed in 0..200 {
-            let mut clocks = Clocks::new(seed, &Cluster::of_size(2), &options());
+            let mut clocks = Clocks::new(seed, &Topology::of_size(2), &options());
             assert_eq!(clocks.line(NODE).bound_at(Instant::ZERO), 20_000_000 + ROUNDING_NANOS);
             clocks.start(NODE, MACHINE_BOOTS, seconds(50));
             // 50 ppm of 100 s are 5 ms, no matter how many lines there were.
@@ -393,7 +393,7 @@ mod tests {
     fn a_fault_can_change_a_dishonest_bound() {
         let tight = Some(Duration::from_nanos(1));
         let mut clocks =
-            Clocks::new(3, &Cluster::of_size(2), &ClockOptions { bound: tight, ..options() });
+            Clocks::new(3, &Topology::of_size(2), &ClockOptions { bound: tight, ..options() });
         assert!(!clocks.is_honest(NODE, seconds(1)));
 
         let wide = ClockFault { bound: Some(Duration::from_secs(1)), ..ClockFault::default() };
@@ -406,7 +406,7 @@ mod tests {
 
     #[test]
     fn a_reboot_resets_only_the_monotonic_clock() {
-        let mut clocks = Clocks::new(3, &Cluster::of_size(2), &options());
+        let mut clocks = Clocks::new(3, &Topology::of_size(2), &options());
         let before = wall_reading(&clocks, seconds(40));
 
         clocks.start(NODE, MACHINE_BOOTS, seconds(40));
@@ -417,7 +417,7 @@ mod tests {
     #[test]
     fn a_reset_on_boot_draws_a_new_offset_each_time() {
         let reset = ClockOptions { reset_on_boot: true, ..options() };
-        let mut clocks = Clocks::new(3, &Cluster::of_size(2), &reset);
+        let mut clocks = Clocks::new(3, &Topology::of_size(2), &reset);
         let step = ClockFault { step: Some(-5_000 * MILLI), ..ClockFault::default() };
         clocks.begin_fault(1, NODE, &step, seconds(1));
 

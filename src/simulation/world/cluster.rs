@@ -74,7 +74,7 @@ pub struct KindTolerance {
 ///
 /// Invariant: names are unique; a node is in at most one region.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
+pub struct Topology {
     /// The nodes' names, by node id.
     pub names: Vec<String>,
     /// The regions.
@@ -92,7 +92,7 @@ pub struct Cluster {
     pub twinned: Vec<NodeId>,
 }
 
-impl Cluster {
+impl Topology {
     /// A cluster of `size` nodes `n1`, `n2` ... without regions.
     #[must_use]
     pub fn of_size(size: usize) -> Self {

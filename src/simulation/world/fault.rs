@@ -34,7 +34,7 @@ pub struct ScheduledFault {
     /// How long it lasts; `None`: until it is healed.
     pub lasts: Option<Duration>,
     /// The fault.
-    pub fault: Fault,
+    pub fault: ConcreteFault,
     /// The event that triggers it, from `at` on; `None`: it begins at `at`.
     pub trigger: Option<Trigger>,
     /// Selects its random streams; `None`: its index in the schedule. With an explicit id, its
@@ -48,7 +48,7 @@ pub struct ScheduledFault {
 impl ScheduledFault {
     /// A fault that begins at `at` and stays until it is healed.
     #[must_use]
-    pub const fn new(at: Instant, fault: Fault) -> Self {
+    pub const fn new(at: Instant, fault: ConcreteFault) -> Self {
         Self { at, lasts: None, fault, trigger: None, stream_id: None, can_be_held_back: false }
     }
 
@@ -69,7 +69,7 @@ impl ScheduledFault {
 
 /// A kind of fault, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum ConcreteFault {
     /// Links between groups of nodes are cut, stalled or slowed.
     Partition(Partition),
     /// The properties of some links change.
@@ -157,7 +157,7 @@ pub enum Fault {
     },
 }
 
-impl Fault {
+impl ConcreteFault {
     /// Its kind.
     #[must_use]
     pub const fn kind(&self) -> FaultKind {
@@ -264,8 +264,8 @@ pub enum MachineFault {
 impl MachineFault {
     /// This fault on these machines.
     #[must_use]
-    pub const fn on(self, target: Target) -> Fault {
-        Fault::Machine { target, effect: self }
+    pub const fn on(self, target: Target) -> ConcreteFault {
+        ConcreteFault::Machine { target, effect: self }
     }
 
     const fn kind(&self) -> FaultKind {

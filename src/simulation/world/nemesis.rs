@@ -15,7 +15,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 
-use crate::world::fault::{Fault, ScheduledFault, Trigger};
+use crate::world::fault::{ConcreteFault, ScheduledFault, Trigger};
 
 /// The maximum number of faults that a generator may draw for one run.
 pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
@@ -47,7 +47,7 @@ pub struct Generator {
     /// The duration of each fault; `None` if it is instantaneous or lasts until it is healed.
     pub lasts: Option<Distribution>,
     /// The fault.
-    pub fault: Fault,
+    pub fault: ConcreteFault,
     /// The trigger that each fault waits for when it is due.
     pub trigger: Option<Trigger>,
 }
@@ -65,11 +65,11 @@ pub enum Nemesis {
 /// One entry in the list of faults that a swarm may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SwarmEntry {
-    /// A name of [`swarm::kinds`] or [`Fault::kind`].
+    /// A name of [`swarm::kinds`] or [`ConcreteFault::kind`].
     Named(String),
     /// A fault that needs more than a name, such as a command. Rounds choose its time, and its node
     /// if its target is `any`.
-    Stated(Fault),
+    Stated(ConcreteFault),
 }
 
 impl From<&str> for SwarmEntry {
@@ -87,7 +87,7 @@ impl Default for Nemesis {
 impl Nemesis {
     /// The faults that the scenario spells out, as opposed to naming only their kind.
     #[must_use]
-    pub fn stated_faults(&self) -> Vec<&Fault> {
+    pub fn stated_faults(&self) -> Vec<&ConcreteFault> {
         match self {
             Self::Generators(all) => all.iter().map(|generator| &generator.fault).collect(),
             Self::Swarm(entries) => entries
@@ -206,9 +206,9 @@ pub fn draw(
 
 /// The generator's fault. Most power failures are *aimed*: they wait until the node has unsynced
 /// data, but for less than the `gap` before the next fault.
-fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> Fault {
+fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> ConcreteFault {
     let mut fault = generator.fault.clone();
-    if let Fault::PowerFailure(failure) = &mut fault
+    if let ConcreteFault::PowerFailure(failure) = &mut fault
         && generator.trigger.is_none()
         && failure.aim.is_zero()
         && !stream.one_in(UNAIMED_ONE_IN)

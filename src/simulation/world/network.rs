@@ -24,7 +24,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, LinkSet, LossReason};
 pub use link::{HELD_MAX, RETRANSMISSION};
 
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect, PendingDrop};
 use crate::world::network::endpoints::{ClientLocation, Endpoints};
 use crate::world::network::fates::LinkFates;
@@ -130,7 +130,7 @@ impl Network {
     /// The network of a cluster and its clients. Client `c` is the endpoint `nodes + c`.
     pub fn new(
         seed: u64,
-        cluster: &Cluster,
+        cluster: &Topology,
         options: &NetworkOptions,
         clients: &[ClientLocation],
     ) -> Self {

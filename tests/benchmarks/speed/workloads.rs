@@ -14,7 +14,7 @@ use elara_simulation::Simulation;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::SimulationOptions;
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::options::{DiskOptions, LinkOptions, NetworkOptions};
 use elara_systems::components::lsm::{LsmOptions, LsmRules, LsmStore};
 use elara_systems::components::storage::{ReadRetries, StorageStart};
@@ -25,7 +25,7 @@ fn options(nodes: usize, delay: (u64, u64)) -> SimulationOptions {
     let millis = Duration::from_millis;
     SimulationOptions {
         seed: 1,
-        cluster: Cluster::of_size(nodes),
+        cluster: Topology::of_size(nodes),
         network: NetworkOptions {
             link: LinkOptions {
                 delay: Distribution::Uniform(millis(delay.0), millis(delay.1)),

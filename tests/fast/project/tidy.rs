@@ -704,7 +704,7 @@ fn only_parsers_compare_the_names_of_phases_stops_and_faults() {
         for (number, _) in code_lines(&text).filter(|(_, line)| compares_name(line, &names)) {
             problems.push(format!(
                 "{}:{number}: compare a `Stage`, an `Absence` or a `FaultKind`, or ask \
-                 `Fault::traits`",
+                 `ConcreteFault::traits`",
                 path.display()
             ));
         }

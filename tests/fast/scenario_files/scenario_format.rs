@@ -6,7 +6,7 @@ use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{Description, NodeKind};
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 use support::schema::{self, complaint, objects, parse, schema};
 
@@ -117,7 +117,7 @@ fn a_new_scenario_in_code_has_the_defaults_of_a_file() {
         r#"{ "elara": 1, "name": "short", "duration": "10s", "#,
         r#""system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#
     );
-    let in_code = Scenario::new("short", SystemChoice::named("raft-kv"), Cluster::of_size(3));
+    let in_code = Scenario::new("short", SystemChoice::named("raft-kv"), Topology::of_size(3));
     assert_eq!(parse(text), Ok(in_code));
 }
 

@@ -18,9 +18,9 @@ use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::cluster::{Region, Topology};
 use elara_simulation::world::fault::{
-    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+    ConcreteFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
@@ -29,7 +29,7 @@ fn with_function(system: SystemChoice, function: &str) -> Scenario {
     Scenario {
         workload: WorkloadOptions::of(2, &[(function, 1)]),
         duration: Duration::from_secs(1),
-        ..Scenario::new("asking", system, Cluster::of_size(3))
+        ..Scenario::new("asking", system, Topology::of_size(3))
     }
 }
 
@@ -69,14 +69,14 @@ fn base() -> Scenario {
         ..Scenario::new(
             "drawn",
             SystemChoice::named("raft-kv"),
-            Cluster { regions, ..Cluster::of_size(5) },
+            Topology { regions, ..Topology::of_size(5) },
         )
     }
 }
 
 /// Adds a crash to the scenario, and returns it for further changes.
 fn add_crash(scenario: &mut Scenario, target: Target) -> &mut ScheduledFault {
-    let fault = ScheduledFault::new(Instant::ZERO, Fault::Crash { target, restart: None });
+    let fault = ScheduledFault::new(Instant::ZERO, ConcreteFault::Crash { target, restart: None });
     scenario.faults.push(fault);
     scenario.faults.last_mut().expect("there is one")
 }
@@ -125,7 +125,7 @@ const INVALID_EDITS: &[InvalidEdit] = &[
         add_crash(scenario, Target::Any).at = Instant::MAX;
     }),
     ("faults[0].partition: a partition has at least two sides", |scenario| {
-        add_crash(scenario, Target::Any).fault = Fault::Partition(Partition {
+        add_crash(scenario, Target::Any).fault = ConcreteFault::Partition(Partition {
             shape: PartitionShape::Sides(vec![Target::Region(0)]),
             mode: PartitionMode::Cut,
             flapping: None,

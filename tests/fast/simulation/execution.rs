@@ -13,7 +13,9 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Stop};
 use elara_simulation::options::RecordingLevel;
-use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, PowerFailure, Target};
+use elara_simulation::world::fault::{
+    ConcreteFault, DiskFault, MachineFault, PowerFailure, Target,
+};
 use elara_simulation::world::options::DiskOptions;
 use support::builder::SimulationBuilder;
 use support::steps::{
@@ -31,7 +33,8 @@ fn a_power_failure_can_interrupt_a_handler_between_any_two_disk_operations() {
     // For each moment of the failure: which messages were sent before it, and how many bytes were
     // durable.
     for (at, sent, durable) in [(13, 0, 0), (15, 1, 1), (17, 2, 2), (19, 3, 3)] {
-        let failure = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(0)), millis(50)));
+        let failure =
+            ConcreteFault::PowerFailure(PowerFailure::of(Target::Node(NodeId(0)), millis(50)));
         let outcome = steps().fault(millis(at), failure).simulate();
 
         let received: Vec<String> = heard(&outcome).into_iter().map(|(_, text)| text).collect();
@@ -47,7 +50,7 @@ fn a_power_failure_can_interrupt_a_handler_between_any_two_disk_operations() {
 
 #[test]
 fn a_process_crash_keeps_the_page_cache() {
-    let crash = Fault::Crash {
+    let crash = ConcreteFault::Crash {
         target: Target::Node(NodeId(0)),
         restart: Some(Distribution::Constant(millis(50))),
     };
@@ -118,7 +121,7 @@ fn a_panic_in_a_node_is_a_violation() {
 
 #[test]
 fn a_stopped_node_receives_nothing_until_it_restarts() {
-    let crash = Fault::Crash { target: Target::Node(NodeId(1)), restart: None };
+    let crash = ConcreteFault::Crash { target: Target::Node(NodeId(1)), restart: None };
     let outcome = steps().fault(millis(16), crash).simulate();
     assert_eq!(heard(&outcome), timed_notes(&[(15, "1")]));
 
@@ -136,7 +139,8 @@ fn a_stopped_node_receives_nothing_until_it_restarts() {
 #[test]
 fn a_paused_node_that_crashes_does_not_finish_its_work() {
     let node = || Target::Node(NodeId(0));
-    let crash = Fault::Crash { target: node(), restart: Some(Distribution::Constant(millis(50))) };
+    let crash =
+        ConcreteFault::Crash { target: node(), restart: Some(Distribution::Constant(millis(50))) };
 
     // Paused at 15 ms: the second byte is written, and the third, due at 16 ms, must wait. At 19 ms
     // the process dies.

@@ -17,7 +17,7 @@ use elara_base::trace::{Fact, FaultKind, Stop};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::{MissedFault, Outcome};
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Fault, MachineFault, PowerFailure, Target,
+    ClockFault, ConcreteFault, DiskFault, MachineFault, PowerFailure, Target,
 };
 use elara_simulation::world::options::DiskOptions;
 use support::builder::SimulationBuilder;
@@ -46,7 +46,7 @@ const fn is_start(fact: &Fact) -> bool {
 
 #[test]
 fn a_machine_whose_process_is_down_loses_its_page_cache_with_the_power() {
-    let failure = Fault::PowerFailure(PowerFailure::of(node_target(0), millis(50)));
+    let failure = ConcreteFault::PowerFailure(PowerFailure::of(node_target(0), millis(50)));
     // At 15 ms two bytes are written and one is synced. The crash's restart at 55 ms is void: power
     // is back at 80 ms.
     let outcome = steps()
@@ -69,7 +69,7 @@ fn listed_losses_replace_the_drawn_ones_for_their_node() {
         let failure = PowerFailure { loses, ..PowerFailure::of(node_target(0), millis(50)) };
         let outcome = steps()
             .disk(loses_unsynced(millis(2)))
-            .fault(millis(15), Fault::PowerFailure(failure))
+            .fault(millis(15), ConcreteFault::PowerFailure(failure))
             .simulate();
 
         assert_eq!(heard(&outcome), timed_notes(&[(15, "1"), (66, found)]));
@@ -83,7 +83,7 @@ fn an_aimed_power_failure_happens_at_any_unsynced_moment_or_at_its_deadline() {
         let failure_time = |seed| {
             let outcome = steps()
                 .seed(seed)
-                .fault(millis(due), Fault::PowerFailure(failure.clone()))
+                .fault(millis(due), ConcreteFault::PowerFailure(failure.clone()))
                 .simulate();
 
             let is_power_failure = |fact: &Fact| *fact == Fact::Stopped(Stop::PowerFailure);
@@ -111,7 +111,7 @@ fn a_power_failure_does_not_repeat_after_a_later_crash() {
     };
     // Power would fail again within 2 s of the start at 25 ms, if the process did not crash first.
     let outcome = steps()
-        .fault(millis(20), Fault::PowerFailure(failure))
+        .fault(millis(20), ConcreteFault::PowerFailure(failure))
         .fault(millis(26), crash(1, Some(5)))
         .duration(millis(3_000))
         .simulate();
@@ -125,14 +125,14 @@ fn the_end_of_a_fault_does_not_start_a_node_that_another_fault_holds_down() {
     let failure = PowerFailure { restart: None, ..PowerFailure::of(node_target(1), MILLI) };
     let outcome = steps()
         .fault_for(millis(20), millis(50), crash(1, None))
-        .fault_for(millis(40), millis(60), Fault::PowerFailure(failure))
+        .fault_for(millis(40), millis(60), ConcreteFault::PowerFailure(failure))
         .simulate();
     assert_eq!(times_of(&outcome, 1, is_start), [0, 100]);
 }
 
 #[test]
 fn a_short_outage_does_not_end_a_longer_one() {
-    let outage = |restart| Fault::PowerFailure(PowerFailure::of(node_target(1), restart));
+    let outage = |restart| ConcreteFault::PowerFailure(PowerFailure::of(node_target(1), restart));
     let starts = |outcome| times_of(&outcome, 1, is_start);
 
     let long_first =
@@ -147,7 +147,7 @@ fn a_short_outage_does_not_end_a_longer_one() {
 
     let until_it_ends = PowerFailure { restart: None, ..PowerFailure::of(node_target(1), MILLI) };
     let ended = steps()
-        .fault_for(millis(20), millis(80), Fault::PowerFailure(until_it_ends))
+        .fault_for(millis(20), millis(80), ConcreteFault::PowerFailure(until_it_ends))
         .fault(millis(40), outage(millis(10)));
     assert_eq!(starts(ended.simulate()), [0, 100]);
 }
@@ -175,8 +175,8 @@ fn faults_that_end_when_a_node_restarts_end_first() {
 fn healing_one_node_starts_no_other() {
     let both = Target::List(vec![node_target(0), node_target(1)]);
     let outcome = steps()
-        .fault(millis(20), Fault::Crash { target: both, restart: None })
-        .fault(millis(50), Fault::Heal { target: node_target(1) })
+        .fault(millis(20), ConcreteFault::Crash { target: both, restart: None })
+        .fault(millis(50), ConcreteFault::Heal { target: node_target(1) })
         .simulate();
 
     assert_eq!(times_of(&outcome, 1, is_start), [0, 50]);
@@ -267,7 +267,7 @@ fn notes_after_two_failures(syncs: Syncs, operations: u64, sync: Duration) -> Ve
     })
     .nodes(1)
     .disk(loses_unsynced(sync))
-    .fault(millis(10), Fault::PowerFailure(failure))
+    .fault(millis(10), ConcreteFault::PowerFailure(failure))
     .duration(millis(100))
     .recording(RecordingLevel::Trace)
     .simulate();
@@ -299,7 +299,7 @@ fn a_fault_that_looks_for_its_target_gives_up_when_the_recovery_begins() {
     // Nobody ever leads, and from 198 ms on the fault looks for a leader; at 200 ms everything is
     // to be healed.
     let outcome = steps()
-        .fault(millis(198), Fault::Crash { target: Target::Leader, restart: None })
+        .fault(millis(198), ConcreteFault::Crash { target: Target::Leader, restart: None })
         .fault(millis(250), crash(1, None))
         .simulate();
 
@@ -315,8 +315,8 @@ fn a_fault_that_affects_no_node_is_reported_as_missed() {
         .fault(millis(10), crash(1, None))
         .fault(millis(20), crash(1, Some(10)))
         .fault(millis(30), pause())
-        .fault(millis(40), Fault::Restart { target: node_target(1) })
-        .fault(millis(50), Fault::Restart { target: node_target(1) })
+        .fault(millis(40), ConcreteFault::Restart { target: node_target(1) })
+        .fault(millis(50), ConcreteFault::Restart { target: node_target(1) })
         .fault(millis(60), pause())
         .simulate();
 
@@ -344,7 +344,8 @@ fn a_stalled_disk_works_again_when_it_is_healed() {
     for (stalled, target) in
         [(stalled(), node_target(0)), (stalled(), Target::All), (both(), node_target(1))]
     {
-        let healed = steps().fault(millis(1), stalled).fault(millis(50), Fault::Heal { target });
+        let healed =
+            steps().fault(millis(1), stalled).fault(millis(50), ConcreteFault::Heal { target });
         assert_eq!(first_arrival(&healed.simulate()) / 10, 5, "the stall ends at 50 ms");
     }
 }

@@ -27,7 +27,7 @@ use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 use support::builder::SimulationBuilder;
 use support::clusters::opaque;
@@ -293,7 +293,7 @@ fn scenario(nodes: usize) -> Scenario {
         workload: WorkloadOptions::of(3, &[("write", 1)]),
         checks: Checks::Only(names.collect()),
         duration: Duration::from_secs(2),
-        ..Scenario::new("believers", SystemChoice::own(), Cluster::of_size(nodes))
+        ..Scenario::new("believers", SystemChoice::own(), Topology::of_size(nodes))
     }
 }
 

@@ -10,8 +10,8 @@ use elara_kit::journal::Journal;
 use elara_run::options::RunOptions;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{ConcreteFault, PowerFailure};
 use elara_simulation::world::fault::{DiskFault, MachineFault, Trigger};
-use elara_simulation::world::fault::{Fault, PowerFailure};
 use elara_simulation::world::options::DiskOptions;
 use serde_json::json;
 use support::builder::SimulationBuilder;
@@ -73,7 +73,7 @@ impl Node for Host {
     }
 }
 
-fn run(trigger: Option<Trigger>, fault: Fault) -> Outcome {
+fn run(trigger: Option<Trigger>, fault: ConcreteFault) -> Outcome {
     let slow = DiskOptions {
         sync: elara_base::primitives::distribution::Distribution::Constant(MILLI),
         ..DiskOptions::default()
@@ -104,7 +104,7 @@ fn found(outcome: &Outcome) -> Vec<(u64, u64)> {
 fn power_can_fail_between_two_writes_of_the_crate() {
     let mut halves = 0;
     for operation in 1..=12 {
-        let failure = Fault::PowerFailure(PowerFailure::of(node_target(0), millis(2)));
+        let failure = ConcreteFault::PowerFailure(PowerFailure::of(node_target(0), millis(2)));
         let outcome = run(Some(Trigger::DiskOperation(operation)), failure);
         assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
 

@@ -13,7 +13,7 @@ use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
-    DamageKind, EventFilter, Fault, FileDamage, MachineFault, Target, Trigger, Upgrade,
+    ConcreteFault, DamageKind, EventFilter, FileDamage, MachineFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::options::DiskOptions;
 use support::builder::SimulationBuilder;
@@ -93,8 +93,8 @@ fn after(delay: u32) -> Option<Distribution> {
     Some(Distribution::Constant(millis(delay)))
 }
 
-fn stop(grace: u32, restart: Option<Distribution>) -> Fault {
-    Fault::Stop { target: node_target(0), restart, grace: millis(grace) }
+fn stop(grace: u32, restart: Option<Distribution>) -> ConcreteFault {
+    ConcreteFault::Stop { target: node_target(0), restart, grace: millis(grace) }
 }
 
 /// The stops, restarts and disk faults of a node, each with its time in milliseconds.
@@ -144,9 +144,9 @@ fn a_crash_overrides_a_graceful_stop_and_a_paused_node_is_killed_after_the_grace
     );
 }
 
-fn upgrade(target: Target, version: Option<&'static str>) -> Fault {
+fn upgrade(target: Target, version: Option<&'static str>) -> ConcreteFault {
     let restart = Distribution::Constant(millis(2));
-    Fault::Upgrade(Upgrade { version, restart, gap: millis(10), ..Upgrade::of(target) })
+    ConcreteFault::Upgrade(Upgrade { version, restart, gap: millis(10), ..Upgrade::of(target) })
 }
 
 #[test]
@@ -180,8 +180,11 @@ fn an_upgrade_continues_after_a_node_that_is_down_or_crashes_and_ends_with_the_f
 
 #[test]
 fn a_restored_disk_has_its_old_content_and_the_backup_does_not_affect_the_node() {
-    let restore =
-        |age| Fault::Restore { target: node_target(0), age: millis(age), restart: after(1) };
+    let restore = |age| ConcreteFault::Restore {
+        target: node_target(0),
+        age: millis(age),
+        restart: after(1),
+    };
     let found =
         |age| timeline(&writers(None).fault(millis(75), restore(age)).simulate(), 0)[2].clone();
 
@@ -200,7 +203,7 @@ fn a_restored_disk_has_its_old_content_and_the_backup_does_not_affect_the_node()
 fn damage_hits_the_given_offset_of_a_matching_file() {
     let damaged = |kind, offset| {
         let damage = FileDamage::of(node_target(0), "w?l", kind);
-        let fault = Fault::Damage(FileDamage { offset, restart: after(1), ..damage });
+        let fault = ConcreteFault::Damage(FileDamage { offset, restart: after(1), ..damage });
         let timeline = timeline(&writers(None).fault(millis(55), fault).simulate(), 0);
         assert_eq!(timeline[0], "55 loses power");
         [&timeline[1][3..], &timeline[2]["56 initial finds ".len()..]].map(str::to_owned)
@@ -221,7 +224,7 @@ fn damage_hits_the_given_offset_of_a_matching_file() {
 
 #[test]
 fn damage_without_a_matching_file_is_missed_and_stops_no_node() {
-    let fault = Fault::Damage(FileDamage::of(Target::All, "*.sst", DamageKind::Flip));
+    let fault = ConcreteFault::Damage(FileDamage::of(Target::All, "*.sst", DamageKind::Flip));
     let outcome = writers(None).fault(millis(55), fault).simulate();
     assert_eq!(outcome.missed.len(), 1);
     assert!(timeline(&outcome, 0).is_empty());
@@ -237,7 +240,7 @@ fn a_trigger_counts_matching_events_with_and_without_a_trace() {
         (EventFilter::File("wal", None), 6, "1"),
     ] {
         let trigger = Trigger::Event { filter, node: Some(NodeName::Fixed(NodeId(1))), nth };
-        let fault = Fault::Crash { target: Target::TriggerNode, restart: after(1) };
+        let fault = ConcreteFault::Crash { target: Target::TriggerNode, restart: after(1) };
         let run = || writers(None).fault_on(MILLI, trigger, fault.clone());
 
         let traced = run().simulate();

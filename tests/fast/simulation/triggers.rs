@@ -11,12 +11,12 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::trace::{Fact, Stop};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
+use elara_simulation::world::fault::{ConcreteFault, MachineFault, PowerFailure, Target, Trigger};
 use support::builder::SimulationBuilder;
 use support::steps::{MILLI, Reached, crash, heard, millis, node_target, steps, timed_notes};
 
-const fn crash_at_trigger() -> Fault {
-    Fault::Crash { target: Target::TriggerNode, restart: None }
+const fn crash_at_trigger() -> ConcreteFault {
+    ConcreteFault::Crash { target: Target::TriggerNode, restart: None }
 }
 
 /// The messages that node 1 received before the recovery phase, which begins at 200 ms.
@@ -28,7 +28,7 @@ fn heard_before_recovery(outcome: &Outcome) -> Vec<String> {
 #[test]
 fn every_point_between_two_disk_operations_of_a_handler_can_be_hit() {
     let power = PowerFailure { restart: None, ..PowerFailure::of(Target::TriggerNode, MILLI) };
-    for fault in [crash_at_trigger(), Fault::PowerFailure(power)] {
+    for fault in [crash_at_trigger(), ConcreteFault::PowerFailure(power)] {
         // From 5 ms on: open, sync of the directory, and three times append, sync, and a message,
         // at no cost of time.
         for k in 1..=8 {
@@ -69,7 +69,7 @@ fn a_node_can_fail_right_after_each_of_its_messages() {
 fn healing_does_not_cancel_a_fault_that_waits_for_its_trigger() {
     let outcome = steps()
         .fault_on(MILLI, Trigger::DiskOperation(1), crash_at_trigger())
-        .fault(millis(5), Fault::Heal { target: Target::All })
+        .fault(millis(5), ConcreteFault::Heal { target: Target::All })
         .simulate();
     assert_eq!(outcome.missed, []);
 }
@@ -156,7 +156,7 @@ fn a_fault_waits_for_the_next_time_after_it_is_armed() {
 fn a_fault_hits_a_node_that_begins_to_recover() {
     let restart = Some(Distribution::Constant(millis(5)));
     let outcome = claimant()
-        .fault(millis(2), Fault::Crash { target: node_target(0), restart })
+        .fault(millis(2), ConcreteFault::Crash { target: node_target(0), restart })
         .fault_on(millis(3), Trigger::Recovery, crash_at_trigger())
         .simulate();
 
@@ -177,7 +177,7 @@ fn a_pause_upon_a_claim_delays_the_rest_of_the_handler() {
 #[test]
 fn a_fault_without_a_target_stays_armed() {
     // Whenever the node is a candidate, there is no leader to crash.
-    let fault = Fault::Crash { target: Target::Leader, restart: None };
+    let fault = ConcreteFault::Crash { target: Target::Leader, restart: None };
     let outcome = claimant().fault_on(MILLI, Trigger::Election, fault).simulate();
     let (_, last) = heard(&outcome).pop().expect("it ran");
     assert_eq!(last, "53");
@@ -189,7 +189,7 @@ fn a_fault_without_a_target_stays_armed() {
 fn a_fault_at_the_first_action_may_start_a_node_before_its_turn() {
     let trigger = Trigger::Action { node: NodeId(0), nth: 1 };
     let outcome = SimulationBuilder::new(|_| Greeter)
-        .fault_on(Duration::ZERO, trigger, Fault::Restart { target: Target::All })
+        .fault_on(Duration::ZERO, trigger, ConcreteFault::Restart { target: Target::All })
         .simulate();
 
     assert_eq!(outcome.faults.len(), 1);

@@ -22,8 +22,8 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, ScheduledFault, Target};
 use support::clusters::{Described, opaque};
 
 fn scenario(system: &'static Description) -> Scenario {
@@ -35,7 +35,7 @@ fn scenario(system: &'static Description) -> Scenario {
             ..WorkloadOptions::of(3, &operations)
         },
         duration: Duration::from_secs(2),
-        ..Scenario::new("described", SystemChoice::of(system), Cluster::of_size(3))
+        ..Scenario::new("described", SystemChoice::of(system), Topology::of_size(3))
     }
 }
 
@@ -367,7 +367,7 @@ fn a_scenario_made_in_code_gets_the_same_errors() {
 #[test]
 fn a_fault_that_breaks_an_assumption_makes_the_run_unknown() {
     let at = Instant::ZERO + Duration::from_secs(1);
-    let wipe = Fault::Wipe { target: Target::Node(NodeId(2)), restart: None };
+    let wipe = ConcreteFault::Wipe { target: Target::Node(NodeId(2)), restart: None };
     let mut scenario = read("[]", "[]").expect("it is valid");
     scenario.faults.push(ScheduledFault::new(at, wipe));
 

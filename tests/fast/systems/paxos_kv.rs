@@ -8,7 +8,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::SystemConfig;
 use elara_base::trace::{Event, Fact};
 use elara_simulation::options::RecordingLevel;
-use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::fault::{ConcreteFault, Target};
 use elara_systems::paxos_kv::PaxosKv;
 use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
 use support::builder::SimulationBuilder;
@@ -23,7 +23,10 @@ fn a_node_with_a_wiped_disk_stops_with_a_reason_and_the_others_continue() {
         .nodes(3)
         .clients(3, &[("write", 1), ("read", 1)])
         .sessions()
-        .fault(Duration::from_secs(2), Fault::Wipe { target: Target::Node(NodeId(2)), restart })
+        .fault(
+            Duration::from_secs(2),
+            ConcreteFault::Wipe { target: Target::Node(NodeId(2)), restart },
+        )
         .duration(Duration::from_secs(4))
         .recording(RecordingLevel::Trace)
         .simulate();

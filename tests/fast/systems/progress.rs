@@ -14,7 +14,7 @@ use elara_checkers::registry::entry;
 use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::fault::{ConcreteFault, Target};
 use support::builder::SimulationBuilder;
 
 /// Members change all the time, and leaders are cut off. The changes that are still to be made when
@@ -131,7 +131,7 @@ fn final_reads_are_repeated_until_they_are_answered() {
 #[test]
 fn an_unanswered_reconfiguration_does_not_count_as_an_unfinished_read() {
     let drops: Drops = |request, _, _| request.operation.function == functions::RECONFIGURE;
-    let change = Fault::Reconfigure { members: Target::All };
+    let change = ConcreteFault::Reconfigure { members: Target::All };
     let outcome = counting(drops).fault(Duration::from_secs(1), change).simulate();
     assert_eq!(outcome.faults.len(), 1);
     assert_eq!(outcome.unfinished_reads, 0);

@@ -14,7 +14,7 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use support::clusters::{Described, opaque};
 
 static LISTS: Description =
@@ -63,7 +63,7 @@ fn scenario(description: &'static Description, workload: WorkloadOptions) -> Sce
     Scenario {
         workload: WorkloadOptions { routing: Routing::Roaming, ..workload },
         duration: Duration::from_secs(3),
-        ..Scenario::new("workloads", SystemChoice::of(description), Cluster::of_size(1))
+        ..Scenario::new("workloads", SystemChoice::of(description), Topology::of_size(1))
     }
 }
 

@@ -18,7 +18,7 @@ use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use support::clusters::opaque;
 
 /// Systems whose rules few readers know. Their explanations have few steps.
@@ -322,7 +322,7 @@ impl Node for Full {
 fn a_rejected_write_is_explained_with_its_error() {
     let scenario = Scenario {
         workload: WorkloadOptions::of(1, &[("write", 1)]),
-        ..Scenario::new("full", SystemChoice::own(), Cluster::of_size(1))
+        ..Scenario::new("full", SystemChoice::own(), Topology::of_size(1))
     };
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };

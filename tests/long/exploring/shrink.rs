@@ -26,8 +26,10 @@ use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{
+    ConcreteFault, MachineFault, PowerFailure, ScheduledFault, Target,
+};
 use support::clusters::opaque;
 use support::rule::Rule;
 
@@ -116,11 +118,11 @@ fn busy_scenario() -> Scenario {
         let target = Target::Node(NodeId(node));
         let restart = Some(Distribution::Uniform(Duration::ZERO, Duration::from_secs(1)));
         let fault = match number % 3 {
-            0 => Fault::Crash { target, restart },
+            0 => ConcreteFault::Crash { target, restart },
             1 => MachineFault::Pause.on(target),
-            _ => Fault::PowerFailure(PowerFailure::of(target, Duration::from_millis(500))),
+            _ => ConcreteFault::PowerFailure(PowerFailure::of(target, Duration::from_millis(500))),
         };
-        let lasts = matches!(fault, Fault::Machine { effect: MachineFault::Pause, .. })
+        let lasts = matches!(fault, ConcreteFault::Machine { effect: MachineFault::Pause, .. })
             .then_some(Duration::from_millis(700));
         faults.push(ScheduledFault::new(at(1 + number as u64), fault).lasting(lasts));
     }
@@ -130,7 +132,7 @@ fn busy_scenario() -> Scenario {
         faults,
         duration: Duration::from_secs(15),
         checks: Checks::Only(vec!["recipe".into()]),
-        ..Scenario::new("busy", SystemChoice::own(), Cluster::of_size(5))
+        ..Scenario::new("busy", SystemChoice::own(), Topology::of_size(5))
     };
     scenario.network.link.delay =
         Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(5));
@@ -260,7 +262,7 @@ fn operations_that_only_pass_the_time_are_left_out() {
             ..WorkloadOptions::of(1, &[("write", 1)])
         },
         duration: Duration::from_secs(5),
-        ..Scenario::new("patient", SystemChoice::own(), Cluster::of_size(1))
+        ..Scenario::new("patient", SystemChoice::own(), Topology::of_size(1))
     };
     scenario.network.link.delay = Distribution::Constant(Duration::from_millis(10));
 
@@ -301,7 +303,7 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
         .checker(never_more);
     let scenario = Scenario {
         workload: WorkloadOptions::of(4, &[("buy", 1)]),
-        ..Scenario::new("sale", SystemChoice::of(shop.description()), Cluster::of_size(1))
+        ..Scenario::new("sale", SystemChoice::of(shop.description()), Topology::of_size(1))
     };
 
     let shrunk = shrunk(&shop, &scenario);

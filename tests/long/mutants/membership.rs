@@ -25,9 +25,9 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+    ConcreteFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
 use elara_simulation::world::nemesis::HealScope;
 use support::clusters::Described;
@@ -357,7 +357,7 @@ static MEMBERSHIP: Description = Description {
     ..Description::new("greeters")
 };
 
-fn at(millis: u64, fault: Fault) -> ScheduledFault {
+fn at(millis: u64, fault: ConcreteFault) -> ScheduledFault {
     ScheduledFault::new(Instant::ZERO + Duration::from_millis(millis), fault)
 }
 
@@ -368,7 +368,7 @@ fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFau
         workload,
         faults,
         duration: Duration::from_secs(8),
-        ..Scenario::new("mutants", SystemChoice::of(system), Cluster::of_size(nodes))
+        ..Scenario::new("mutants", SystemChoice::of(system), Topology::of_size(nodes))
     };
 
     let fast = Duration::from_millis(1);
@@ -379,7 +379,7 @@ fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFau
 
 fn run_gossip(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
     let restart = Some(Distribution::Constant(Duration::from_millis(10)));
-    let crash = Fault::Crash { target: Target::Node(NodeId(3)), restart };
+    let crash = ConcreteFault::Crash { target: Target::Node(NodeId(3)), restart };
     let detects_failures = heal_scope == HealScope::Majority;
 
     // Records that overwrite each other at random become equal in the end, by chance. So the limit
@@ -413,13 +413,13 @@ fn run_membership(mistake: Mistake, seed: u64) -> RunReport {
             flapping: None,
             keeps_in_flight: false,
         };
-        at(begin, Fault::Partition(cut)).lasting(Some(Duration::from_millis(millis)))
+        at(begin, ConcreteFault::Partition(cut)).lasting(Some(Duration::from_millis(millis)))
     };
 
     let restart = Some(Distribution::Constant(Duration::from_millis(1_500)));
     let alone: Vec<Range<u32>> = (0..nodes).map(|node| node..node + 1).collect();
     let faults = vec![
-        at(500, Fault::Crash { target: Target::Node(NodeId(0)), restart }),
+        at(500, ConcreteFault::Crash { target: Target::Node(NodeId(0)), restart }),
         cut(3_500, &[0..2, 2..nodes], 2_000),
         cut(7_500, &alone, 400),
     ];

@@ -22,8 +22,8 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{ConcreteFault, ScheduledFault, Target};
 use support::Mutants;
 use support::clusters::opaque;
 
@@ -250,7 +250,7 @@ impl Node for PaxosNode {
 fn wipes() -> Vec<ScheduledFault> {
     let wipe = |time: u32| {
         let restart = Some(Distribution::Constant(Duration::from_millis(2)));
-        let crash = Fault::Crash { target: Target::Node(NodeId(0)), restart };
+        let crash = ConcreteFault::Crash { target: Target::Node(NodeId(0)), restart };
         ScheduledFault::new(Instant::ZERO + Duration::from_millis(u64::from(time) * 15), crash)
     };
     (1..100).map(wipe).collect()
@@ -261,7 +261,7 @@ fn run(mistake: Mistake, faults: Vec<ScheduledFault>, seed: u64) -> RunReport {
         workload: WorkloadOptions::default(),
         faults,
         duration: Duration::from_secs(4),
-        ..Scenario::new("race", SystemChoice::own(), Cluster::of_size(NODES))
+        ..Scenario::new("race", SystemChoice::own(), Topology::of_size(NODES))
     };
     let link = &mut scenario.network.link;
     link.delay = Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(8));

@@ -23,7 +23,7 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use support::Mutants;
 use support::clusters::opaque;
 
@@ -207,7 +207,7 @@ fn run<N: Node<Message: Hash>>(
     let mut scenario = Scenario {
         workload: WorkloadOptions::default(),
         duration: Duration::from_secs(2),
-        ..Scenario::new("plain", SystemChoice::own(), Cluster::of_size(NODES as usize))
+        ..Scenario::new("plain", SystemChoice::own(), Topology::of_size(NODES as usize))
     };
     let link = &mut scenario.network.link;
     link.delay = Distribution::Uniform(millis(1), millis(8));

@@ -7,7 +7,7 @@ use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::fault::{ConcreteFault, Target};
 use serde_json::{Value, json};
 
 use crate::programs::deployment::{IDLE, parse};
@@ -37,7 +37,9 @@ fn a_longer_run_has_more_faults_and_some_seeds_kill_all_or_slow_a_link() {
     });
 
     assert!(long.len() > 2 * short.len(), "{} and {}", short.len(), long.len());
-    assert!(long.iter().any(|fault| matches!(fault, Fault::Crash { target: Target::All, .. })));
+    assert!(
+        long.iter().any(|fault| matches!(fault, ConcreteFault::Crash { target: Target::All, .. }))
+    );
 
     let kinds: BTreeSet<_> =
         long.iter().filter(|fault| !fault.is_repair()).map(|fault| fault.kind().name()).collect();

@@ -24,10 +24,10 @@ use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::{ClientGroup, Repair, Routing, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
-use elara_simulation::world::cluster::{Cluster, NodeName, Region};
+use elara_simulation::world::cluster::{NodeName, Region, Topology};
 use elara_simulation::world::fault::{
-    ClockFault, DamageKind, DiskFault, DropMessage, EventFilter, Fault, FileDamage, LinkChange,
-    LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ClockFault, ConcreteFault, DamageKind, DiskFault, DropMessage, EventFilter, FileDamage,
+    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
@@ -103,7 +103,7 @@ fn change() -> BoxedStrategy<LinkChange> {
         .boxed()
 }
 
-fn partition() -> BoxedStrategy<Fault> {
+fn partition() -> BoxedStrategy<ConcreteFault> {
     let shape = prop_oneof![
         Just(PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)])),
         Just(PartitionShape::Sides(vec![
@@ -126,7 +126,7 @@ fn partition() -> BoxedStrategy<Fault> {
 
     (shape, mode, of(duration()), any::<bool>())
         .prop_map(|(shape, mode, flapping, keeps_in_flight)| {
-            Fault::Partition(Partition { shape, mode, flapping, keeps_in_flight })
+            ConcreteFault::Partition(Partition { shape, mode, flapping, keeps_in_flight })
         })
         .boxed()
 }
@@ -166,7 +166,7 @@ fn disk_fault() -> BoxedStrategy<DiskFault> {
         .boxed()
 }
 
-fn power_failure() -> BoxedStrategy<Fault> {
+fn power_failure() -> BoxedStrategy<ConcreteFault> {
     let again = (probability(), duration(), of(1_u64..1_000));
     let losses =
         prop::sample::subsequence(vec!["rename~1 a b", "writes a/b", "bytes:1..2 c"], 0..=3);
@@ -175,7 +175,7 @@ fn power_failure() -> BoxedStrategy<Fault> {
     (target(), duration(), of(distribution()), again, of(losses), duration())
         .prop_map(|(target, within, restart, again, losses, aim)| {
             let (again, again_within, again_after_operations) = again;
-            Fault::PowerFailure(PowerFailure {
+            ConcreteFault::PowerFailure(PowerFailure {
                 target,
                 within,
                 restart,
@@ -190,14 +190,14 @@ fn power_failure() -> BoxedStrategy<Fault> {
 }
 
 /// A fault, and whether it can last for a stated time.
-fn fault() -> BoxedStrategy<(Fault, bool)> {
+fn fault() -> BoxedStrategy<(ConcreteFault, bool)> {
     let clock = (of(any::<i32>()), of(-500_000_i64..500_000), duration());
     let lasting = prop_oneof![
         partition(),
         (change(), any::<bool>()).prop_map(|(change, both_ways)| {
             let from = Target::Region(0);
             let to = Target::Leader;
-            Fault::Link(LinkFault { from, to, both_ways, change })
+            ConcreteFault::Link(LinkFault { from, to, both_ways, change })
         }),
         target().prop_map(|target| MachineFault::Pause.on(target)),
         (target(), duration())
@@ -213,35 +213,35 @@ fn fault() -> BoxedStrategy<(Fault, bool)> {
         (of(select(vec!["append", "vote"])), 1_u64..99).prop_map(|(kind, nth)| {
             let from = Target::Any;
             let to = Target::Node(NodeId(0));
-            Fault::DropMessage(DropMessage { from, to, kind: kind.map(str::to_owned), nth })
+            ConcreteFault::DropMessage(DropMessage { from, to, kind: kind.map(str::to_owned), nth })
         }),
         (target(), of(distribution()))
-            .prop_map(|(target, restart)| Fault::Crash { target, restart }),
+            .prop_map(|(target, restart)| ConcreteFault::Crash { target, restart }),
         power_failure(),
-        target().prop_map(|target| Fault::Restart { target }),
+        target().prop_map(|target| ConcreteFault::Restart { target }),
         (target(), of(distribution()))
-            .prop_map(|(target, restart)| Fault::Wipe { target, restart }),
+            .prop_map(|(target, restart)| ConcreteFault::Wipe { target, restart }),
         maintenance(),
-        Just(Fault::Reconfigure { members: Target::List(vec![Target::Node(NodeId(2))]) }),
-        target().prop_map(|target| Fault::Heal { target }),
+        Just(ConcreteFault::Reconfigure { members: Target::List(vec![Target::Node(NodeId(2))]) }),
+        target().prop_map(|target| ConcreteFault::Heal { target }),
     ];
 
     prop_oneof![lasting.prop_map(|fault| (fault, true)), momentary.prop_map(|fault| (fault, false))]
         .boxed()
 }
 
-fn maintenance() -> BoxedStrategy<Fault> {
+fn maintenance() -> BoxedStrategy<ConcreteFault> {
     let kinds = select(vec![DamageKind::Flip, DamageKind::Zero, DamageKind::Truncate]);
     prop_oneof![
         (target(), of(distribution()), duration())
-            .prop_map(|(target, restart, grace)| Fault::Stop { target, restart, grace }),
-        (target(), of(Just("v2")), duration()).prop_map(|(target, version, gap)| Fault::Upgrade(
-            Upgrade { version, gap, ..Upgrade::of(target) }
-        )),
+            .prop_map(|(target, restart, grace)| ConcreteFault::Stop { target, restart, grace }),
+        (target(), of(Just("v2")), duration()).prop_map(|(target, version, gap)| {
+            ConcreteFault::Upgrade(Upgrade { version, gap, ..Upgrade::of(target) })
+        }),
         (target(), duration(), of(distribution()))
-            .prop_map(|(target, age, restart)| Fault::Restore { target, age, restart }),
+            .prop_map(|(target, age, restart)| ConcreteFault::Restore { target, age, restart }),
         (target(), kinds, of(0_u64..9_999)).prop_map(|(target, kind, offset)| {
-            Fault::Damage(FileDamage { offset, ..FileDamage::of(target, "*.wal", kind) })
+            ConcreteFault::Damage(FileDamage { offset, ..FileDamage::of(target, "*.wal", kind) })
         }),
     ]
     .boxed()
@@ -266,7 +266,7 @@ fn scheduled() -> BoxedStrategy<ScheduledFault> {
         .boxed()
 }
 
-fn targets_trigger_node(fault: &Fault) -> bool {
+fn targets_trigger_node(fault: &ConcreteFault) -> bool {
     fault.targets().iter().any(|target| target.contains_trigger_node())
 }
 
@@ -551,10 +551,10 @@ fn with_expectations() -> BoxedStrategy<Scenario> {
                     about: text,
                     seed,
                     system: SystemChoice::named("raft-kv"),
-                    cluster: Cluster {
+                    cluster: Topology {
                         kinds: Vec::new(),
                         regions: vec![region("east", [0, 1]), region("west", [2, 3])],
-                        ..Cluster::of_size(5)
+                        ..Topology::of_size(5)
                     },
                     network: NetworkOptions::default(),
                     disk: DiskOptions::default(),

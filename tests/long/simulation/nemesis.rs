@@ -15,12 +15,12 @@ use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::fault::{
-    DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault,
-    Target, Trigger,
+    ConcreteFault, DiskFault, MachineFault, Partition, PartitionMode, PartitionShape,
+    ScheduledFault, Target, Trigger,
 };
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
 
-fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
+fn every(seconds: u64, lasts: Option<u64>, fault: ConcreteFault) -> Generator {
     let mean = |seconds| Distribution::Exponential(Duration::from_secs(seconds));
     Generator { every: mean(seconds), in_turn: false, lasts: lasts.map(mean), fault, trigger: None }
 }
@@ -29,7 +29,7 @@ fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
 fn with_pauses_and_crashes() -> Scenario {
     let mut scenario = support::paused_leader();
     let restart = Some(Distribution::Constant(Duration::from_millis(300)));
-    let crashes = every(3, None, Fault::Crash { target: Target::TriggerNode, restart });
+    let crashes = every(3, None, ConcreteFault::Crash { target: Target::TriggerNode, restart });
     scenario.coverage.clear();
     scenario.nemesis = Nemesis::Generators(vec![
         every(2, Some(1), MachineFault::Pause.on(Target::Any)),
@@ -187,7 +187,7 @@ fn a_fault_without_effect_makes_a_run_unknown_only_if_it_is_listed() {
     let restart = None;
     let never = ScheduledFault::new(
         Instant::ZERO + Duration::from_secs(3),
-        Fault::Crash { target: Target::TriggerNode, restart },
+        ConcreteFault::Crash { target: Target::TriggerNode, restart },
     )
     .trigger(Some(Trigger::DiskOperation(1 << 40)));
 
@@ -213,7 +213,7 @@ fn a_partition_of_a_node_from_itself_makes_the_run_unknown() {
         keeps_in_flight: true,
     };
     let at = Instant::ZERO + Duration::from_secs(3);
-    scenario.faults = vec![ScheduledFault::new(at, Fault::Partition(partition))];
+    scenario.faults = vec![ScheduledFault::new(at, ConcreteFault::Partition(partition))];
 
     let reasons = support::run(&scenario, 1, &[]).unknown_because;
     assert!(reasons[0].contains("there is no link between the nodes that it named"), "{reasons:?}");
@@ -226,7 +226,7 @@ fn with_four_nodes_down(heal_scope: HealScope) -> Scenario {
     scenario.heal_scope = Some(heal_scope);
     let target = Target::List((1..5).map(|node| Target::Node(NodeId(node))).collect());
     let at = Instant::ZERO + Duration::from_secs(5);
-    scenario.faults.push(ScheduledFault::new(at, Fault::Crash { target, restart: None }));
+    scenario.faults.push(ScheduledFault::new(at, ConcreteFault::Crash { target, restart: None }));
     scenario
 }
 

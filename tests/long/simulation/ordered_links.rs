@@ -21,8 +21,10 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::options::RecordingLevel;
-use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
+use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::{
+    ConcreteFault, Partition, PartitionMode, PartitionShape, Target,
+};
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 use support::builder::SimulationBuilder;
@@ -134,7 +136,7 @@ fn run(seed: u64, links: Links) -> RunReport {
         network: NetworkOptions { link, ordered, ..NetworkOptions::default() },
         nemesis: Nemesis::Swarm(Vec::new()),
         duration: Duration::from_secs(20),
-        ..Scenario::new("streams", SystemChoice::of(&STREAMS), Cluster::of_size(4))
+        ..Scenario::new("streams", SystemChoice::of(&STREAMS), Topology::of_size(4))
     };
 
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
@@ -184,7 +186,7 @@ fn a_one_way_cut_stops_both_directions() {
     let outcome = SimulationBuilder::new(|_| Streamer::default())
         .nodes(2)
         .network(NetworkOptions { ordered: true, ..NetworkOptions::default() })
-        .fault_for(second, second, Fault::Partition(one_way))
+        .fault_for(second, second, ConcreteFault::Partition(one_way))
         .duration(3 * second)
         .recording(RecordingLevel::Trace)
         .simulate();
@@ -207,7 +209,7 @@ fn a_one_way_cut_stops_both_directions() {
 #[test]
 fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
     let downs = |flapping: u64| {
-        let fault = Fault::Partition(Partition {
+        let fault = ConcreteFault::Partition(Partition {
             shape: PartitionShape::Isolate(Target::Node(NodeId(0))),
             mode: PartitionMode::Cut,
             flapping: Some(Duration::from_millis(flapping)),

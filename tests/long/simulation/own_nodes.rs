@@ -19,7 +19,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::nemesis::Nemesis;
 use support::clusters::opaque;
 use support::folder::TestFolder;
@@ -150,7 +150,7 @@ fn built_in_checkers_also_check_custom_nodes() {
         workload: workload.clone(),
         checks: Checks::Only(names.iter().map(ToString::to_string).collect()),
         duration: Duration::from_secs(2),
-        ..Scenario::new("registers", SystemChoice::own(), Cluster::of_size(3))
+        ..Scenario::new("registers", SystemChoice::own(), Topology::of_size(3))
     };
     let run = |scenario: &Scenario| {
         run_on(&system, scenario, &RunOptions::default()).expect("it can be run")

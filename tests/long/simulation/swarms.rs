@@ -10,7 +10,7 @@ use elara_run::expand;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
-use elara_simulation::world::fault::{Fault, MachineFault, ScheduledFault, Target};
+use elara_simulation::world::fault::{ConcreteFault, MachineFault, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::sample::saved_seed_first;
@@ -216,7 +216,7 @@ fn a_swarm_can_keep_or_lose_messages_in_flight_when_a_link_is_cut() {
         let scenario = cheap_swarm("raft-kv", &[&format!(r#"nemesis={{"swarm":{kinds:?}}}"#)]);
         let faults = (1..=20).flat_map(|seed| expanded_after_run(&scenario, seed).faults);
         let keeps_in_flight_of = |scheduled: ScheduledFault| match scheduled.fault {
-            Fault::Partition(partition) => Some(partition.keeps_in_flight),
+            ConcreteFault::Partition(partition) => Some(partition.keeps_in_flight),
             _ => None,
         };
         faults.filter_map(keeps_in_flight_of).collect()

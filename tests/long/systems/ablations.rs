@@ -14,7 +14,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use support::clusters::Described;
 
 /// A system of your own is held to its ablations like those that come with elara.
@@ -42,7 +42,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         ablations: vec![pair],
         duration: Duration::from_secs(1),
         workload: WorkloadOptions::of(1, &[("read", 1)]),
-        ..Scenario::new("calm", SystemChoice::of(&PLACEBO), Cluster::of_size(1))
+        ..Scenario::new("calm", SystemChoice::of(&PLACEBO), Topology::of_size(1))
     };
     let options = AblateOptions { seeds: 3, ..AblateOptions::default() };
     let row = |tested: &dyn System| ablate(tested, &scenario, &options).expect("it runs").remove(0);

@@ -10,7 +10,9 @@ use elara_base::trace::FaultKind;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
-use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, ScheduledFault, Target};
+use elara_simulation::world::fault::{
+    ConcreteFault, DiskFault, MachineFault, ScheduledFault, Target,
+};
 
 /// The total power failure at 8 s, while the syncs of these nodes lie from 4 s to 10 s.
 fn lying(nodes: &[u32]) -> Scenario {
@@ -105,7 +107,7 @@ const ONE_LYING_DISK: &str = r#"{ "elara": 1, "name": "one-lying-disk",
 #[test]
 fn a_lying_disk_may_be_replaced() {
     let mut scenario = lying(&[1]);
-    let wipe = Fault::Wipe { target: Target::Node(NodeId(1)), restart: None };
+    let wipe = ConcreteFault::Wipe { target: Target::Node(NodeId(1)), restart: None };
     scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     scenario.faults.push(ScheduledFault::new(Instant::ZERO + Duration::from_secs(6), wipe));
     for report in runs(&scenario) {

@@ -14,7 +14,9 @@ use elara_base::system::SystemConfig;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
+use elara_simulation::world::fault::{
+    ConcreteFault, Partition, PartitionMode, PartitionShape, Target,
+};
 use elara_systems::gossip_membership::GossipMembership;
 use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
 use support::builder::SimulationBuilder;
@@ -117,7 +119,7 @@ fn an_isolated_leader_steps_down_before_another_one_leads() {
             let outcome = SimulationBuilder::new(move |_| GossipMembership::new(settings))
                 .nodes(nodes)
                 .seed(seed)
-                .fault(Duration::from_secs(10), Fault::Partition(cut))
+                .fault(Duration::from_secs(10), ConcreteFault::Partition(cut))
                 .duration(Duration::from_secs(25))
                 .checker(OneLeader::default())
                 .simulate();
@@ -145,7 +147,7 @@ fn crash(nodes: usize, seed: u64) -> Outcome {
         .nodes(nodes)
         .seed(seed)
         .loss(Probability::per_million(50_000))
-        .fault(at, Fault::Crash { target: node, restart: None })
+        .fault(at, ConcreteFault::Crash { target: node, restart: None })
         .duration(at + within)
         .checker(CrashIsKnown { nodes, within, stopped: None, known_by })
         .simulate()

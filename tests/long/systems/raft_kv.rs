@@ -16,10 +16,10 @@ use elara_simulation::Simulation;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::outcome::Outcome;
-use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
-    Target,
+    ConcreteFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ScheduledFault, Target,
 };
 use elara_systems::components::engine::EngineOptions;
 use elara_systems::raft_kv::RaftKv;
@@ -70,7 +70,7 @@ const ON_REQUEST: [&str; 3] = ["sequential-consistency", "causal-consistency", "
 
 impl Situation {
     /// Adds a fault. Its times are in milliseconds.
-    fn with_fault(mut self, at: u64, lasts: Option<u64>, fault: Fault) -> Self {
+    fn with_fault(mut self, at: u64, lasts: Option<u64>, fault: ConcreteFault) -> Self {
         let lasts = lasts.map(Duration::from_millis);
         let at = Instant::ZERO + Duration::from_millis(at);
         self.faults.push(ScheduledFault::new(at, fault).lasting(lasts));
@@ -93,7 +93,7 @@ impl Situation {
         };
         let mut options = SimulationOptions {
             seed: self.seed,
-            cluster: Cluster::of_size(self.nodes),
+            cluster: Topology::of_size(self.nodes),
             workload: WorkloadOptions {
                 clients: vec![group],
                 operations,
@@ -133,25 +133,25 @@ const OPERATIONS: &[(&str, u32)] = &[
     ("read-bounded", 2),
 ];
 
-fn sides(first: &[u32], second: &[u32]) -> Fault {
+fn sides(first: &[u32], second: &[u32]) -> ConcreteFault {
     let side =
         |nodes: &[u32]| Target::List(nodes.iter().map(|&n| Target::Node(NodeId(n))).collect());
     cut(PartitionShape::Sides(vec![side(first), side(second)]))
 }
 
-fn cut(shape: PartitionShape) -> Fault {
+fn cut(shape: PartitionShape) -> ConcreteFault {
     let mode = PartitionMode::Cut;
-    Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
+    ConcreteFault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
 }
 
-fn reconfigure(nodes: &[u32]) -> Fault {
+fn reconfigure(nodes: &[u32]) -> ConcreteFault {
     let members = nodes.iter().map(|&n| Target::Node(NodeId(n))).collect();
-    Fault::Reconfigure { members: Target::List(members) }
+    ConcreteFault::Reconfigure { members: Target::List(members) }
 }
 
-fn wipe(target: Target) -> Fault {
+fn wipe(target: Target) -> ConcreteFault {
     let restart = Some(Distribution::Constant(Duration::from_millis(200)));
-    Fault::Wipe { target, restart }
+    ConcreteFault::Wipe { target, restart }
 }
 
 fn reached(outcome: &Outcome, point: &str) -> u64 {
@@ -334,7 +334,7 @@ fn a_crash_of_the_leader_in_every_second_leaves_reads_linearizable() {
     let mut situation = Situation { nodes: 5, routing: Routing::Roaming, ..Situation::default() };
     for second in 1..8 {
         let restart = Some(Distribution::Constant(Duration::from_millis(300)));
-        let crash = Fault::Crash { target: Target::Leader, restart };
+        let crash = ConcreteFault::Crash { target: Target::Leader, restart };
         situation = situation.with_fault(second * 1_000, None, crash);
     }
 
@@ -366,7 +366,7 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
             ..Situation::default()
         }
         .with_fault(0, Some(4_000), cut(PartitionShape::Pairs(vec![(NodeId(0), NodeId(2))])))
-        .with_fault(415, None, Fault::PowerFailure(PowerFailure::of(voter(), restart)))
+        .with_fault(415, None, ConcreteFault::PowerFailure(PowerFailure::of(voter(), restart)))
         .with_fault(415, Some(3_000), cut(PartitionShape::OneWay(Target::Node(NodeId(0)), voter())))
         .run()
     };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
 use elara_run::report::RunVerdict;
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::ConcreteFault;
 
 #[test]
 fn recovery_may_be_interrupted_after_each_of_its_disk_operations() {
@@ -18,7 +18,7 @@ fn recovery_may_be_interrupted_after_each_of_its_disk_operations() {
     let mut interrupted = 0;
     for k in 1.. {
         for fault in &mut scenario.faults {
-            if let Fault::PowerFailure(failure) = &mut fault.fault {
+            if let ConcreteFault::PowerFailure(failure) = &mut fault.fault {
                 failure.restart =
                     Some(Distribution::Uniform(Duration::ZERO, Duration::from_secs(1)));
                 failure.again = Probability::NEVER;

@@ -14,7 +14,7 @@ use elara_base::trace::{Event, Fact, FaultKind, Stop};
 use elara_run::report::RunReport;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::step::{Firings, MessageName, Step, first_word};
-use elara_simulation::world::fault::{Fault, HELLO};
+use elara_simulation::world::fault::{ConcreteFault, HELLO};
 
 /// Orders the steps: the number of the event after which a step belongs, and that of its own event.
 type SortKey = (u64, u64);
@@ -104,7 +104,7 @@ impl TraceReader<'_> {
     fn action_of(&self, event: &Event) -> Option<(NodeId, &'static str)> {
         let Fact::FaultBegan { index, kind: FaultKind::Action } = event.fact else { return None };
         let span = self.run.overview.faults.iter().find(|span| span.index == index)?;
-        let Fault::Action { action, .. } = span.fault else { return None };
+        let ConcreteFault::Action { action, .. } = span.fault else { return None };
         Some((span.nodes[0], action?))
     }
 

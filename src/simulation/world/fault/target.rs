@@ -2,9 +2,9 @@
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::world::cluster::{Cluster, NodeName};
+use crate::world::cluster::{NodeName, Topology};
 use crate::world::fault::{
-    DropMessage, Fault, FileDamage, LinkFault, Partition, PartitionShape, PowerFailure,
+    ConcreteFault, DropMessage, FileDamage, LinkFault, Partition, PartitionShape, PowerFailure,
     ScheduledFault, Trigger, Upgrade,
 };
 
@@ -30,7 +30,7 @@ pub enum Target {
     LeaderOf(Box<Target>),
     /// A random running one of these nodes that leads no group.
     FollowerOf(Box<Target>),
-    /// The nodes of the [named role](Cluster::roles) with this index.
+    /// The nodes of the [named role](Topology::roles) with this index.
     Role(u32),
     /// A random majority of minimal size.
     Majority,
@@ -105,7 +105,7 @@ impl Target {
 
     /// The nodes of the target, in order; `None` if they are only known during the run.
     #[must_use]
-    pub fn nodes(&self, cluster: &Cluster) -> Option<Vec<NodeId>> {
+    pub fn nodes(&self, cluster: &Topology) -> Option<Vec<NodeId>> {
         let mut nodes = match self {
             Self::Node(node) => vec![*node],
             Self::Region(region) => cluster.regions[*region].nodes.clone(),
@@ -137,7 +137,7 @@ impl Target {
 macro_rules! targets {
     ($fault:expr) => {
         match $fault {
-            Fault::Partition(Partition { shape, .. }) => match shape {
+            ConcreteFault::Partition(Partition { shape, .. }) => match shape {
                 PartitionShape::Sides(sides) => sides.into_iter().collect(),
                 PartitionShape::Isolate(target) | PartitionShape::Bridge(target) => vec![target],
                 PartitionShape::OneWay(from, to) => vec![from, to],
@@ -146,26 +146,26 @@ macro_rules! targets {
                 | PartitionShape::RandomShape
                 | PartitionShape::Pairs(_) => Vec::new(),
             },
-            Fault::Link(LinkFault { from, to, .. })
-            | Fault::DropMessage(DropMessage { from, to, .. }) => vec![from, to],
-            Fault::PowerFailure(PowerFailure { target, .. })
-            | Fault::Crash { target, .. }
-            | Fault::Restart { target }
-            | Fault::Wipe { target, .. }
-            | Fault::Stop { target, .. }
-            | Fault::Upgrade(Upgrade { target, .. })
-            | Fault::Restore { target, .. }
-            | Fault::Damage(FileDamage { target, .. })
-            | Fault::Administer { server: target, .. }
-            | Fault::Machine { target, .. }
-            | Fault::Action { target, .. }
-            | Fault::Reconfigure { members: target }
-            | Fault::Heal { target } => vec![target],
+            ConcreteFault::Link(LinkFault { from, to, .. })
+            | ConcreteFault::DropMessage(DropMessage { from, to, .. }) => vec![from, to],
+            ConcreteFault::PowerFailure(PowerFailure { target, .. })
+            | ConcreteFault::Crash { target, .. }
+            | ConcreteFault::Restart { target }
+            | ConcreteFault::Wipe { target, .. }
+            | ConcreteFault::Stop { target, .. }
+            | ConcreteFault::Upgrade(Upgrade { target, .. })
+            | ConcreteFault::Restore { target, .. }
+            | ConcreteFault::Damage(FileDamage { target, .. })
+            | ConcreteFault::Administer { server: target, .. }
+            | ConcreteFault::Machine { target, .. }
+            | ConcreteFault::Action { target, .. }
+            | ConcreteFault::Reconfigure { members: target }
+            | ConcreteFault::Heal { target } => vec![target],
         }
     };
 }
 
-impl Fault {
+impl ConcreteFault {
     /// All targets, in the order in which they are resolved.
     #[must_use]
     pub fn targets(&self) -> Vec<&Target> {
@@ -174,7 +174,7 @@ impl Fault {
 
     /// Narrows the target `all` so that it leaves out the nodes that are exempt from random faults.
     /// Repairs, actions, and faults with several targets stay as they are.
-    pub fn spare(&mut self, cluster: &Cluster) {
+    pub fn spare(&mut self, cluster: &Topology) {
         if !cluster.spared.is_empty()
             && self.is_disturbance()
             && let [target] = &mut self.targets_mut()[..]

@@ -8,7 +8,7 @@ use elara_base::node::intervention::Intervention;
 use serde::{Deserialize, Serialize};
 
 use crate::world::fault::{
-    ClockFault, DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape,
+    ClockFault, ConcreteFault, DiskFault, MachineFault, Partition, PartitionMode, PartitionShape,
 };
 use crate::world::network::effect::Impairment;
 
@@ -189,7 +189,7 @@ impl DataEffect {
     }
 }
 
-impl Fault {
+impl ConcreteFault {
     /// Classifies the fault by its effects on processes, data, clocks and links, so that other code
     /// can ask about an effect without listing kinds of faults.
     #[must_use]

@@ -56,8 +56,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
 use elara_base::system::deployment::Deployment;
 
-use crate::world::cluster::{Cluster, Region};
-use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target, Trigger};
+use crate::world::cluster::{Region, Topology};
+use crate::world::fault::{ConcreteFault, MachineFault, ScheduledFault, Target, Trigger};
 pub use crate::world::nemesis::swarm::allowed::{AllowedFaults, StepFaults};
 use crate::world::nemesis::swarm::bad_network::BadNetwork;
 use crate::world::nemesis::swarm::choice::FaultChoice;
@@ -124,7 +124,7 @@ pub(crate) const PRESCHEDULED_FAULTS: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SwarmScope {
     /// The nodes.
-    pub cluster: Cluster,
+    pub cluster: Topology,
     /// The system, with its assumptions.
     pub system: &'static Description,
     /// The deployment, if the nodes are real servers.
@@ -134,7 +134,7 @@ pub struct SwarmScope {
     /// Whether the messages of each link arrive once and in order.
     pub has_ordered_links: bool,
     /// The faults that the scenario states in full, such as commands.
-    pub stated: Vec<Fault>,
+    pub stated: Vec<ConcreteFault>,
 }
 
 /// The limits that the experiment of one seed sets to its swarm.
@@ -421,7 +421,7 @@ impl Swarm {
             let mut sampler =
                 FaultSampler::new(scope, stream.word(), &victim, scope.reaction() / 16);
             let mut fault = slow.draw(&mut sampler).swap_remove(0).fault;
-            if let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
+            if let ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
                 disk.slower = disk.slower.min(Some(PERMANENT_SLOWDOWN_MAX));
             }
 
@@ -447,7 +447,7 @@ impl Swarm {
         if scope.system.has_actions() {
             for _ in 0..stream.one_of(&ACTION_COUNTS) {
                 let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
-                let action = Fault::Action { target: Target::All, action: None };
+                let action = ConcreteFault::Action { target: Target::All, action: None };
                 faults.push(ScheduledFault::new(at, action));
             }
         }

@@ -2,7 +2,7 @@
 
 use elara_base::trace::Endpoint;
 
-use crate::world::cluster::Cluster;
+use crate::world::cluster::Topology;
 use crate::world::fault::Target;
 
 /// A client, as the network sees it.
@@ -24,7 +24,7 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
-    pub fn new(cluster: &Cluster, clients: &[ClientLocation]) -> Self {
+    pub fn new(cluster: &Topology, clients: &[ClientLocation]) -> Self {
         let regions = cluster
             .nodes()
             .map(|node| cluster.region_of(node))

@@ -8,15 +8,15 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::trace::{Endpoint, LinkSet};
 
-use crate::world::cluster::Cluster;
-use crate::world::fault::{DropMessage, Fault, LinkFault, PartitionShape, Target};
+use crate::world::cluster::Topology;
+use crate::world::fault::{ConcreteFault, DropMessage, LinkFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
 
 /// Makes the random choices of a partition: for example, `RandomSides` may become the sides
 /// `n1, n3` and `n2`. An empty list of pairs cuts nothing.
 pub fn draw_shape(
     shape: &PartitionShape,
-    cluster: &Cluster,
+    cluster: &Topology,
     stream: &mut Stream,
 ) -> PartitionShape {
     let mut nodes = cluster.exposed();
@@ -123,14 +123,14 @@ pub fn fault_links(endpoints: &Endpoints, fault: &LinkFault) -> LinkSet {
     links
 }
 
-impl Fault {
+impl ConcreteFault {
     /// The links between nodes on which this fault lets no message pass while it is active. For the
     /// state of the network, which other faults affect too, ask `Health`.
     ///
     /// # Panics
     /// Unless its targets are resolved, as they are in the report of a run.
     #[must_use]
-    pub fn severed_links(&self, cluster: &Cluster) -> LinkSet {
+    pub fn severed_links(&self, cluster: &Topology) -> LinkSet {
         let endpoints = Endpoints::new(cluster, &[]);
         match self {
             Self::Partition(partition) if self.traits().severs_links() => {
@@ -182,7 +182,7 @@ mod tests {
     use elara_base::primitives::random::Purpose;
 
     use super::*;
-    use crate::world::cluster::{Cluster, Region};
+    use crate::world::cluster::{Region, Topology};
     use crate::world::fault::{LinkChange, Target};
     use crate::world::network::endpoints::ClientLocation;
 
@@ -190,13 +190,13 @@ mod tests {
     /// in no region.
     fn coasts() -> Endpoints {
         let ids = |range: std::ops::Range<u32>| range.map(NodeId).collect();
-        let cluster = Cluster {
+        let cluster = Topology {
             kinds: Vec::new(),
             regions: vec![
                 Region { name: "east".into(), nodes: ids(0..3) },
                 Region { name: "west".into(), nodes: ids(3..5) },
             ],
-            ..Cluster::of_size(5)
+            ..Topology::of_size(5)
         };
         let client = |region| ClientLocation { region, stream_name: 0 };
         Endpoints::new(&cluster, &[client(Some(0)), client(Some(1)), client(None)])
@@ -204,12 +204,12 @@ mod tests {
 
     fn of_size(size: usize) -> Endpoints {
         let client = ClientLocation { region: None, stream_name: 0 };
-        Endpoints::new(&Cluster::of_size(size), &[client])
+        Endpoints::new(&Topology::of_size(size), &[client])
     }
 
     fn cut(endpoints: &Endpoints, shape: &PartitionShape, stream_id: u64) -> LinkSet {
         let mut stream = Stream::new(1, Purpose::Fault, stream_id, 0);
-        let cluster = Cluster::of_size(endpoints.nodes().count());
+        let cluster = Topology::of_size(endpoints.nodes().count());
         partition_links(endpoints, &draw_shape(shape, &cluster, &mut stream))
     }
 

@@ -36,7 +36,7 @@ fn network(link: LinkOptions) -> Network {
 
 fn network_of(size: usize, link: LinkOptions) -> Network {
     let options = NetworkOptions { link, ..NetworkOptions::default() };
-    Network::new(42, &Cluster::of_size(size), &options, &[])
+    Network::new(42, &Topology::of_size(size), &options, &[])
 }
 
 fn send(network: &mut Network, now: Instant, from: Endpoint, to: Endpoint) -> SendResult {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
 
-use crate::world::fault::{Fault, LinkChange, LinkFault, Target};
+use crate::world::fault::{ConcreteFault, LinkChange, LinkFault, Target};
 use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
@@ -52,7 +52,7 @@ impl BadNetwork {
 
     /// The fault that puts this loss, duplication and delay on the links between nodes. The median
     /// delay is a fraction of `timeout`, the nodes' own timeout, so that it suits any system.
-    pub fn fault(self, scope: &SwarmScope, timeout: Duration) -> Fault {
+    pub fn fault(self, scope: &SwarmScope, timeout: Duration) -> ConcreteFault {
         let chance = |percent| (percent > 0).then(|| Probability::per_million(percent * 10_000));
         let micros = (timeout / self.delay_divisor).as_micros().max(1);
         let median = Duration::from_micros(micros as u64);
@@ -64,7 +64,7 @@ impl BadNetwork {
         };
 
         let nodes = Target::of(&scope.cluster.exposed());
-        Fault::Link(LinkFault { from: nodes.clone(), to: nodes, both_ways: false, change })
+        ConcreteFault::Link(LinkFault { from: nodes.clone(), to: nodes, both_ways: false, change })
     }
 }
 

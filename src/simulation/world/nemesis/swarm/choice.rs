@@ -5,7 +5,7 @@ use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
 use crate::world::fault::{
-    Fault, Intervention, MachineFault, ProcessEffect, ScheduledFault, Target,
+    ConcreteFault, Intervention, MachineFault, ProcessEffect, ScheduledFault, Target,
 };
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
@@ -24,7 +24,7 @@ pub struct FaultChoice {
     pub kind: SwarmKind,
     /// Its name in scenarios and reports.
     pub name: &'static str,
-    /// The [name](Fault::kind) of its faults in a schedule.
+    /// The [name](ConcreteFault::kind) of its faults in a schedule.
     pub family: FaultKind,
     pub weight: u64,
     pub count: VictimCount,
@@ -129,7 +129,7 @@ impl FaultChoice {
     /// All kinds that are possible in this cluster, each with an example fault: the built-in kinds,
     /// the system's *fault points* (places in its code that can be made to misbehave), and the
     /// faults that the scenario states in full.
-    fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, Fault)> {
+    fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, ConcreteFault)> {
         let builtin =
             KINDS.iter().map(|&(kind, name, weight, count, _)| (kind, name, weight, count));
         let points = scope
@@ -139,9 +139,10 @@ impl FaultChoice {
             .map(|&name| (SwarmKind::Point, name, CUSTOM_WEIGHT, VictimCount::Any));
         let stated = scope.stated.iter().enumerate().map(|(index, fault)| {
             let kind = match fault {
-                Fault::Administer { .. } => SwarmKind::Administer,
-                Fault::Machine {
-                    effect: MachineFault::Kernel(Intervention::Execute(_)), ..
+                ConcreteFault::Administer { .. } => SwarmKind::Administer,
+                ConcreteFault::Machine {
+                    effect: MachineFault::Kernel(Intervention::Execute(_)),
+                    ..
                 } => SwarmKind::Execute,
                 _ => SwarmKind::Stated,
             };
@@ -170,7 +171,7 @@ impl FaultChoice {
             // Any example will do, so its seed (0), its victim and its length are arbitrary.
             let mut sampler = FaultSampler::new(scope, 0, nodes.get(..1)?, millis(1));
             let example = choice.draw(&mut sampler).into_iter().next()?.fault;
-            let is_partition = matches!(example, Fault::Partition(_));
+            let is_partition = matches!(example, ConcreteFault::Partition(_));
             Some((Self { family: example.kind(), is_partition, ..choice }, example))
         })
     }
@@ -228,7 +229,7 @@ impl FaultChoice {
     pub fn restrict_in_flight(&self, faults: &mut [ScheduledFault]) {
         let Some(keeps) = self.keeps_in_flight else { return };
         for ScheduledFault { fault, .. } in faults {
-            if let Fault::Partition(partition) = fault {
+            if let ConcreteFault::Partition(partition) = fault {
                 partition.keeps_in_flight = keeps;
             }
         }

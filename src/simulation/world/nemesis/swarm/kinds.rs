@@ -13,8 +13,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::{
-    ClockFault, DEFAULT_GRACE, DiskFault, DropMessage, Fault, FileDamage, Intervention, LinkChange,
-    LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ClockFault, ConcreteFault, DEFAULT_GRACE, DiskFault, DropMessage, FileDamage, Intervention,
+    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Target, Upgrade,
 };
 use crate::world::nemesis::UNAIMED_ONE_IN;
@@ -150,7 +150,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| {
         let nth = sampler.up_to(16);
         let drop = DropMessage { from: sampler.target(), to: Target::All, kind: None, nth };
-        only_if(sampler.has_nodes(2), instantaneous(Fault::DropMessage(drop)))
+        only_if(sampler.has_nodes(2), instantaneous(ConcreteFault::DropMessage(drop)))
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         // Connections within a machine are spared.
@@ -158,7 +158,10 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         only_if(has_peer, intervention(sampler, Intervention::ResetConnections))
     }),
     (SwarmKind::Crash, "crash", 12, Any, |sampler| {
-        instantaneous(Fault::Crash { target: sampler.target(), restart: Some(sampler.restart()) })
+        instantaneous(ConcreteFault::Crash {
+            target: sampler.target(),
+            restart: Some(sampler.restart()),
+        })
     }),
     (SwarmKind::PowerFailureOfOne, "power-failure-of-one", 6, One, power_failure),
     (SwarmKind::PowerFailureOfMajority, "power-failure-of-majority", 3, Majority, |sampler| {
@@ -166,18 +169,28 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     (SwarmKind::PowerFailureOfAll, "power-failure-of-all", 9, All, power_failure),
     (SwarmKind::Wipe, "wipe", 2, One, |sampler| {
-        instantaneous(Fault::Wipe { target: sampler.target(), restart: Some(sampler.restart()) })
+        instantaneous(ConcreteFault::Wipe {
+            target: sampler.target(),
+            restart: Some(sampler.restart()),
+        })
     }),
     (SwarmKind::Stop, "stop", 2, Any, |sampler| {
         let restart = Some(sampler.restart());
-        instantaneous(Fault::Stop { target: sampler.target(), restart, grace: DEFAULT_GRACE })
+        instantaneous(ConcreteFault::Stop {
+            target: sampler.target(),
+            restart,
+            grace: DEFAULT_GRACE,
+        })
     }),
     (SwarmKind::Upgrade, "upgrade", 2, SelfSelected, upgrade),
     // The copy is made when the step begins.
     (SwarmKind::Restore, "restore", 2, One, |sampler| {
         let age = millis(sampler.doubled(250, 4)).min(sampler.scope.span() / 4);
-        let restore =
-            Fault::Restore { target: sampler.target(), age, restart: Some(sampler.restart()) };
+        let restore = ConcreteFault::Restore {
+            target: sampler.target(),
+            age,
+            restart: Some(sampler.restart()),
+        };
         vec![ScheduledFault::new(Instant::ZERO + age, restore)]
     }),
     // Only flipped bits: a node can notice those. It cannot tell a file that was cut off from one
@@ -188,7 +201,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         // Damage to the last records of a log looks like a torn append to any design. So except in
         // a black box, the flipped bit is in the first 8 bytes.
         let offset = (!sampler.host().is_black_box()).then(|| sampler.below(8));
-        instantaneous(Fault::Damage(FileDamage { offset, restart, ..damage }))
+        instantaneous(ConcreteFault::Damage(FileDamage { offset, restart, ..damage }))
     }),
     (SwarmKind::Pause, "pause", 16, Few, |sampler| machine(sampler, MachineFault::Pause)),
     (SwarmKind::Freeze, "freeze", 2, Few, |sampler| machine(sampler, MachineFault::Freeze)),
@@ -207,7 +220,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     // Half of the administrators give up after a while, so that their requests overlap.
     (SwarmKind::Reconfigure, "reconfigure", 8, SelfSelected, |sampler| {
-        let fault = Fault::Reconfigure { members: Target::Most };
+        let fault = ConcreteFault::Reconfigure { members: Target::Most };
         let faults = if sampler.one_in(2) { sampler.lasting(fault) } else { instantaneous(fault) };
         only_if(sampler.has_nodes(2), faults)
     }),
@@ -300,7 +313,7 @@ fn partition(
         partition.flapping = flapping.filter(|period| *period < sampler.length);
     }
 
-    only_if(sampler.has_nodes(min_nodes), sampler.lasting(Fault::Partition(partition)))
+    only_if(sampler.has_nodes(min_nodes), sampler.lasting(ConcreteFault::Partition(partition)))
 }
 
 /// A partition that cuts a random number of random pairs of nodes. Each pair is equally likely.
@@ -343,7 +356,7 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
 
     let both_ways = sampler.one_in(2);
     let link = LinkFault { from: sampler.target(), to: Target::All, both_ways, change };
-    only_if(sampler.has_nodes(2), sampler.lasting(Fault::Link(link)))
+    only_if(sampler.has_nodes(2), sampler.lasting(ConcreteFault::Link(link)))
 }
 
 /// A rolling upgrade. Real servers need a second version for it. For a simulated node that never
@@ -358,7 +371,7 @@ fn upgrade(sampler: &mut FaultSampler<'_>) -> Faults {
         // From one node's start to the next one's stop, 50 ms to 1.6 s pass.
         None => upgrade.gap = millis(sampler.doubled(50, 5)),
     }
-    instantaneous(Fault::Upgrade(upgrade))
+    instantaneous(ConcreteFault::Upgrade(upgrade))
 }
 
 /// A power failure of the victims, at the same instant or spread over up to 32 ms. Most are
@@ -379,7 +392,7 @@ fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
         failure.again_after_operations =
             sampler.one_in(2).then(|| 1 + sampler.varying_stream().below(60));
     }
-    instantaneous(Fault::PowerFailure(failure))
+    instantaneous(ConcreteFault::PowerFailure(failure))
 }
 
 /// A disk fault with the one effect that `set` fills in.

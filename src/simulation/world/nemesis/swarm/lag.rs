@@ -15,7 +15,8 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::time::Instant;
 
 use crate::world::fault::{
-    Fault, LinkChange, LinkFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+    ConcreteFault, LinkChange, LinkFault, Partition, PartitionMode, PartitionShape, ScheduledFault,
+    Target,
 };
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
@@ -23,7 +24,7 @@ use crate::world::nemesis::swarm::sampler::FaultSampler;
 
 /// Builds a fault that delays all messages from the first target to the second: [`clog`] for
 /// scenarios that allow partitions, or [`slow_link`] for scenarios that allow link faults.
-type Delay = fn(Target, Target, Duration) -> Fault;
+type Delay = fn(Target, Target, Duration) -> ConcreteFault;
 
 /// The messages that are delayed.
 #[derive(Clone, Copy)]
@@ -33,15 +34,15 @@ enum LagDirection {
 }
 
 /// A one-way partition that loses nothing, but adds `delay` to each message.
-pub const fn clog(from: Target, to: Target, delay: Duration) -> Fault {
+pub const fn clog(from: Target, to: Target, delay: Duration) -> ConcreteFault {
     let shape = PartitionShape::OneWay(from, to);
     let mode = PartitionMode::Slowed(Distribution::Constant(delay));
-    Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: true })
+    ConcreteFault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: true })
 }
 
-pub fn slow_link(from: Target, to: Target, delay: Duration) -> Fault {
+pub fn slow_link(from: Target, to: Target, delay: Duration) -> ConcreteFault {
     let change = LinkChange { delay: Some(Distribution::Constant(delay)), ..LinkChange::default() };
-    Fault::Link(LinkFault { from, to, both_ways: false, change })
+    ConcreteFault::Link(LinkFault { from, to, both_ways: false, change })
 }
 
 /// Delays the messages to the victims or those from them, with even odds. `delay` builds the fault

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 
-use crate::world::fault::{Fault, MachineFault, ScheduledFault};
+use crate::world::fault::{ConcreteFault, MachineFault, ScheduledFault};
 use crate::world::nemesis::FaultWindow;
 use crate::world::nemesis::swarm::ClusterView;
 
@@ -106,8 +106,8 @@ impl Overtime {
     ) {
         for scheduled in faults {
             self.margin = self.margin.max(match &scheduled.fault {
-                Fault::PowerFailure(failure) => failure.aim,
-                Fault::Machine { effect: MachineFault::Disk(_), .. } => {
+                ConcreteFault::PowerFailure(failure) => failure.aim,
+                ConcreteFault::Machine { effect: MachineFault::Disk(_), .. } => {
                     scheduled.lasts.unwrap_or_default()
                 }
                 _ => Duration::ZERO,

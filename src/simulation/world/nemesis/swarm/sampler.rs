@@ -8,7 +8,7 @@ use elara_base::primitives::random::{Probability, Stream};
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::system::HostProfile;
 
-use crate::world::fault::{Fault, ScheduledFault, Target};
+use crate::world::fault::{ConcreteFault, ScheduledFault, Target};
 use crate::world::nemesis::swarm::{SwarmScope, stream_of};
 
 /// Samples the parameters of one step's faults.
@@ -41,7 +41,7 @@ pub fn choose<T: Clone>(stream: &mut Stream, items: &[(T, u64)]) -> T {
 }
 
 /// A fault without a duration. Its time of zero is relative: the real start is filled in later.
-pub fn instantaneous(fault: Fault) -> Vec<ScheduledFault> {
+pub fn instantaneous(fault: ConcreteFault) -> Vec<ScheduledFault> {
     vec![ScheduledFault::new(Instant::ZERO, fault)]
 }
 
@@ -128,7 +128,7 @@ impl<'a> FaultSampler<'a> {
 
     /// A fault that lasts for `self.length`. Its time of zero is relative: the real start is filled
     /// in later.
-    pub fn lasting(&self, fault: Fault) -> Vec<ScheduledFault> {
+    pub fn lasting(&self, fault: ConcreteFault) -> Vec<ScheduledFault> {
         vec![ScheduledFault::new(Instant::ZERO, fault).lasting(Some(self.length))]
     }
 }

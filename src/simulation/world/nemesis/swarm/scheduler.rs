@@ -16,7 +16,9 @@ use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::Instant;
 
 use crate::world::cluster::NodeName;
-use crate::world::fault::{EventFilter, Fault, MachineFault, ScheduledFault, Target, Trigger};
+use crate::world::fault::{
+    ConcreteFault, EventFilter, MachineFault, ScheduledFault, Target, Trigger,
+};
 use crate::world::nemesis::STREAM_IDS_PER_GENERATOR;
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::lag;
@@ -264,7 +266,7 @@ impl RoundScheduler {
         if std::mem::take(&mut self.needs_repair) {
             return vec![ScheduledFault::new(
                 Instant::ZERO,
-                Fault::Restart { target: Target::All },
+                ConcreteFault::Restart { target: Target::All },
             )];
         }
 
@@ -456,15 +458,20 @@ impl RoundScheduler {
         if step.victims == Victims::NextMinority {
             // The old partition ends first.
             faults[0].at = faults[0].at + Duration::from_nanos(1);
-            faults.push(ScheduledFault::new(Instant::ZERO, Fault::Heal { target: Target::All }));
+            faults.push(ScheduledFault::new(
+                Instant::ZERO,
+                ConcreteFault::Heal { target: Target::All },
+            ));
         }
 
         for scheduled in &mut faults {
             scheduled.trigger = trigger;
             match &mut scheduled.fault {
                 // The trigger chooses the moment, so the failure must not wait for unsynced data.
-                Fault::PowerFailure(failure) if trigger.is_some() => failure.aim = Duration::ZERO,
-                Fault::Machine { effect: MachineFault::Disk(disk), .. } => {
+                ConcreteFault::PowerFailure(failure) if trigger.is_some() => {
+                    failure.aim = Duration::ZERO
+                }
+                ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } => {
                     self.needs_repair |= disk.reports_errors();
                 }
                 _ => {}

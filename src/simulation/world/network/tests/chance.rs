@@ -133,8 +133,8 @@ fn links_and_directions_have_different_outcomes() {
 fn removing_an_endpoint_does_not_change_other_links() {
     let client = |stream_name| ClientLocation { region: None, stream_name };
     let options = NetworkOptions { link: all_random_effects(), ..NetworkOptions::default() };
-    let mut full = Network::new(1, &Cluster::of_size(3), &options, &[client(70), client(71)]);
-    let mut names = Cluster::of_size(3);
+    let mut full = Network::new(1, &Topology::of_size(3), &options, &[client(70), client(71)]);
+    let mut names = Topology::of_size(3);
     names.names.remove(0);
     let mut smaller = Network::new(1, &names, &options, &[client(71)]);
 
@@ -159,10 +159,10 @@ fn coasts() -> Network {
         name: name.into(),
         nodes: nodes.iter().copied().map(NodeId).collect(),
     };
-    let cluster = Cluster {
+    let cluster = Topology {
         kinds: Vec::new(),
         regions: vec![region("east", &[0]), region("west", &[1, 2])],
-        ..Cluster::of_size(3)
+        ..Topology::of_size(3)
     };
     let slower = |from, to, millis| {
         let delay = Some(Distribution::Constant(Duration::from_millis(millis)));

@@ -16,7 +16,7 @@ fn network_with_fates(link: LinkOptions, fates: &[(u64, ExplicitFate)]) -> Netwo
         fate,
     });
     let options = NetworkOptions { link, fates: fates.collect(), ..NetworkOptions::default() };
-    Network::new(42, &Cluster::of_size(3), &options, &[])
+    Network::new(42, &Topology::of_size(3), &options, &[])
 }
 
 fn passes(delay: u64) -> ExplicitFate {
@@ -101,7 +101,7 @@ fn client_endpoints_follow_the_nodes() {
     };
     let options = NetworkOptions { fates: vec![fate], ..NetworkOptions::default() };
     let client = |stream_name| ClientLocation { region: None, stream_name };
-    let mut network = Network::new(42, &Cluster::of_size(3), &options, &[client(0), client(1)]);
+    let mut network = Network::new(42, &Topology::of_size(3), &options, &[client(0), client(1)]);
 
     let lost = SendOutcome::Lost(LossReason::Loss);
     assert_ne!(send(&mut network, at(0), Endpoint(3), C).outcome, lost);
