@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use elara_base::node::Node;
 use elara_base::node::host::{Host, MessageTraits, NodeHost};
+use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::GroupId;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeConfig, SystemConfig};
 use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates, StateFormat};
@@ -19,7 +20,7 @@ use elara_scenario::{Scenario, ScenarioError};
 use elara_workloads::Workload;
 
 use crate::definition::{Definition, Fault};
-use crate::nodes::{NodeCount, Nodes, ProcessFactory};
+use crate::nodes::{CodeId, NodeCount, Nodes, ProcessFactory};
 
 /// The faults of the asynchronous model.
 const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause];
@@ -61,6 +62,8 @@ const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause]
 pub struct Cluster<N: Node> {
     definition: Definition,
     kinds: Vec<Box<ProcessFactory<N::Message>>>,
+    /// The code of all kinds.
+    code_ids: Vec<CodeId>,
     messages: MessageTraits<N::Message>,
 }
 
@@ -94,7 +97,7 @@ impl<N: Node> Cluster<N> {
     {
         let definition = Definition::new(name, &DEFAULT_FAULTS);
         let messages = nodes.message_traits();
-        Self { definition, kinds: Vec::new(), messages }.with_kind(nodes)
+        Self { definition, kinds: Vec::new(), code_ids: Vec::new(), messages }.with_kind(nodes)
     }
 
     /// Adds another kind of node, with the same type of messages. The nodes are then named after
@@ -139,6 +142,7 @@ impl<N: Node> Cluster<N> {
         S: Debug + 'static,
     {
         self.definition.add_kind(nodes.kind());
+        self.code_ids.extend(nodes.code_ids());
         self.kinds.push(nodes.into_factory(&mut self.definition.state_format));
         self
     }
@@ -172,6 +176,12 @@ impl<N: Node> System for Cluster<N> {
 
     fn default_scenario(&self) -> Option<Result<Scenario, ScenarioError>> {
         Some(self.try_scenario())
+    }
+
+    fn default_scenario_digest(&self) -> Option<u64> {
+        // Equal descriptions have one address.
+        let description = std::ptr::from_ref(self.description()).addr();
+        Some(Digest::of(&(description, &self.definition.changes, &self.code_ids)))
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {

@@ -1,11 +1,12 @@
 //! One kind of Rust node in a cluster: its code, its number, and the failures that it tolerates.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt::{self, Debug};
 use std::hash::Hash;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use elara_base::node::Node;
 use elara_base::node::context::Context;
@@ -86,11 +87,36 @@ pub struct Nodes<N: Node, S = N, H = <N as Node>::Message> {
 struct NodeCode<N: Node> {
     kind: NodeKind,
     factory: Arc<NodeFactory<N>>,
+    /// The code that can set timers: the factory and the actions.
+    ids: Vec<CodeId>,
     role_of: Option<RoleOf<N>>,
     actions: Vec<Arc<DrawAction<N>>>,
     write_state: Option<Box<WriteState<N>>>,
     message_kind: Option<fn(&N::Message) -> &dyn Debug>,
     message_size: Option<fn(&N::Message) -> usize>,
+}
+
+/// Identifies a piece of the user's code within this process. Code with equal ids behaves alike.
+#[derive(Clone, Copy, Hash)]
+pub(crate) enum CodeId {
+    /// A closure that captures nothing.
+    Type(TypeId),
+    /// A closure that captures values. They cannot be compared, so each one gets a new number.
+    Instance(u64),
+    /// The address of a function.
+    Function(usize),
+}
+
+impl CodeId {
+    fn of_closure<F: 'static>(_: &F) -> Self {
+        static INSTANCES: AtomicU64 = AtomicU64::new(0);
+
+        if size_of::<F>() == 0 {
+            Self::Type(TypeId::of::<F>())
+        } else {
+            Self::Instance(INSTANCES.fetch_add(1, Ordering::Relaxed))
+        }
+    }
 }
 
 impl<N: Node> Nodes<N> {
@@ -106,6 +132,7 @@ impl<N: Node> Nodes<N> {
         let counts = count.range();
         let code = NodeCode {
             kind: NodeKind::new(name, *counts.start(), *counts.end()),
+            ids: vec![CodeId::of_closure(&factory)],
             factory: Arc::new(factory),
             role_of: None,
             actions: Vec::new(),
@@ -173,6 +200,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         handle: fn(&mut N, A, &mut Context<'_, N>),
     ) -> Self {
         self.code.kind.has_actions = true;
+        self.code.ids.extend([CodeId::of_closure(&draw), CodeId::Function(handle as usize)]);
         // The index of this call of `action` tells its inputs from those of other calls.
         let generator = self.code.actions.len();
         self.code.actions.push(Arc::new(move |random, config| {
@@ -214,6 +242,10 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
     pub(crate) const fn kind(&self) -> NodeKind {
         self.code.kind
+    }
+
+    pub(crate) fn code_ids(&self) -> &[CodeId] {
+        &self.code.ids
     }
 
     /// Whether it states anything about the messages, which all kinds share.

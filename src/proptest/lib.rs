@@ -67,6 +67,9 @@ use proptest::test_runner::{Config, TestCaseError, TestRunner};
 
 /// The cases of a cluster's default scenario: each has another seed. If the environment variable
 /// `ELARA_SEED` is set, all have that seed.
+///
+/// The scenario is derived from the nodes' timers, once for the whole test. But if each case builds
+/// its cluster from closures that capture values, each case derives its own.
 pub fn cases() -> Cases {
     Cases::new(None)
 }
@@ -97,7 +100,13 @@ pub struct Cases(Arc<SharedByCases>);
 struct SharedByCases {
     file: Option<ScenarioFile>,
     tally: Mutex<CaseTally>,
+    /// The default scenarios that are derived already, by [`System::default_scenario_digest`].
+    /// Deriving one costs as much as a run.
+    defaults: Mutex<BTreeMap<u64, ScenarioFile>>,
 }
+
+/// A test that builds another cluster for each case keeps at most this many default scenarios.
+const DEFAULTS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
 struct ScenarioFile {
@@ -130,11 +139,33 @@ impl SharedByCases {
     fn tally(&self) -> MutexGuard<'_, CaseTally> {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// The default scenario of a system. It is that of an earlier case only if the systems cannot
+    /// differ in it, so that a seed gives the same run whichever cases have come before.
+    fn default_scenario(&self, system: &dyn System) -> Result<ScenarioFile, TestCaseError> {
+        let defaults = || self.defaults.lock().unwrap_or_else(PoisonError::into_inner);
+        let digest = system.default_scenario_digest();
+        if let Some(digest) = digest
+            && let Some(file) = defaults().get(&digest)
+        {
+            return Ok(file.clone());
+        }
+
+        let problem = "this system has no default scenario; use `cases_of(FILE)`";
+        let scenario = system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
+        let file = ScenarioFile { text: scenario.to_json().into_bytes(), path: scenario.name };
+        if let Some(digest) = digest
+            && defaults().len() < DEFAULTS_MAX
+        {
+            defaults().insert(digest, file.clone());
+        }
+        Ok(file)
+    }
 }
 
 impl Cases {
     fn new(file: Option<ScenarioFile>) -> Self {
-        Self(Arc::new(SharedByCases { file, tally: Mutex::default() }))
+        Self(Arc::new(SharedByCases { file, tally: Mutex::default(), defaults: Mutex::default() }))
     }
 }
 
@@ -267,13 +298,9 @@ impl Case {
     }
 
     fn scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
-        let ScenarioFile { path, text } = if let Some(file) = &self.shared.file {
-            file.clone()
-        } else {
-            let problem = "this system has no default scenario; use `cases_of(FILE)`";
-            let default =
-                system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
-            ScenarioFile { text: default.to_json().into_bytes(), path: default.name }
+        let ScenarioFile { path, text } = match &self.shared.file {
+            Some(file) => file.clone(),
+            None => self.shared.default_scenario(system)?,
         };
 
         let mut scenario = Scenario::parse_with(&[system.description()], &path, &text, &self.set)?;

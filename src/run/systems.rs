@@ -29,6 +29,13 @@ pub trait System: Sync {
         None
     }
 
+    /// A digest of all on which the default scenario depends, if deriving that takes runs of the
+    /// nodes. Two systems of one process with the same digest have the same default scenario.
+    #[doc(hidden)]
+    fn default_scenario_digest(&self) -> Option<u64> {
+        None
+    }
+
     /// Creates the nodes of one run. They are not started yet.
     #[doc(hidden)]
     fn host(&self, config: SystemConfig) -> Box<dyn Host>;
