@@ -67,13 +67,15 @@ impl ScenarioKey {
         }
     }
 
-    /// The key and its meaning.
+    /// The key and its meaning, as a part of a sentence.
     #[must_use]
     pub const fn about(self) -> &'static str {
         match self {
-            Self::Watch => "`watch`: the nodes and the period to check",
-            Self::ServiceLevel => "`service-level`: how fast operations must be answered",
-            Self::Availability => "key `availability`: the share of operations that must succeed",
+            Self::Watch => "the key `watch` (the nodes and the period to check)",
+            Self::ServiceLevel => "the key `service-level` (how fast operations must be answered)",
+            Self::Availability => {
+                "the key `availability` (the share of operations that must succeed)"
+            }
         }
     }
 }

@@ -159,7 +159,8 @@ fn built_in_check(
         AppliesTo::ScenariosWithKey(key)
             if (is_listed || is_promised) && !key.is_given(options) =>
         {
-            return needs(&format!("a {}", key.about()));
+            let other_fix = if is_listed { ", or remove the checker from `checks`" } else { "" };
+            return needs(&format!("{}; add it{other_fix}", key.about()));
         }
         AppliesTo::ScenariosWithKey(key)
             if key.is_given(options)
@@ -167,7 +168,7 @@ fn built_in_check(
                 && scenario.checks == Checks::Safety =>
         {
             return needs(&format!(
-                "more than `\"checks\": \"safety\"`; remove that, or the {}",
+                "more than `\"checks\": \"safety\"`; remove that, or {}",
                 key.about()
             ));
         }

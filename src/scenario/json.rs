@@ -162,6 +162,13 @@ impl Json {
         }
     }
 
+    /// Removes the entries with this key, if this is an object.
+    pub fn remove(&mut self, key: &str) {
+        if let Some(entries) = self.as_object_mut() {
+            entries.retain(|entry| entry.key != key);
+        }
+    }
+
     /// If this is a text, makes it an object with that text under this key. With the key `kind`,
     /// `"queue"` becomes `{ "kind": "queue" }`.
     pub fn wrap_text(&mut self, key: &str, ids: &mut IdAllocator) {

@@ -26,7 +26,7 @@ use serde_json::{Map, Value};
 use crate::codec::Codec;
 use crate::entries::reject_duplicate;
 use crate::error::{Decoded, Problem};
-use crate::json::Json;
+use crate::json::{Json, JsonContent};
 use crate::schema;
 use crate::suggest::{KnownName, one_of};
 use crate::unknown_key::unknown_key;
@@ -421,12 +421,16 @@ impl<'a> ObjectReader<'a> {
     }
 
     /// The error for a value that should be an object. If the object has one required key, the user
-    /// probably wrote only the value of that key, so the hint wraps it.
+    /// probably wrote only the value of that key, so the hint wraps it. But `null`, `true` and
+    /// `false` are the value of no such key.
     fn not_an_object(&self) -> Problem {
         let problem = Problem::expected(self.json, format!("an object ({})", self.name));
+        let may_be_value = !matches!(self.json.content, JsonContent::Null | JsonContent::Bool(_));
         match self.required[..] {
             [] => problem,
-            [key] => problem.hint(format!("write {{ \"{key}\": {} }}", self.json.abbreviated())),
+            [key] if may_be_value => {
+                problem.hint(format!("write {{ \"{key}\": {} }}", self.json.abbreviated()))
+            }
             _ => problem.hint(format!("write an object with {}", join_with_and(&self.required))),
         }
     }

@@ -1,7 +1,7 @@
 //! `--set PATH=VALUE`: changes the JSON tree before it is decoded.
 //!
 //! Options and files go through the same decoders, so both get the same validation. An error names
-//! the option instead of a line.
+//! the option instead of a line. The value `null` removes a key, as in JSON Merge Patch (RFC 7396).
 
 use crate::error::{ErrorLocation, ScenarioError};
 use crate::json::{IdAllocator, Json, JsonContent, Origin};
@@ -33,6 +33,19 @@ pub fn apply(
     let Some(steps) = parse_path(path) else {
         return Err(error("", format!("`{path}` is not a path"), example));
     };
+
+    if value.trim() == "null"
+        && let [parents @ .., Step::Key(key)] = &steps[..]
+    {
+        // A misspelled key must not pass in silence.
+        if value_at(root, path).is_none() {
+            let hint = "`null` removes a key; correct the path, or leave this option out";
+            return Err(error(path, "the scenario has no such key".into(), hint));
+        }
+        let parent = Editor { option_index, ids }.follow(root, parents);
+        parent.expect("the key is there").remove(key);
+        return Ok(());
+    }
 
     let mut editor = Editor { option_index, ids };
     let target = editor.follow(root, &steps).map_err(|problem| error(path, problem, ""))?;
