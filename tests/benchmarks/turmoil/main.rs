@@ -3,6 +3,10 @@
 //! Both have delays of 0.5 to 2 ms and no faults. turmoil keeps its default tick of 1 ms, and its
 //! clients run on the nodes, because each further host would make it slower. elara's time includes
 //! the check of linearizability. The runs alternate, and the table has the medians of the seeds.
+//!
+//! The ratios differ from machine to machine, so none of them fails this program. With the
+//! arguments `a1 SECONDS`, it makes one run in elara for `tests/benchmarks/speed/instructions`,
+//! which guards the cost, and prints the number of its operations.
 
 mod raft;
 mod store;
@@ -10,6 +14,7 @@ mod store;
 use std::time::Duration;
 
 use elara::run::{RunOptions, RunVerdict, run_on};
+use elara::scenario::Scenario;
 use elara_tokio::Cluster;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
@@ -21,8 +26,23 @@ const SEEDS: u64 = 3;
 const REPETITIONS: usize = 5;
 
 fn main() {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match &arguments[..] {
+        [] => print_table(),
+        [name, seconds] if name == "a1" => {
+            let length = Duration::from_secs(seconds.parse().expect("a number of seconds"));
+            let cluster = without_faults(store::cluster().set("workload.think=0ms"), length);
+            println!("{}", run_elara(&cluster, &cluster.scenario(), 1));
+        }
+        _ => {
+            eprintln!("usage: versus-turmoil [a1 SECONDS]");
+            std::process::exit(2);
+        }
+    }
+}
+
+fn print_table() {
     println!("| service | turmoil | elara | ratio |\n|---|---|---|---|");
-    let mut is_fast = true;
     // The default of `elara-tokio` is 50 ms, and that of a scenario file is 20 ms.
     for (nodes, pause) in [(3, 50), (3, 20), (3, 5), (3, 0), (100, 50)] {
         let name = format!("key-value store, {nodes} nodes, clients pause {pause} ms");
@@ -30,35 +50,38 @@ fn main() {
         let cluster = cluster.set(format!("workload.think={pause}ms"));
         // With 100 nodes, turmoil takes seconds for each virtual second.
         let length = if nodes == 100 { LENGTH / 20 } else { LENGTH };
-        let ratio =
-            compare(&name, cluster, length, |seed| store::run_turmoil(seed, nodes, pause, length));
-        is_fast &= ratio <= if nodes == 100 { 1.0 } else { 1.5 };
+        compare(&name, cluster, length, |seed| store::run_turmoil(seed, nodes, pause, length));
     }
-    is_fast &= compare("openraft, 5 nodes", raft::cluster(), LENGTH, raft::run_turmoil) <= 1.5;
-    assert!(is_fast, "elara may cost 1.5 times as much as turmoil, and less with 100 nodes");
+    compare("openraft, 5 nodes", raft::cluster(), LENGTH, raft::run_turmoil);
 }
 
-/// Prints a row, and returns its ratio. `run_turmoil` returns the number of its operations.
+fn without_faults<S: 'static>(cluster: Cluster<S>, length: Duration) -> Cluster<S> {
+    cluster.set("nemesis=[]").set(format!("duration={length:?}"))
+}
+
+/// Returns the number of its operations.
+fn run_elara<S: 'static>(cluster: &Cluster<S>, scenario: &Scenario, seed: u64) -> u64 {
+    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+    let run = run_on(cluster, scenario, &options).expect("the scenario is valid");
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    run.operations.ok
+}
+
+/// Prints a row. `run_turmoil` returns the number of its operations.
 fn compare<S: 'static>(
     name: &str,
     cluster: Cluster<S>,
     length: Duration,
     run_turmoil: impl Fn(u64) -> u64,
-) -> f64 {
-    let cluster = cluster.set("nemesis=[]").set(format!("duration={length:?}"));
+) {
+    let cluster = without_faults(cluster, length);
     let scenario = cluster.scenario();
-    let run_elara = |seed| {
-        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
-        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
-        run.operations.ok
-    };
     let rows = (1..=SEEDS).map(|seed| {
         let mut turmoil = f64::INFINITY;
         let mut elara = f64::INFINITY;
         for _ in 0..REPETITIONS {
             turmoil = turmoil.min(micros_per_operation(|| run_turmoil(seed)));
-            elara = elara.min(micros_per_operation(|| run_elara(seed)));
+            elara = elara.min(micros_per_operation(|| run_elara(&cluster, &scenario, seed)));
         }
         [turmoil, elara, elara / turmoil]
     });
@@ -68,7 +91,6 @@ fn compare<S: 'static>(
         rows[rows.len() / 2][column]
     });
     println!("| {name} | {turmoil:.0} us | {elara:.0} us | {ratio:.2} |");
-    ratio
 }
 
 fn micros_per_operation(run: impl FnOnce() -> u64) -> f64 {
