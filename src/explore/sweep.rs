@@ -128,8 +128,8 @@ pub fn sweep(
     sweep_with_observer(system, scenario, options, &mut observer).map_err(|aborted| aborted.error)
 }
 
-/// Runs a scenario with many seeds, with callbacks that can stop it, and explains the example of
-/// each group of failures.
+/// Runs a scenario with many seeds, with callbacks that can stop the search, and then explains the
+/// example of each group of failures.
 ///
 /// # Errors
 /// As [`sweep`], with the results so far.
@@ -144,12 +144,7 @@ pub fn sweep_with_observer(
 ) -> Result<SweepReport, AbortedSweep> {
     let mut findings = search(system, scenario, options, observer);
 
-    let stop = observer.stop;
-    let shrinking = ShrinkOptions {
-        pool: options.pool,
-        stop: &|| stop().is_some(),
-        ..ShrinkOptions::default()
-    };
+    let shrinking = ShrinkOptions { pool: options.pool, ..ShrinkOptions::default() };
     findings.find_needed_faults(&shrinking);
     findings.explain(Shown::All, &shrinking)
 }

@@ -313,7 +313,7 @@ impl Simulation {
                 for &node in nodes {
                     match fault {
                         ConcreteFault::Damage(damage) => {
-                            self.damage(node, fault_id, damage, stream)
+                            self.damage(node, fault_id, damage, stream);
                         }
                         ConcreteFault::Restore { .. } => self.restore(node, fault_id),
                         _ => self.wipe(node, fault_id),
@@ -327,7 +327,7 @@ impl Simulation {
             }
             ConcreteFault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
             ConcreteFault::Administer { command, .. } => {
-                self.administer(fault_id, command, nodes[0])
+                self.administer(fault_id, command, nodes[0]);
             }
             ConcreteFault::Action { action, .. } => {
                 let action = action.expect("it was drawn with its node");
@@ -371,7 +371,7 @@ impl Simulation {
                 self.end_network_fault(fault_id);
             }
             ConcreteFault::Machine { effect, .. } => {
-                self.end_machine_fault(fault_id, &effect, &nodes)
+                self.end_machine_fault(fault_id, &effect, &nodes);
             }
             ConcreteFault::Crash { .. }
             | ConcreteFault::Stop { .. }

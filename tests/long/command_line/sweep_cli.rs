@@ -2,6 +2,7 @@
 //! write.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::{MAIN_SEPARATOR, Path};
 use std::process::{Child, Stdio};
 
@@ -85,11 +86,45 @@ fn the_readme_sweep_fits_one_screen_and_its_replay_shows_the_same_failure() {
     let record = place.read("target/elara/raft-seed-2-without-read-index.json");
     assert!(record.lines().count() <= 40 && !record.contains("checks"), "{record}");
 
+    assert_eq!(place.files("target/elara").len(), 1, "only the printed failure is shrunk");
+
     let failure = report.lines().find_map(|line| line.strip_prefix("Seed ")).unwrap();
     let (_, failure) = failure.split_once(": ").unwrap();
     let (_, command) = report.lines().last().unwrap().split_once("elara ").unwrap();
     let replay = out(&place.elara(command));
     assert!(replay.split_whitespace().collect::<Vec<_>>().join(" ").contains(failure), "{replay}");
+}
+
+#[test]
+fn without_shrinking_a_sweep_explains_the_original_run_and_saves_nothing() {
+    let place = TestFolder::new();
+    let output = place.elara("sweep split.json --seeds 2 --no-remember --no-shrink");
+    let report = out(&output);
+
+    assert_eq!(output.status.code(), Some(1));
+    assert!(report.contains("\n1. ") && !report.contains("counterexample"), "{report}");
+    assert!(report.ends_with("elara replay split.json --seed 1\n"), "{report}");
+    assert!(!place.path("target").exists());
+    assert_eq!(stderr(&output).matches("notice: ").count(), 1, "{}", stderr(&output));
+}
+
+#[cfg(unix)]
+#[test]
+fn a_failure_is_printed_while_the_sweep_goes_on() {
+    let place = TestFolder::new();
+    let mut command = place.command("sweep split.json --seeds 10000000 --no-remember");
+    let mut child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+
+    let mut lines = BufReader::new(child.stderr.take().expect("it is piped")).lines();
+    let [headline, replay] = [(); 2].map(|()| lines.next().expect("a line").expect("a text"));
+    support::interrupt(&child);
+    let output = child.wait_with_output().expect("it ends");
+
+    assert!(headline.starts_with("notice: in split, seed 1 fails: "), "{headline}");
+    assert_eq!(replay, "  replay: elara replay split.json --seed 1");
+    assert_eq!(output.status.code(), Some(1));
+    assert!(out(&output).contains("\nSeed 1: "), "{}", out(&output));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The searches that rerun a failure: their results do not depend on threads, and none of them
 //! hides an error of the machine.
 
+use std::iter::successors;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -8,10 +9,12 @@ use elara_base::node::host::Host;
 use elara_base::system::{Description, SystemConfig};
 use elara_checkers::Checker;
 use elara_crash_test::search::CrashOptions;
+use elara_explore::causes::Shown;
 use elara_explore::diagnosis::crash_points::crash_test_scenario;
 use elara_explore::seeds::Seeds;
 use elara_explore::shrink::{ShrinkOptions, shrink};
-use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
+use elara_explore::summary::SweepReport;
+use elara_explore::sweep::{self, SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara_explore::testing::{ShrinkBudget, check_case, expect_ok_on};
 use elara_explore::variations::search;
 use elara_run::systems::System;
@@ -101,6 +104,53 @@ fn the_examples_of_a_sweep_do_not_depend_on_threads() {
     }
 }
 
+/// Sweeps 20 seeds, and lets `reruns` further runs begin before it says stop. Returns the report
+/// and the number of runs after the search.
+fn explained_within(reruns: u64, shown: Shown) -> (SweepReport, u64) {
+    let system = Flaky { failing_run: u64::MAX, runs: AtomicU64::new(0) };
+    let scenario = failing_scenario();
+    let seeds = Seeds { from: 1, to: 20 };
+    let options = SweepOptions { seeds, shrinks: true, ..SweepOptions::default() };
+    let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+    let mut findings = sweep::search(&system, &scenario, &options, &mut observer);
+
+    let searched = system.runs.swap(0, Ordering::Relaxed);
+    assert_eq!(searched, 20 + findings.report.run_twice, "the search shrinks nothing");
+
+    let stop = &|| system.runs.load(Ordering::Relaxed) >= reruns;
+    let shrinking = ShrinkOptions { stop, pool: pool(1), ..ShrinkOptions::default() };
+    if shown != Shown::Worst(0) {
+        findings.find_needed_faults(&shrinking);
+    }
+    let report = findings.explain(shown, &shrinking).expect("it runs");
+    (report, system.runs.into_inner())
+}
+
+#[test]
+fn a_sweep_that_is_stopped_while_it_shrinks_shows_its_best_result_at_once() {
+    let (_, whole) = explained_within(u64::MAX, Shown::Worst(1));
+    assert!(whole > 100, "{whole}");
+
+    let further = |reruns: &u64| Some(reruns + 1 + reruns / effort::sample_size(1, 4));
+    for reruns in successors(Some(0), further).take_while(|reruns| *reruns < whole) {
+        let (report, runs) = explained_within(reruns, Shown::Worst(1));
+        let text = report.causes[0].explanation.join("\n");
+
+        // A record takes two runs: one with all checkers, and one with a trace. Two more may
+        // begin, which end at their first event.
+        assert!(runs <= reruns + 4, "{runs} runs, with a stop after {reruns}");
+        assert!(text.contains("\n1. "), "{text}");
+        assert!(reruns < 10 || text.contains("shrunk from "), "after {reruns} runs: {text}");
+    }
+}
+
+#[test]
+fn an_example_that_is_not_shown_is_not_run_again() {
+    let (report, runs) = explained_within(u64::MAX, Shown::Worst(0));
+    assert_eq!((runs, report.shrunk.len()), (0, 0));
+    assert!(report.causes[0].headline().ends_with("(never-twice)"));
+}
+
 #[test]
 fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
     let scenario = failing_scenario();
@@ -186,7 +236,7 @@ fn a_failed_test_names_its_violation_and_an_error_in_any_rerun() {
         });
     }
 
-    // The sweep runs its first seed twice, and then again for the explanation.
+    // The sweep runs its first seed twice, and then again to shrink it.
     let system = Flaky { failing_run: 2, runs: AtomicU64::new(0) };
     let message = failure_of(|| expect_ok_on(&system, &scenario, scenario.seed..=scenario.seed));
     assert!(message.contains(ERROR) && message.contains("never-twice"), "{message}");

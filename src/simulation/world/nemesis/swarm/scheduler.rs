@@ -469,7 +469,7 @@ impl RoundScheduler {
             match &mut scheduled.fault {
                 // The trigger chooses the moment, so the failure must not wait for unsynced data.
                 ConcreteFault::PowerFailure(failure) if trigger.is_some() => {
-                    failure.aim = Duration::ZERO
+                    failure.aim = Duration::ZERO;
                 }
                 ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } => {
                     self.needs_repair |= disk.reports_errors();
