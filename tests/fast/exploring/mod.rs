@@ -2,5 +2,6 @@
 
 mod explanations;
 mod invariants;
+mod property_tests;
 mod shrinking;
 mod states;

@@ -138,6 +138,19 @@ fn an_override_creates_the_lists_on_its_path() {
 }
 
 #[test]
+fn an_override_with_null_removes_its_key() {
+    let plain = with_changes(&[]).unwrap();
+    for (added, key) in [("service-level.within=1s", "service-level"), ("calm=1s", "calm")] {
+        assert_ne!(with_changes(&[added]).unwrap(), plain);
+        assert_eq!(with_changes(&[added, &format!("{key}=null")]).unwrap(), plain);
+    }
+
+    let pause = r#"faults=[{"at":"1s","pause":"n1"}]"#;
+    let shortened = with_changes(&[pause, "faults[0].for=1ms", "faults[0].for=null"]);
+    assert_eq!(shortened.unwrap(), with_changes(&[pause]).unwrap());
+}
+
+#[test]
 fn the_error_for_a_role_in_a_pair_suggests_sides_that_work() {
     let cut = |shape| with_changes(&["faults[0].at=1s", &format!("faults[0].partition={shape}")]);
     let error = cut(r#"{"pairs":[["A","follower"]]}"#).unwrap_err();
