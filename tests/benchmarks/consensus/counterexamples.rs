@@ -10,7 +10,7 @@ use crate::all;
 use crate::score::{CASES, first_failure};
 use crate::subject::Subject;
 
-fn subject(name: &str) -> Subject {
+pub fn subject(name: &str) -> Subject {
     all().into_iter().find(|subject| subject.name() == name).expect("it exists")
 }
 

@@ -69,6 +69,7 @@ mod tests {
     use elara::testing::expect_fixed;
 
     use super::*;
+    use crate::counterexamples::subject;
 
     /// The guiding bugs that the search misses. `docs/explanation/search.md` says why.
     const MISSED: [&str; 2] = ["durable-view", "accept-raises-promise"];
@@ -157,26 +158,47 @@ mod tests {
         }
     }
 
+    /// The primaries of this system take turns, so its nodes must be renumbered.
     #[test]
-    fn a_failure_of_five_nodes_shrinks_to_three_and_its_ticks_fold() {
-        for (name, bug, seed, checker, steps_max) in [
-            ("raft", "current-term-commit", 4, "committed-logs-agree", 25),
-            // Its primaries take turns, so the nodes must be renumbered.
-            ("vr", "last-normal-view", 200, "linearizability", 20),
-            // Its timeouts are random numbers of ticks.
-            ("raft-snapshots", "commit-before-read", 75, "linearizability", 12),
-        ] {
-            let subject = all().into_iter().find(|subject| subject.name() == name);
-            let Subject { system, swarm, .. } = subject.expect("it exists");
-            let system = &*system;
-            let scenario = Scenario { seed, without: vec![bug.to_owned()], ..swarm };
+    fn a_failure_of_five_nodes_shrinks_to_three() {
+        let system = &*subject("vr").system;
+        let saved = load(system, "failures/vr/last-normal-view-on-five-nodes");
+        let options =
+            ShrinkOptions { checker: Some("linearizability".into()), ..ShrinkOptions::default() };
+        let shrunk = shrink(system, &saved, &options).expect("it fails");
 
-            let checker = Some(checker.to_owned());
-            let options = ShrinkOptions { checker, ..ShrinkOptions::default() };
-            let shrunk = shrink(system, &scenario, &options).expect("it fails");
-            assert_eq!(shrunk.before.nodes, 5, "{bug}");
-            assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"], "{bug}");
-            assert!(shrunk.after.steps.is_some_and(|steps| steps <= steps_max), "{bug}");
+        assert_eq!(shrunk.before.nodes, 5);
+        assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"]);
+    }
+
+    #[test]
+    fn most_failures_shrink_to_a_few_steps() {
+        // The medians are about 24, 29 and 12 steps, and vary with the seeds.
+        for (name, bug, median_max) in [
+            ("raft", "current-term-commit", 30),
+            ("vr", "last-normal-view", 35),
+            // Its timeouts are random numbers of ticks, which must fold.
+            ("raft-snapshots", "commit-before-read", 15),
+        ] {
+            let subject = subject(name);
+            let planted = subject.bugs.iter().find(|planted| planted.name == bug);
+            let planted = planted.expect("it exists");
+
+            let mut lengths = Vec::new();
+            let mut seed = 0;
+            while lengths.len() < 9 {
+                let seeds = seed + 1..seed + 40 * score::CASES;
+                seed = score::first_failure(&subject, planted, seeds).expect("the search finds it");
+
+                let without = vec![bug.to_owned()];
+                let failing = Scenario { seed, without, ..subject.swarm.clone() };
+                let shrunk = shrink(&*subject.system, &failing, &ShrinkOptions::default());
+                // A run that stays timed counts as the longest.
+                lengths.push(shrunk.expect("it fails").after.steps.unwrap_or(usize::MAX));
+            }
+
+            lengths.sort_unstable();
+            assert!(lengths[lengths.len() / 2] <= median_max, "{bug}: {lengths:?}");
         }
     }
 

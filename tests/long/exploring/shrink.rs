@@ -316,12 +316,22 @@ fn operations_that_only_make_one_late_message_likely_are_left_out() {
     // A follower that lags when the leader is paused is enough, but it lags in few of many moments.
     let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
     let mut scenario = support::paused_leader();
-    scenario.seed = 59;
     scenario.without = vec!["election-restriction".into()];
+    scenario.faults.truncate(1);
+    scenario.duration = Duration::from_secs(6);
 
-    let shrunk = shrunk_with(system, &scenario, (2, 8_000)).expect("it fails");
-    assert!(shrunk.complete && shrunk.after.operations <= 12, "{:?}", shrunk.after);
-    assert_replays(system, &shrunk);
+    let scenarios = (1..3_000).map(|seed| Scenario { seed, ..scenario.clone() });
+    let results = scenarios.filter_map(|seeded| shrunk_with(system, &seeded, (2, 4_000)).ok());
+    let count = effort::sample_size(3, 5);
+    let mut operations = Vec::new();
+    for shrunk in results.take(count) {
+        assert_replays(system, &shrunk);
+        operations.push(if shrunk.complete { shrunk.after.operations } else { usize::MAX });
+    }
+
+    operations.sort_unstable();
+    assert_eq!(operations.len(), count);
+    assert!(operations[count / 2] <= 12, "{operations:?}");
 }
 
 #[test]
