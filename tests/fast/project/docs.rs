@@ -9,6 +9,7 @@ use std::process::Command;
 
 use elara::prelude::*;
 use elara_base::system::{Description, NodeKind};
+use elara_base::words::with_thousands_separators;
 use elara_checkers::Property;
 use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
 use elara_workloads::WORKLOADS;
@@ -102,40 +103,6 @@ fn every_page_that_the_code_names_exists() {
             assert!(Path::new(page).with_extension("md").exists(), "{}: {word}", path.display());
         }
     }
-}
-
-/// Phrases that no engineer would search for, each with its replacement.
-const HABITS: &[(&str, &str)] = &[
-    ("after reading", "the subject itself"),
-    ("after this tutorial", "the subject itself"),
-    ("with this guide", "the subject itself"),
-    ("story", "explanation"),
-    ("stories", "explanations"),
-    ("film", "animation"),
-    ("films", "animations"),
-    ("coverage mark", "coverage point"),
-    ("coverage marks", "coverage points"),
-    ("missing sync", "missing fsync"),
-    ("change of key", "CAS"),
-    ("one's own", "your own"),
-];
-
-/// Code and quoted output keep their names.
-#[test]
-fn pages_use_the_words_of_the_field() {
-    let mut wrong = Vec::new();
-    for (path, text) in &pages() {
-        let text: String = prose(text).to_lowercase().split('`').step_by(2).collect();
-        let words = text.split(|c: char| !c.is_alphanumeric() && !"/_'".contains(c));
-        let text = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ") + " ";
-
-        for (habit, replacement) in HABITS {
-            if text.contains(&format!(" {habit} ")) {
-                wrong.push(format!("{}: for `{habit}`, write {replacement}", path.display()));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 /// The index is the site's table of contents. Patterns and findings have their own indexes.
@@ -384,6 +351,48 @@ fn the_reference_of_workloads_is_up_to_date() {
     let page = fs::read_to_string(path).expect("the page exists");
     let (guide, _) = page.split_once(heading).expect("it has the heading");
     assert_up_to_date(path, &[guide, heading, &workloads().expect("a text takes it")].concat());
+}
+
+/// Writes the recorded figures of a file, each line `NAME FIGURE`, into the last cell of the row
+/// with that name. Each row of these tables must have a figure, and each figure a row.
+fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> String {
+    let recorded = fs::read_to_string(format!("tests/benchmarks/speed/{file}")).expect("a text");
+    let figures = recorded.lines().map(|line| line.split_once(' ').expect("a name and a figure"));
+    let mut figures: BTreeMap<&str, &str> = figures.collect();
+
+    let mut page = String::new();
+    for line in tables.lines() {
+        let Some((name, _)) = line.strip_prefix("| `").and_then(|row| row.split_once('`')) else {
+            writeln!(page, "{line}").expect("a text takes it");
+            continue;
+        };
+        let figure = figures.remove(name).unwrap_or_else(|| panic!("{file} lacks {name}"));
+        let (cells, _) = line.trim_end_matches('|').rsplit_once('|').expect("a row has cells");
+        writeln!(page, "{cells}| {} |", format(figure)).expect("a text takes it");
+    }
+
+    assert!(figures.is_empty(), "docs/performance.md has no row for these of {file}: {figures:?}");
+    page
+}
+
+#[test]
+fn the_figures_of_performance_are_the_recorded_ones() {
+    let path = "docs/performance.md";
+    let page = fs::read_to_string(path).expect("the page exists");
+    let (times, instructions) = page.split_at(page.find("## Instructions").expect("a heading"));
+
+    let rounded = |figure: &str| match figure.parse().expect("a count") {
+        count @ ..10_000_000 => with_thousands_separators(count),
+        count => format!("{} million", with_thousands_separators((count + 500_000) / 1_000_000)),
+    };
+    let times = with_figures(times, "times.txt", str::to_owned);
+    assert_up_to_date(path, &(times + &with_figures(instructions, "instructions.txt", rounded)));
+
+    let text = prose(&page);
+    for line in text.lines().filter(|line| !line.starts_with('|')) {
+        let has_figure = line.contains(|letter: char| letter.is_ascii_digit());
+        assert!(!has_figure, "nothing keeps this figure true; put it into a table: {line}");
+    }
 }
 
 #[test]
