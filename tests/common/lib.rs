@@ -1,5 +1,6 @@
 //! Helpers that the tests of whole scenarios share.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![allow(
     missing_docs,
     clippy::must_use_candidate,
@@ -22,6 +23,7 @@ pub mod proof;
 pub mod replicas;
 pub mod rule;
 pub mod schema;
+pub mod sources;
 pub mod steps;
 pub mod storm;
 pub mod stuck;

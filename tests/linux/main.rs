@@ -7,6 +7,7 @@
 //! `cargo test --profile quick --test linux` runs it all. It uses elara only through its command
 //! line, except in `ext4`, which compares the simulated disk with a real one.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![cfg(target_os = "linux")]
 
 mod lab;

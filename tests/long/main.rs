@@ -4,6 +4,8 @@
 //! `cargo test --profile quick --test long` runs them; a plain `cargo test` leaves them out,
 //! because they take minutes without optimisation.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
 mod checkers;
 mod command_line;
 mod exploring;

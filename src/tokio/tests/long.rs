@@ -7,6 +7,7 @@
     clippy::disallowed_methods,
     reason = "services use clocks, hash maps and threads"
 )]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 #[allow(dead_code, reason = "the fast tests use the rest")]
 mod common;

@@ -5,6 +5,7 @@
     clippy::disallowed_methods,
     reason = "services use clocks, hash maps and threads"
 )]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod common;
 mod conformance;

@@ -1,6 +1,8 @@
 //! Three bugs of omnipaxos 0.2.4, shown with nothing but the crate and its makers' `MemoryStorage`.
 //! Each test asserts the wrong behaviour. `docs/findings/omnipaxos.md` has the reports.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
 use omnipaxos::storage::{Entry, Snapshot, Storage};
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};

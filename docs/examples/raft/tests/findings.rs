@@ -1,6 +1,8 @@
 //! Four bugs of raft 0.7.0, shown with nothing but the crate and its own `MemStorage`. Each test
 //! asserts the wrong behaviour. `docs/findings/raft.md` has the reports.
 
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
 use raft::prelude::MessageType::*;
 use raft::prelude::*;
 use raft::storage::MemStorage;
