@@ -5,7 +5,7 @@
 //! the check of linearizability. The runs alternate, and the table has the medians of the seeds.
 //!
 //! The ratios differ from machine to machine, so none of them fails this program. With the
-//! arguments `a1 SECONDS`, it makes one run in elara for `tests/benchmarks/speed/instructions`,
+//! arguments `a1 SECONDS`, it makes a run in elara for `tests/benchmarks/speed/instructions`,
 //! which guards the cost, and prints the number of its operations.
 
 mod raft;
@@ -31,8 +31,14 @@ fn main() {
         [] => print_table(),
         [name, seconds] if name == "a1" => {
             let length = Duration::from_secs(seconds.parse().expect("a number of seconds"));
-            let cluster = without_faults(store::cluster().set("workload.think=0ms"), length);
-            println!("{}", run_elara(&cluster, &cluster.scenario(), 1));
+            let run = |length| {
+                let cluster = without_faults(store::cluster().set("workload.think=0ms"), length);
+                run_elara(&cluster, &cluster.scenario(), 1)
+            };
+
+            // elara makes the first run of a service twice, so a short one comes first.
+            run(Duration::from_millis(200));
+            println!("{}", run(length));
         }
         _ => {
             eprintln!("usage: versus-turmoil [a1 SECONDS]");
