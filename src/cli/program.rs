@@ -205,7 +205,17 @@ impl<'a> Program<'a> {
     /// Writes a scenario to a file. Those of its shell commands that this process may run are saved
     /// as accepted, so that a replay in this working directory does not ask about them.
     pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
-        files::write_atomically(path, &scenario.to_json())?;
+        self.write_scenario_text(path, scenario, &scenario.to_json())
+    }
+
+    /// As [`write_scenario`](Self::write_scenario), if `json` is its text already.
+    pub fn write_scenario_text(
+        &self,
+        path: &Path,
+        scenario: &Scenario,
+        json: &str,
+    ) -> Result<(), Failure> {
+        files::write_atomically(path, json)?;
         self.trust.remember(scenario, &self.terminal);
         Ok(())
     }

@@ -17,12 +17,14 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
 use elara_explanation::Explanation;
 use elara_explore::causes::Shown;
-use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
+use elara_explore::failure::{file_name, sanitize_file_name};
 use elara_explore::failure_text::announcement;
 use elara_explore::seeds::Seeds;
 use elara_explore::shrink::{ShrinkOptions, ShrinkProgress};
 use elara_explore::summary::{Stopped, SweepReport};
-use elara_explore::sweep::{AbortedSweep, EndedRun, Findings, SweepObserver, SweepOptions, search};
+use elara_explore::sweep::{
+    AbortedSweep, EndedRun, FailureRecord, Findings, SweepObserver, SweepOptions, search,
+};
 use elara_explore::testing::FOLDER;
 use elara_report::page::{RunPage, SweepPage};
 use elara_report::scene::Scene;
@@ -71,8 +73,6 @@ struct Job<'a> {
     setting: Vec<String>,
     /// The folder for its failures.
     folder: PathBuf,
-    /// Whether all failures are saved, and not only the shrunk ones.
-    keeps_all: bool,
     /// The examples of failures that are printed or written.
     shown: Shown,
 }
@@ -116,7 +116,9 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         }
 
         if output.report.is_some() {
-            examples.push(trace_examples(job, &mut report, program));
+            let is_late = || time.is_some_and(|time| start.elapsed() >= time.total());
+            let stop = || is_late() || interrupt::is_interrupted();
+            examples.push(trace_examples(job, &mut report, &stop, program));
         }
         if let Some((left, share)) = time_left.as_mut().zip(time) {
             left.spend(share, start.elapsed());
@@ -140,9 +142,11 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
 
 /// One example run for each cause of failures, with its scene for the HTML report. The example is
 /// the shrunk run if there is one. Otherwise the failing run is repeated to record its events.
+/// `stop` can end these repetitions, except that of the worst failure.
 fn trace_examples(
     job: &Job<'_>,
     report: &mut SweepReport,
+    stop: &(dyn Fn() -> bool + Sync),
     program: &Program<'_>,
 ) -> Vec<TracedFailure> {
     let mut traced = Vec::new();
@@ -151,7 +155,11 @@ fn trace_examples(
         let (scenario, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
             (shrunk.scenario, shrunk.report, Some(shrunk.explanation))
         } else {
-            let run = rerun_with_trace(job, report.examples[&seed].clone(), report, program);
+            let mut repeater = Repeater::new(job.system, &job.scenario);
+            if !traced.is_empty() {
+                repeater.stop = stop;
+            }
+            let run = rerun_with_trace(repeater, report.examples[&seed].clone(), report, program);
             let explanation = if run.recording.trace.is_empty() {
                 None
             } else {
@@ -173,14 +181,14 @@ fn trace_examples(
 /// Repeats a failing run to record its events. If that fails, returns the original run. If the two
 /// runs differ, that is added to `report`.
 fn rerun_with_trace(
-    job: &Job<'_>,
+    repeater: Repeater<'_>,
     mut run: RunReport,
     report: &mut SweepReport,
     program: &Program<'_>,
 ) -> RunReport {
     let focus = run.conclusive_violations().next().map(|first| first.found.at);
     let options = RunOptions::default().showing(&run, focus.as_slice());
-    match Repeater::new(job.system, &job.scenario).repeat(&mut run, &options) {
+    match repeater.repeat(&mut run, &options) {
         Ok(Repetition::Same(again)) => return again,
         Ok(Repetition::CutShort(_)) => {}
         Ok(Repetition::Different) => report.add_difference(&run),
@@ -226,6 +234,7 @@ fn new_job<'a>(
         repeats_first: false,
         shrinks: !arguments.no_shrink,
         stops_runs_early: arguments.keep.is_none(),
+        records_failures: arguments.keep.is_some(),
     };
 
     let mut folder = arguments.keep.clone().unwrap_or_else(|| FOLDER.into());
@@ -247,7 +256,6 @@ fn new_job<'a>(
         seed_file,
         setting: setting.to_vec(),
         folder,
-        keeps_all: arguments.keep.is_some(),
         shown: shown_examples(arguments),
     })
 }
@@ -314,7 +322,7 @@ pub fn open_outputs(
 
 /// Creates the folders of `--keep`, unless two jobs would overwrite each other's files.
 fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
-    let keeping = jobs.iter().filter(|job| job.keeps_all);
+    let keeping = jobs.iter().filter(|job| job.options.records_failures);
     let destinations = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
     let destinations: SortedSet<(&Path, String)> = destinations.collect();
     // `--keep` applies to all jobs or to none, so fewer destinations than jobs means a duplicate.
@@ -392,9 +400,10 @@ fn search_seeds<'a>(
             let text = format!("in {}, {}", job.label, announcement(ended.run));
             bar.suspend(|| program.terminal.notice(&text));
         }
-        if job.keeps_all {
-            match record_failure(&job.scenario, ended.run, &job.folder, program) {
-                Ok(file) => failure.file = Some(file),
+        if let Some(FailureRecord { scenario, json }) = ended.record {
+            let path = job.folder.join(file_name(ended.run));
+            match program.write_scenario_text(&path, scenario, json) {
+                Ok(()) => failure.file = Some(path.display().to_string()),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
         }
@@ -468,19 +477,6 @@ fn save_shrunk(
         cause.shrunk = Some(program.replay_command(&path.to_string_lossy()));
     }
     Ok(())
-}
-
-/// Records a failure in a file, and returns the name of the file.
-fn record_failure(
-    scenario: &Scenario,
-    run: &RunReport,
-    folder: &Path,
-    program: &Program<'_>,
-) -> Result<String, Failure> {
-    let record = failure_scenario(scenario, run).expect("it is a failure");
-    let path = folder.join(file_name(run));
-    program.write_scenario(&path, &record)?;
-    Ok(path.display().to_string())
 }
 
 /// Prints the results of one scenario, if the format is text. `settings` has a report for each

@@ -35,7 +35,7 @@ use elara_scenario::Scenario;
 use elara_simulation::world::nemesis::Nemesis;
 
 use crate::causes::{Samples, Shown};
-use crate::failure::Failure;
+use crate::failure::{Failure, failure_scenario};
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
 use crate::shrink::ShrinkOptions;
@@ -79,6 +79,9 @@ pub struct SweepOptions {
     /// Whether a long run ends at its first wrong answer. It then cannot be saved as a record.
     #[doc(hidden)]
     pub stops_runs_early: bool,
+    /// Whether each failure gets its [record](EndedRun::record).
+    #[doc(hidden)]
+    pub records_failures: bool,
 }
 
 /// Callbacks during a sweep.
@@ -97,10 +100,24 @@ pub struct EndedRun<'a> {
     pub run: &'a RunReport,
     /// Its failure, if it is one. The callback can set the name of its file here.
     pub failure: Option<&'a mut Failure>,
+    /// The record of that failure, if the options ask for it.
+    pub record: Option<&'a FailureRecord>,
     /// The total number of runs in the queue.
     pub runs: u64,
     /// The real cost of its programs, if it has run any.
     pub usage: Option<ProcessorUsage>,
+}
+
+/// The scenario that replays a failing run.
+///
+/// Its text can cost more than the run. So the thread of the run makes it: the thread that gets the
+/// results would fall behind, and go on long after a time limit.
+#[derive(Clone)]
+pub struct FailureRecord {
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The text of its file.
+    pub json: String,
 }
 
 /// A sweep that an error has ended.
@@ -191,6 +208,7 @@ pub fn search<'a>(
         (observer.ended)(EndedRun {
             run: &finished.run,
             failure: failure.as_mut(),
+            record: finished.record.as_ref(),
             runs: queue.runs(),
             usage: finished.usage,
         });
@@ -286,6 +304,7 @@ struct FinishedRun {
     run: RunReport,
     /// Whether the run was repeated to its end, to check determinism.
     was_compared: bool,
+    record: Option<FailureRecord>,
     usage: Option<ProcessorUsage>,
 }
 
@@ -341,7 +360,10 @@ fn run_queued(
         let repeater = Repeater { system, scenario, stop };
         let was_compared = is_repeated
             && !matches!(repeater.repeat(&mut run, &run_options)?, Repetition::CutShort(_));
-        Ok(FinishedRun { queued, run, was_compared, usage })
+
+        let record = if options.records_failures { failure_scenario(scenario, &run) } else { None };
+        let record = record.map(|scenario| FailureRecord { json: scenario.to_json(), scenario });
+        Ok(FinishedRun { queued, run, was_compared, record, usage })
     };
 
     catch_unwind(AssertUnwindSafe(run))

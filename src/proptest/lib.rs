@@ -69,7 +69,8 @@ use proptest::test_runner::{Config, TestCaseError, TestRunner};
 /// `ELARA_SEED` is set, all have that seed.
 ///
 /// The scenario is derived from the nodes' timers, once for the whole test. But if each case builds
-/// its cluster from closures that capture values, each case derives its own.
+/// its cluster from closures that capture values, each case derives its own. Pass other arguments
+/// of the test to the nodes in that way, and not through a `static`.
 pub fn cases() -> Cases {
     Cases::new(None)
 }

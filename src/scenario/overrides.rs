@@ -1,7 +1,7 @@
 //! `--set PATH=VALUE`: changes the JSON tree before it is decoded.
 //!
 //! Options and files go through the same decoders, so both get the same validation. An error names
-//! the option instead of a line. The value `null` removes a key, as in JSON Merge Patch (RFC 7396).
+//! the option instead of a line. The value `null` removes a key.
 
 use crate::error::{ErrorLocation, ScenarioError};
 use crate::json::{IdAllocator, Json, JsonContent, Origin};

@@ -84,8 +84,8 @@ impl Findings<'_> {
     /// Groups the failures, and explains the examples that are `shown`. The other examples keep the
     /// checkers' own words, as does one that cannot be run again.
     ///
-    /// Once `options` say stop, an example is as small as it has become by then, and is only run
-    /// again for its trace.
+    /// Once `options` end the shrinking, an example is as small as it has become by then. Of those
+    /// that were not shrunk at all, only the worst is still run again for its explanation.
     ///
     /// # Errors
     /// The first error of the search or of a rerun, with the results so far.
@@ -100,7 +100,10 @@ impl Findings<'_> {
         for CauseReport { runs, example, .. } in groups {
             let mut sample = self.samples.take(&example).expect("an example is in its sample");
             let mut text = FailureText::of(&sample.run, None);
-            if shown_seeds.contains(&example.seed) {
+            let is_worst = self.report.causes.is_empty();
+            let is_too_late =
+                || self.shrinks && !is_worst && sample.smallest.is_none() && (options.stop)();
+            if shown_seeds.contains(&example.seed) && !is_too_late() {
                 match self.explain_example(&mut sample, options) {
                     Ok(explained) => text = explained,
                     Err(error) => self.error = self.error.or(Some(error)),

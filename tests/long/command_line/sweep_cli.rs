@@ -305,6 +305,21 @@ fn a_sweep_ends_when_its_time_is_up() {
 }
 
 #[test]
+fn saving_and_shrinking_many_failures_does_not_outlast_the_time_limit() {
+    let place = TestFolder::new();
+    place.write("raft.json", include_str!("../../../docs/examples/raft.json"));
+
+    let sweep = "sweep raft.json --without read-index --for 2s --keep found --format json";
+    let (document, code) = place.document(sweep);
+    assert_eq!(code, Some(1));
+    assert_eq!(place.files("found").len(), document["failures"].as_array().expect("a list").len());
+
+    // The limit with its overtime is 4 s, and the rest is for a busy machine. Saving the failures
+    // after the search would take ten times as long as the search.
+    assert!(document["wall-ns"].as_u64() < Some(12_000_000_000), "{}", document["wall-ns"]);
+}
+
+#[test]
 fn the_first_line_says_if_nothing_has_failed_over() {
     let place = TestFolder::new();
     let sweep =
