@@ -20,7 +20,7 @@ use elara_explore::causes::Shown;
 use elara_explore::failure::{file_name, sanitize_file_name};
 use elara_explore::failure_text::announcement;
 use elara_explore::seeds::Seeds;
-use elara_explore::shrink::{ShrinkOptions, ShrinkProgress};
+use elara_explore::shrink::ShrinkOptions;
 use elara_explore::summary::{Stopped, SweepReport};
 use elara_explore::sweep::{
     AbortedSweep, EndedRun, FailureRecord, Findings, SweepObserver, SweepOptions, search,
@@ -434,7 +434,7 @@ fn explain_failures(
 
     let start = WallClock::now();
     let was_stopped = AtomicBool::new(false);
-    let must_stop = |time: Option<Duration>| {
+    let stop = || {
         let is_late = time.is_some_and(|time| start.elapsed() >= time);
         let must_stop = is_late || interrupt::is_interrupted();
         was_stopped.fetch_or(must_stop, Ordering::Relaxed);
@@ -442,15 +442,14 @@ fn explain_failures(
     };
 
     let bar = ShrinkBar::new(&format!("{}: shrinking", job.label));
-    let watch = |progress: ShrinkProgress<'_>| bar.show(progress);
-    let options =
-        || ShrinkOptions { pool: job.options.pool, watch: &watch, ..ShrinkOptions::default() };
-
-    // The counterexample matters more than the groups, so half of the time is kept for it.
-    let half = time.map(|time| time / 2);
-    findings.find_needed_faults(&ShrinkOptions { stop: &|| must_stop(half), ..options() });
-    let stop = &|| must_stop(time);
-    let result = findings.explain(job.shown, &ShrinkOptions { stop, ..options() });
+    let options = ShrinkOptions {
+        pool: job.options.pool,
+        stop: &stop,
+        watch: &|progress| bar.show(progress),
+        ..ShrinkOptions::default()
+    };
+    findings.find_needed_faults(&options);
+    let result = findings.explain(job.shown, &options);
     bar.clear();
 
     if was_stopped.into_inner() {

@@ -10,16 +10,18 @@
 //! This can take far longer than the search, so nothing here runs before the search has ended, and
 //! an example that nobody sees is not run again.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use elara_run::RunError;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use elara_simulation::world::fault::FaultClass;
 
 use crate::causes::{CauseReport, Samples, Shown, group};
 use crate::diagnosis::Effort;
-use crate::failure::{Failure, fault_classes, has_faults};
+use crate::failure::{fault_classes, has_faults};
 use crate::failure_text::FailureText;
 use crate::shrink::{ShrinkError, ShrinkOptions, ShrinkProgress, Shrunk, SmallestFailure};
 use crate::summary::{Stopped, SweepReport};
@@ -61,12 +63,14 @@ impl Findings<'_> {
     /// Finds by shrinking which classes of faults each failure of the samples needs, so that two
     /// bugs with one cause form two groups. It does nothing unless the sweep
     /// [`shrinks`](super::SweepOptions::shrinks), and ends early if `options` say so.
+    ///
+    /// The worst failure is nearly always shown. So it comes first, and is shrunk to the end.
     pub fn find_needed_faults(&mut self, options: &ShrinkOptions<'_>) {
         if !self.shrinks || self.error.is_some() {
             return;
         }
 
-        for (failure, sample) in self.samples.worst_first() {
+        for (position, (failure, sample)) in self.samples.worst_first().into_iter().enumerate() {
             if !sample.can_be_shrunk() {
                 continue;
             }
@@ -74,9 +78,13 @@ impl Findings<'_> {
             let mut failures = self.report.failures.iter_mut();
             let reported = failures.find(|other| other.seed == failure.seed);
             let reported = reported.expect("each sample is a failure of the report");
-            if let Err(error) = note_needs(self.system, self.scenario, sample, reported, options) {
-                self.error = Some(error);
-                return;
+            let goal = if position == 0 { Goal::Smallest } else { Goal::NoFaults };
+            match needed_faults(self.system, self.scenario, sample, goal, options) {
+                Ok(needs) => reported.needs = needs,
+                Err(error) => {
+                    self.error = Some(error);
+                    return;
+                }
             }
         }
     }
@@ -176,42 +184,48 @@ fn shrink_briefly(
     Ok(())
 }
 
-/// Notes in a failure which classes of faults it needs. Most failures are never shown, so the
-/// shrinking ends as soon as no fault is left.
-fn note_needs(
+/// How far a sample is shrunk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// Until no fault is left, if that is possible. Most samples are never shown.
+    NoFaults,
+    Smallest,
+}
+
+/// Shrinks a sample, and returns the classes of faults that it needs. They do not depend on the
+/// goal, or on the moment at which shrinking is stopped: if that is too early, there is no answer.
+fn needed_faults(
     system: &dyn System,
     scenario: &Scenario,
     sample: &mut Sample,
-    failure: &mut Failure,
+    goal: Goal,
     options: &ShrinkOptions<'_>,
-) -> Result<(), RunError> {
-    if !has_faults(&sample.run) {
-        failure.needs = Some(failure.faults.clone());
-        return Ok(());
-    }
-    if (options.stop)() {
-        return Ok(());
-    }
-
-    let is_fault_free = AtomicBool::new(false);
-    let watch = |progress: ShrinkProgress<'_>| {
-        if !has_faults(progress.run) {
-            is_fault_free.store(true, Ordering::Relaxed);
+) -> Result<Option<BTreeSet<FaultClass>>, RunError> {
+    // The classes of the first form without a fault: none, or that of a stepped run's delays.
+    let fault_free = OnceLock::new();
+    let note = |run: &RunReport| {
+        if !has_faults(run) {
+            fault_free.get_or_init(|| fault_classes(run));
         }
-        (options.watch)(progress);
     };
-    let until_fault_free = ShrinkOptions {
-        pool: options.pool,
-        stop: &|| is_fault_free.load(Ordering::Relaxed) || (options.stop)(),
-        watch: &watch,
-        ..ShrinkOptions::default()
-    };
-    shrink_briefly(system, scenario, sample, &until_fault_free)?;
+    note(&sample.run);
 
-    // The groups must not depend on the moment at which shrinking is stopped.
-    if !(options.stop)() {
-        failure.needs = sample.smallest.as_ref().map(|smallest| fault_classes(smallest.run()));
-        sample.is_shrunk = !is_fault_free.into_inner();
+    let stop = || (goal == Goal::NoFaults && fault_free.get().is_some()) || (options.stop)();
+    if !stop() {
+        let watch = |progress: ShrinkProgress<'_>| {
+            note(progress.run);
+            (options.watch)(progress);
+        };
+        let until_goal = ShrinkOptions {
+            pool: options.pool,
+            stop: &stop,
+            watch: &watch,
+            ..ShrinkOptions::default()
+        };
+        shrink_briefly(system, scenario, sample, &until_goal)?;
+        sample.is_shrunk = !stop();
     }
-    Ok(())
+
+    let smallest = sample.smallest.as_ref().filter(|_| sample.is_shrunk);
+    Ok(fault_free.into_inner().or_else(|| smallest.map(|smallest| fault_classes(smallest.run()))))
 }
