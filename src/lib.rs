@@ -69,6 +69,7 @@ pub use crate::nodes::Nodes;
 pub mod internal {
     pub use elara_base::system::{OptionKind, SWITCH, SessionSupport};
     pub use elara_explore::testing::expect_ok_for;
+    pub use elara_run::systems::{HostRecord, HostResult, PlannedRun, Simulate};
 
     pub use crate::definition::Definition;
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 use std::{io, thread};
 
+use elara_base::node::Detached;
 use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
@@ -43,8 +44,18 @@ pub fn stop_for_debugger(
     check_machine_name(name, scenario)?;
 
     // Run until `time`, and detach from the node's processes so that a debugger can attach.
-    let detached = detach_at(system, scenario, name, time)
-        .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
+    let debug = |detached| wait_for_debugger(name, time, detached, terminal);
+    detach_at(system, scenario, name, time, debug)
+        .map_err(|error| Failure::cannot_run(&scenario.name, &error))?
+}
+
+/// Says how to attach to the processes that the node `name` has at `time`, and waits for the user.
+fn wait_for_debugger(
+    name: &str,
+    time: Instant,
+    detached: Option<Detached>,
+    terminal: &Terminal,
+) -> Result<Exit, Failure> {
     let Some(detached) = detached else {
         return Err(Failure::Other(format!(
             "{name} runs no program at {time}; if it is down or the run is over by then, choose an \

@@ -16,7 +16,6 @@ use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{Exit, page};
 use elara_run::options::RunOptions;
-use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
@@ -301,12 +300,12 @@ fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.duration;
     let runner = if job.is_single_run() { run_explained } else { run_until };
-    let run =
-        || measure_usage(|| runner(job.system, &job.scenario, options, &interrupt::is_interrupted));
+    let options = &RunOptions { measures_usage: true, ..options.clone() };
+    let run = || runner(job.system, &job.scenario, options, &interrupt::is_interrupted);
 
     // A progress bar would garble the output of `--strace`.
     let prints_system_calls = options.tap.as_ref().is_some_and(|tap| tap.interest().calls);
-    let (result, usage) = if prints_system_calls {
+    let result = if prints_system_calls {
         run()
     } else {
         progress::with_bar(&job.scenario.name, length, &options.progress, run)
@@ -314,7 +313,6 @@ fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
 
     let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     report.wall_ns = nanos(start.elapsed());
-    report.usage = usage;
     Ok(report)
 }
 

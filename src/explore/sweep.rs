@@ -26,7 +26,6 @@ use elara_checkers::metrics::LatencyScope;
 use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
-use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{ProcessorUsage, RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
@@ -346,13 +345,15 @@ fn run_queued(
         seed: Some(seed),
         without: options.without.clone(),
         stops_at_wrong_answer: options.stops_runs_early,
+        measures_usage: true,
         ..RunOptions::default()
     };
 
     let is_repeated = is_run_twice(seed) || (options.repeats_first && seed == options.seeds.from);
     let run = || {
-        let (run, usage) = measure_usage(|| run_until(system, scenario, &run_options, stop));
-        let mut run = run?;
+        let mut run = run_until(system, scenario, &run_options, stop)?;
+        // The report of a sweep must not depend on real time.
+        let usage = run.usage.take();
         if !options.command.is_empty() {
             run.replay = format!("{} --seed {seed}", options.command);
         }

@@ -42,7 +42,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SystemConfig;
-use elara_base::trace::{Endpoint, FaultKind};
+use elara_base::trace::Endpoint;
 use elara_base::words::Words;
 use elara_checkers::PANIC;
 use elara_checkers::registry::DURABILITY;
@@ -60,9 +60,8 @@ pub use crate::experiment::search::{faults_off, searches_off};
 pub use crate::experiment::{expand, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
-use crate::programs::RunInputs;
 use crate::report::{RunReport, StopCause};
-use crate::systems::System;
+use crate::systems::{HostRecord, PlannedRun, System};
 
 /// Why a scenario cannot be run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,11 +98,16 @@ impl From<ScenarioError> for RunError {
 }
 
 impl RunError {
-    fn new(message: impl Into<String>) -> Self {
+    /// An error in the scenario.
+    #[doc(hidden)]
+    pub fn new(message: impl Into<String>) -> Self {
         Self { kind: RunErrorKind::Scenario, message: message.into() }
     }
 
-    const fn of_machine(message: String) -> Self {
+    /// An error of this machine.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn of_machine(message: String) -> Self {
         Self { kind: RunErrorKind::Machine, message }
     }
 }
@@ -186,33 +190,11 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    // Some systems need a throwaway run first: the run that initializes their lazy statics may
-    // differ from all later ones.
-    system.warm_up(&|| {
-        let RunOptions { seed, ref without, events_max, .. } = *options;
-        let plain =
-            RunOptions { seed, without: without.clone(), events_max, ..RunOptions::default() };
-        _ = run_once(system, scenario, &plain, stop);
-    });
-    run_once(system, scenario, options, stop)
-}
-
-/// Simulates a valid scenario to its end, and builds the report.
-fn run_once(
-    system: &dyn System,
-    scenario: &Scenario,
-    options: &RunOptions,
-    stop: &(dyn Fn() -> bool + Sync),
-) -> Result<RunReport, RunError> {
-    let (mut report, inputs) =
-        with_enclosed_simulation(system, scenario, options, |simulation, context| {
+    let (mut report, host) =
+        with_simulation(system, scenario, options, stop, |simulation, context| {
             let outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
-                if stop() || programs::has_host_error() {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                }
+                continue_unless(stop())
             });
             overview::report(context, outcome)
         })?;
@@ -226,7 +208,16 @@ fn run_once(
     }
 
     report.metrics.lost_writes = lost_writes(&report);
-    Ok(RunReport { inputs, ..report })
+    Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
+}
+
+/// Whether a simulation goes on. After an error of the real machine, that would be wasted.
+fn continue_unless(must_stop: bool) -> ControlFlow<()> {
+    if must_stop || programs::has_host_error() {
+        ControlFlow::Break(())
+    } else {
+        ControlFlow::Continue(())
+    }
 }
 
 /// The number of writes that the checker `durability` found lost; `None` if it has no verdict.
@@ -237,23 +228,26 @@ fn lost_writes(run: &RunReport) -> Option<u64> {
     }
 }
 
-/// Runs a valid scenario up to `time`, and hands the real processes of a node or a client over to a
-/// debugger. Returns `None` if that machine has no processes at that time.
+/// Runs a valid scenario up to `time`, and hands the real processes of a node or a client to
+/// `debug`, for a debugger. They are `None` if that machine has no processes at that time.
 ///
 /// # Errors
 /// As [`run_valid`].
-pub fn detach_at(
+pub fn detach_at<T: Send>(
     system: &dyn System,
     scenario: &Scenario,
     machine: &str,
     time: Instant,
-) -> Result<Option<Detached>, RunError> {
-    with_simulation(system, scenario, &RunOptions::default(), |simulation, context| {
-        // A swarm may have left some machines out.
-        let index = machine_names(context.scenario).iter().position(|name| name == machine)?;
-        simulation.detach_at(NodeId(index as u32), time)
-    })
-    .map(|(detached, _)| detached)
+    debug: impl FnOnce(Option<Detached>) -> T + Send,
+) -> Result<T, RunError> {
+    let options = &RunOptions::default();
+    let (result, _) =
+        with_simulation(system, scenario, options, &|| false, |simulation, context| {
+            // A swarm may have left some machines out.
+            let index = machine_names(context.scenario).iter().position(|name| name == machine);
+            debug(index.and_then(|index| simulation.detach_at(NodeId(index as u32), time)))
+        })?;
+    Ok(result)
 }
 
 /// The names of all machines, by endpoint. Clients have machines only if they are programs.
@@ -288,85 +282,68 @@ pub fn disks_of(
     let first = run.conclusive_violations().next().or(run.violations.first());
     let violation = first.map_or(end, |violation| violation.found.at);
 
-    with_enclosed_simulation(system, scenario, &options, |simulation, _| {
-        simulation.disks(violation, end)
-    })
-    .map(|(disks, _)| disks)
+    let capture = |simulation: Simulation, _: RunContext<'_>| simulation.disks(violation, end);
+    let (disks, _) = with_simulation(system, scenario, &options, &|| false, capture)?;
+    Ok(disks)
 }
 
-/// Calls [`with_simulation`] inside [`System::enclose`], which lets the system choose the thread
-/// that its nodes run on.
-fn with_enclosed_simulation<T: Send>(
+/// Makes the choices of one seed, and passes its simulation to `then`, inside
+/// [`System::around_run`]. `stop` can end a throwaway run that the system makes first.
+fn with_simulation<T: Send>(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
+    stop: &(dyn Fn() -> bool + Sync),
     then: impl FnOnce(Simulation, RunContext<'_>) -> T + Send,
-) -> Result<(T, Option<RunInputs>), RunError> {
+) -> Result<(T, HostRecord), RunError> {
+    let seed = options.seed.unwrap_or(scenario.seed);
+    let without = scenario.patterns_off_with(&options.without);
+    let draw = || {
+        let mut experiment = Experiment::draw(scenario, seed)?;
+        // Adapt the clients to the checkers, where those need unique writes or forbid timeouts.
+        experiment.scenario =
+            notices::with_unlimited_timeout(workload::with_unique_writes(experiment.scenario));
+        Ok::<_, RunError>(experiment)
+    };
+
+    let experiment = draw()?;
+    let config = &system_config(&experiment.scenario, &without)?;
+    let scheduled = experiment.scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
+    let fault_kinds: Vec<_> = scheduled.chain(experiment.possible_kinds.iter().copied()).collect();
+
+    let throwaway_run = &|| {
+        let RunOptions { seed, ref without, events_max, .. } = *options;
+        let plain =
+            RunOptions { seed, without: without.clone(), events_max, ..RunOptions::default() };
+        let run = |simulation: Simulation, _: RunContext<'_>| {
+            simulation.run_with_progress(&mut |_| continue_unless(stop()))
+        };
+        _ = draw().and_then(|experiment| simulate(system, experiment, config, &plain, run));
+    };
+    let planned =
+        PlannedRun { scenario, options, seed, config, fault_kinds: &fault_kinds, throwaway_run };
+
     let mut result = None;
-    let run = || result = Some(with_simulation(system, scenario, options, then));
-    system.enclose(options.seed.unwrap_or(scenario.seed), Box::new(run));
-    result.expect("the system has made the run")
+    let run = || {
+        result = Some(simulate(system, experiment, config, options, then)?);
+        Ok(())
+    };
+    let host = system.around_run(&planned, Box::new(run))?;
+    Ok((result.expect("the system has made the run"), host))
 }
 
-/// Calls [`simulate`]. For real programs, it also returns the real files that they have read, and
-/// turns a failure of this machine into an error, so that the nodes are not blamed for it.
-fn with_simulation<T>(
-    system: &dyn System,
-    scenario: &Scenario,
-    options: &RunOptions,
-    then: impl FnOnce(Simulation, RunContext<'_>) -> T,
-) -> Result<(T, Option<RunInputs>), RunError> {
-    system.check_machine().map_err(RunError::of_machine)?;
-    let run = || simulate(system, scenario, options, then);
-    if !scenario.host().has_processes {
-        return Ok((run()?, None));
-    }
-
-    let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
-    let ((result, used_inputs), host_error) = programs::catch_host_error(|| {
-        programs::with_inputs(scenario.inputs.as_ref(), folder.as_ref(), run)
-    });
-    match (result, host_error) {
-        (_, Some(error)) => Err(RunError::of_machine(error)),
-        (Ok(result), None) => Ok((result, Some(used_inputs))),
-        (Err(mut error), None) => {
-            if let Some(changes) = inputs::describe_changes(&used_inputs) {
-                error.message = format!("{}\n{changes}", error.message);
-            }
-            Err(error)
-        }
-    }
-}
-
-/// Builds the simulation and the checkers for one seed, and passes them to `then`.
+/// Builds the simulation and the checkers of an experiment, and passes them to `then`.
 fn simulate<T>(
     system: &dyn System,
-    scenario: &Scenario,
+    experiment: Experiment,
+    config: &SystemConfig,
     options: &RunOptions,
     then: impl FnOnce(Simulation, RunContext<'_>) -> T,
 ) -> Result<T, RunError> {
-    let seed = options.seed.unwrap_or(scenario.seed);
-    let commands = scenario.commands_of_faults();
-    let Experiment { scenario, swarm, steps, lines, possible_kinds, searches } =
-        Experiment::draw(scenario, seed)?;
-    // Adapt the clients to the checkers, where those need unique writes or forbid timeouts.
-    let scenario = notices::with_unlimited_timeout(workload::with_unique_writes(scenario));
-
-    let without = scenario.patterns_off_with(&options.without);
-    let config = system_config(&scenario, &without)?;
+    let Experiment { scenario, swarm, steps, lines, possible_kinds, searches } = experiment;
     let scenario = &scenario;
-
-    let scheduled_kinds = scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
-    for kind in scheduled_kinds.chain(possible_kinds.iter().copied()) {
-        system.check_fault(kind).map_err(RunError::new)?;
-    }
-
-    system.check_options(&config).map_err(RunError::of_machine)?;
-    // Only `administer` commands can be checked here: the others may run a program that exists only
-    // on a server's simulated disk.
-    for (_, command) in commands.iter().filter(|(kind, _)| *kind == FaultKind::Administer) {
-        system.check_command(command).map_err(RunError::of_machine)?;
-    }
+    let seed = options.seed.unwrap_or(scenario.seed);
+    let without = scenario.patterns_off_with(&options.without);
 
     // Real servers begin with the disks that their `files` and `init` have prepared.
     let first_disks = match &scenario.system.deployment {
@@ -374,9 +351,9 @@ fn simulate<T>(
         None => [].into(),
     };
 
-    let checker_options = checker_selection::options(scenario, &config, steps.as_ref());
+    let checker_options = checker_selection::options(scenario, config, steps.as_ref());
     let mut checkers =
-        checker_selection::select(scenario, &config, system, checker_options.clone())?;
+        checker_selection::select(scenario, config, system, checker_options.clone())?;
     // The triage tells new violations from known or excused ones during the run.
     checkers.triage = Box::new(verdict::triage(scenario));
 
@@ -390,7 +367,7 @@ fn simulate<T>(
     }
 
     let assumptions = Assumptions {
-        voters: checker_selection::voters(scenario, &config),
+        voters: checker_selection::voters(scenario, config),
         other_kinds: checker_selection::other_kinds(scenario),
         repair: checker_selection::repair_time(scenario),
         relies_on: scenario.system.description.relies_on,
@@ -406,7 +383,7 @@ fn simulate<T>(
         simulation.budget = Some(assumptions.clone());
     }
 
-    let unworkable_setting = warnings::first_unworkable_setting(scenario, &config);
+    let unworkable_setting = warnings::first_unworkable_setting(scenario, config);
     let context = RunContext {
         scenario,
         seed,
@@ -419,7 +396,7 @@ fn simulate<T>(
         assumptions,
         unworkable_setting,
     };
-    let simulation = Simulation::with_host(simulation, system.host(config), checkers);
+    let simulation = Simulation::with_host(simulation, system.host(config.clone()), checkers);
     Ok(then(simulation.with_first_disks(&first_disks), context))
 }
 

@@ -10,7 +10,6 @@ use elara_base::system::inputs::{Fingerprint, RecordedInputs};
 use elara_base::trace::Event;
 use elara_simulation::world::disk::DiskImage;
 
-use crate::report::ProcessorUsage;
 use crate::systems::System;
 
 /// The systems that run programs: none on this platform.
@@ -39,11 +38,6 @@ pub fn source_location_of_disk_call(_: NodeId, _: u64, _: impl FnOnce()) -> Opti
     None
 }
 
-/// Executes `run`: there are no programs to measure on this platform.
-pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) {
-    (run(), None)
-}
-
 /// Executes `run`: there are no programs with sources of randomness on this platform.
 pub(crate) fn uncontrolled_sources<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
     (run(), Vec::new())
@@ -58,11 +52,6 @@ pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[DiskImage]>, String> {
     Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see \
         docs/guides/docker.md"
         .to_owned())
-}
-
-/// Executes `run`. Without programs, there is no error of the real machine to return.
-pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {
-    (run(), None)
 }
 
 pub(crate) const fn has_host_error() -> bool {
@@ -99,13 +88,4 @@ impl NoInputs {
 #[must_use]
 pub fn own_inputs() -> RecordedInputs {
     RecordedInputs::default()
-}
-
-/// Executes `run`: there are no programs whose files to record on this platform.
-pub(crate) fn with_inputs<T>(
-    _: Option<&RecordedInputs>,
-    _: &std::path::Path,
-    run: impl FnOnce() -> T,
-) -> (T, RunInputs) {
-    (run(), RunInputs)
 }

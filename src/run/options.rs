@@ -49,6 +49,9 @@ pub struct RunOptions {
     /// Reads the system calls and the packets of programs during the run.
     #[doc(hidden)]
     pub tap: Option<Arc<dyn Tap>>,
+    /// Whether the report has the real cost of the programs, which differs between equal runs.
+    #[doc(hidden)]
+    pub measures_usage: bool,
     /// Updated during the run.
     #[doc(hidden)]
     pub progress: Progress,

@@ -4,19 +4,22 @@ mod first_disks;
 
 use elara_base::node::host::Host;
 use elara_base::system::{Description, OwnWorkload, SystemConfig};
-use elara_base::trace::{Event, Fact};
+use elara_base::trace::{Event, Fact, FaultKind};
 use elara_checkers::Checker;
 pub(crate) use elara_process::call_notes::with_call_notes;
+use elara_process::catch_host_error;
 use elara_process::hosts::{self, MAELSTROM, ProgramHost, SERVERS, SERVICE};
-pub(crate) use elara_process::inputs::with_inputs;
+use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};
 pub use elara_process::source::name_frames;
 pub use elara_process::source::source_location_of_disk_call;
-pub(crate) use elara_process::{catch_host_error, has_host_error, uncontrolled_sources};
+pub(crate) use elara_process::{has_host_error, uncontrolled_sources};
 
+use crate::RunError;
+use crate::inputs::describe_changes;
 pub(crate) use crate::programs::first_disks::first_disks;
 use crate::report::ProcessorUsage;
-use crate::systems::System;
+use crate::systems::{HostRecord, HostResult, PlannedRun, Simulate, System};
 
 impl System for ProgramHost {
     fn description(&self) -> &'static Description {
@@ -31,21 +34,49 @@ impl System for ProgramHost {
         self.own_checkers(config)
     }
 
-    fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
-        hosts::check(config)
-    }
+    /// Records the real files that the programs read. A failure of this machine becomes an error,
+    /// so that the nodes are not blamed for it.
+    fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
+        elara_process::check_machine().map_err(RunError::of_machine)?;
 
-    fn check_command(&self, command: &str) -> Result<(), String> {
-        hosts::check_command(command)
-    }
+        let scenario = planned.scenario;
+        let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
+        let checked_run = || check_programs(planned).and_then(|()| run());
+        let recorded_run = || with_inputs(scenario.inputs.as_ref(), folder.as_ref(), checked_run);
+        let (((result, inputs), host_error), usage) =
+            measure_usage(|| catch_host_error(recorded_run));
 
-    fn check_machine(&self) -> Result<(), String> {
-        elara_process::check_machine().map(drop)
+        if let Some(error) = host_error {
+            return Err(RunError::of_machine(error));
+        }
+        if let Err(mut error) = result {
+            if let Some(changes) = describe_changes(&inputs) {
+                error.message = format!("{}\n{changes}", error.message);
+            }
+            return Err(error);
+        }
+
+        let usage = usage.filter(|_| planned.options.measures_usage);
+        Ok(HostRecord { inputs: Some(inputs), usage })
     }
 
     fn machine_notice(&self) -> Option<&'static str> {
         elara_process::check_machine().ok()?
     }
+}
+
+/// Checks that the programs of a run exist on this machine.
+fn check_programs(planned: &PlannedRun<'_>) -> Result<(), RunError> {
+    hosts::check(planned.config).map_err(RunError::of_machine)?;
+
+    // Only `administer` commands can be checked here: the others may run a program that exists only
+    // on a server's simulated disk.
+    for (kind, command) in planned.scenario.commands_of_faults() {
+        if kind == FaultKind::Administer {
+            hosts::check_command(command).map_err(RunError::of_machine)?;
+        }
+    }
+    Ok(())
 }
 
 /// Programs for Maelstrom, real servers, and services on tokio.
@@ -66,7 +97,7 @@ pub fn programs_with(workloads: &'static [&'static dyn OwnWorkload]) -> Vec<&'st
 
 /// Executes `run`, and also returns its real cost. That is `None` if no thread of a program has
 /// stopped for elara, which means that no program has run.
-pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) {
+fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) {
     let (result, usage) = elara_process::measure_usage(run);
     let [starts, clients, servers, elara] = usage.times;
     let times = [("starts", starts), ("clients", clients), ("servers", servers), ("elara", elara)];

@@ -101,7 +101,7 @@ pub struct RunReport {
     pub roles: BTreeMap<String, Vec<String>>,
     /// The real duration, in nanoseconds. The only field that differs between identical runs.
     pub wall_ns: u64,
-    /// The real cost of its programs, if the command line has measured it.
+    /// The real cost of its programs, if the options ask for it.
     #[doc(hidden)]
     #[serde(skip)]
     pub usage: Option<ProcessorUsage>,

@@ -14,6 +14,9 @@ use elara_scenario::systems::SystemChoice;
 use elara_scenario::{Scenario, ScenarioError};
 
 use crate::RunError;
+use crate::options::RunOptions;
+use crate::programs::RunInputs;
+use crate::report::ProcessorUsage;
 
 /// A system under test. One value serves many runs, on several threads.
 ///
@@ -40,16 +43,15 @@ pub trait System: Sync {
     #[doc(hidden)]
     fn host(&self, config: SystemConfig) -> Box<dyn Host>;
 
-    /// Calls `run` once, on the thread that the nodes of a run with this seed need.
+    /// Calls `run`, which simulates the `planned` run, in the surroundings that the nodes need: on
+    /// a thread of its own, for example. All that is special about a kind of host belongs here.
+    ///
+    /// # Errors
+    /// That of `run`; or why this machine or these nodes cannot make the run, with the fix.
     #[doc(hidden)]
-    fn enclose(&self, _seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
-        run();
+    fn around_run(&self, _planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
+        run().map(|()| HostRecord::default())
     }
-
-    /// Called before each run. A system whose first run differs from later ones, because of lazy
-    /// statics for example, calls `run` here to make a throwaway run.
-    #[doc(hidden)]
-    fn warm_up(&self, _run: &dyn Fn()) {}
 
     /// The usual reasons why two runs of its nodes differ, each with its remedy.
     #[doc(hidden)]
@@ -83,47 +85,40 @@ pub trait System: Sync {
         checkers.iter().map(|checker| checker.property()).chain(invariants).collect()
     }
 
-    /// Checks before a run that this machine can run the nodes.
-    ///
-    /// # Errors
-    /// The reason why it cannot, and the fix.
-    #[doc(hidden)]
-    fn check_machine(&self) -> Result<(), String> {
-        Ok(())
-    }
-
     /// A notice with the loss and the remedy, if the nodes run here with a restriction.
     #[doc(hidden)]
     fn machine_notice(&self) -> Option<&'static str> {
         None
     }
+}
 
-    /// Checks before a run that what the options name exists on this machine, such as a program.
-    ///
-    /// # Errors
-    /// The name of the missing file or command, and the fix.
-    #[doc(hidden)]
-    fn check_options(&self, _config: &SystemConfig) -> Result<(), String> {
-        Ok(())
-    }
+/// A run whose random choices are made, as [`System::around_run`] sees it.
+pub struct PlannedRun<'a> {
+    /// The scenario, without the choices of this seed.
+    pub scenario: &'a Scenario,
+    /// The options of the run.
+    pub options: &'a RunOptions,
+    /// The seed.
+    pub seed: u64,
+    /// The settings of the nodes.
+    pub config: &'a SystemConfig,
+    /// The kinds of faults that it has, or may have with another seed.
+    pub fault_kinds: &'a [FaultKind],
+    /// Makes the same run once more, and keeps nothing of it.
+    pub throwaway_run: &'a (dyn Fn() + Sync),
+}
 
-    /// Checks before a run that its nodes have the code that this kind of fault calls.
-    ///
-    /// # Errors
-    /// The missing part, and the fix.
-    #[doc(hidden)]
-    fn check_fault(&self, _kind: FaultKind) -> Result<(), String> {
-        Ok(())
-    }
+/// Simulates a [`PlannedRun`].
+pub type Simulate<'a> = Box<dyn FnOnce() -> Result<(), RunError> + Send + 'a>;
 
-    /// Checks before a run that the command of a fault `administer` can be started.
-    ///
-    /// # Errors
-    /// The name of the missing program, and the fix.
-    #[doc(hidden)]
-    fn check_command(&self, _command: &str) -> Result<(), String> {
-        Ok(())
-    }
+/// The result of [`System::around_run`].
+pub type HostResult = Result<HostRecord, RunError>;
+
+/// The facts about a run that only its host knows. Only real programs have any.
+#[derive(Default)]
+pub struct HostRecord {
+    pub(crate) inputs: Option<RunInputs>,
+    pub(crate) usage: Option<ProcessorUsage>,
 }
 
 impl System for ShippedSystem {

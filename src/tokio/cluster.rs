@@ -13,7 +13,8 @@ use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
 
 use elara::checker::{Checker, When};
-use elara::internal::Definition;
+use elara::internal::{Definition, HostRecord, HostResult, PlannedRun, Simulate};
+use elara::run::RunError;
 use elara::scenario::{Scenario, ScenarioError};
 use elara::system::{AtMost, Fault, InvariantResult, NodeCount, NodeStates, System};
 use elara_base::node::host::{Host, NodeHost};
@@ -60,6 +61,9 @@ const SERVICE: Description = Description {
 
 const READS_CLOCK: &str =
     "it reads a clock, but only nodes have one; use times that they have stored";
+
+const NO_CLIENT: &str = "`reconfigure` reaches a service through its `client` function, but this \
+    one has none; add it with `.client(..)`";
 
 const NO_HOOKS: &str = "elara can neither reorder tasks nor seed `select!` in this build; put \
     `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml, or add \
@@ -387,6 +391,31 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     fn has_scripts(&self) -> bool {
         self.other_hosts.iter().any(|(host, _)| host.is_script)
     }
+
+    /// Makes one throwaway run for each service, so that lazy statics are initialised. A static
+    /// with a `HashMap` changes the hash seeds of all later maps in the run that builds it, so that
+    /// run would not repeat.
+    fn warm_up(&self, planned: &PlannedRun<'_>) {
+        static FIRST_RUNS: Mutex<BTreeMap<Vec<Closure>, Arc<Once>>> = Mutex::new(BTreeMap::new());
+
+        // A service is identified by its closures. Other threads that test it wait for this run.
+        let mut first_runs = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
+        let first_run = Arc::clone(
+            first_runs.entry(self.closures.clone()).or_insert_with(|| Once::new().into()),
+        );
+        drop(first_runs);
+        first_run.call_once_force(|_| self.in_sandbox(planned.seed, planned.throwaway_run));
+    }
+
+    /// Calls `run` on a new thread whose randomness and clocks are simulated, and whose `tracing`
+    /// events go to the nodes' logs.
+    fn in_sandbox(&self, seed: u64, run: impl FnOnce() + Send) {
+        // Run the self-test now, because it starts threads, which a node may not do.
+        sandbox::is_available();
+        let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
+        let run = || dispatcher::with_default(log, run);
+        sandbox::enclose(seed, &self.fixtures, self.step_time_max, run);
+    }
 }
 
 impl<S: 'static, V: 'static> System for Cluster<S, V> {
@@ -416,36 +445,23 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         in_process(config, self.service.clone(), self.other_code())
     }
 
-    /// Makes one throwaway run for each service, so that lazy statics are initialised. A static
-    /// with a `HashMap` changes the hash seeds of all later maps in the run that builds it, so that
-    /// run would not repeat.
-    fn warm_up(&self, run: &dyn Fn()) {
-        static FIRST_RUNS: Mutex<BTreeMap<Vec<Closure>, Arc<Once>>> = Mutex::new(BTreeMap::new());
-        if self.tracer.is_some() {
-            return;
+    /// Nodes that are real processes (`tracer`) run as those of the kernel do, and all others in
+    /// the sandbox.
+    fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
+        if !cfg!(tokio_unstable) {
+            return Err(RunError::of_machine(NO_HOOKS.to_owned()));
+        }
+        if planned.fault_kinds.contains(&FaultKind::Reconfigure) && self.service.execute.is_none() {
+            return Err(RunError::new(NO_CLIENT));
+        }
+        if let Some(tracer) = &self.tracer {
+            return tracer.kernel.around_run(planned, run);
         }
 
-        // A service is identified by its closures. Other threads that test it wait for this run.
-        let mut first_runs = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
-        let first_run = Arc::clone(
-            first_runs.entry(self.closures.clone()).or_insert_with(|| Once::new().into()),
-        );
-        drop(first_runs);
-        first_run.call_once_force(|_| run());
-    }
-
-    /// Calls `run` on a new thread whose randomness and clocks are simulated, and whose `tracing`
-    /// events go to the nodes' logs. Nodes that are real processes (`tracer`) need none of this.
-    fn enclose(&self, seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
-        if self.tracer.is_some() {
-            return run();
-        }
-
-        // Run the self-test now, because it starts threads, which a node may not do.
-        sandbox::is_available();
-        let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
-        let run = || dispatcher::with_default(log, run);
-        sandbox::enclose(seed, &self.fixtures, self.step_time_max, run);
+        self.warm_up(planned);
+        let mut result = Ok(());
+        self.in_sandbox(planned.seed, || result = run());
+        result.map(|()| HostRecord::default())
     }
 
     /// The checkers of one run: that no node ends with an error, that main functions return where
@@ -486,24 +502,6 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
     /// The sources of nondeterminism that the simulation cannot control, each with its remedy.
     fn leaks(&self) -> Vec<&'static str> {
         sandbox::leaks()
-    }
-
-    /// Checks that this computer can run the nodes. Only real processes (`tracer`) need more
-    /// than the right build of tokio.
-    fn check_machine(&self) -> std::result::Result<(), String> {
-        if !cfg!(tokio_unstable) {
-            return Err(NO_HOOKS.to_owned());
-        }
-        self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_machine())
-    }
-
-    fn check_fault(&self, kind: FaultKind) -> std::result::Result<(), String> {
-        if kind == FaultKind::Reconfigure && self.service.execute.is_none() {
-            return Err("`reconfigure` reaches a service through its `client` function, but this \
-                one has none; add it with `.client(..)`"
-                .into());
-        }
-        Ok(())
     }
 
     /// A warning for the user if this computer runs the nodes only with a restriction.

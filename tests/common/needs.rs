@@ -37,7 +37,9 @@ pub fn tool(name: &str) {
 /// Fails unless elara can trace a program.
 #[track_caller]
 pub fn ptrace() {
-    let systems = elara_run::programs::programs();
-    let system = systems.first().expect("this test needs Linux on x86-64 or arm64");
-    system.check_machine().unwrap_or_else(|reason| panic!("{reason}"));
+    let is_supported = !elara_run::programs::programs().is_empty();
+    assert!(is_supported, "this test needs Linux on x86-64 or arm64");
+
+    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    elara_process::check_machine().unwrap_or_else(|reason| panic!("{reason}"));
 }

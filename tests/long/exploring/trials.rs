@@ -17,7 +17,8 @@ use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{self, SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara_explore::testing::{ShrinkBudget, check_case, expect_ok_on};
 use elara_explore::variations::search;
-use elara_run::systems::System;
+use elara_run::RunError;
+use elara_run::systems::{HostResult, PlannedRun, Simulate, System};
 use elara_scenario::Scenario;
 use support::failure_of;
 
@@ -44,9 +45,11 @@ impl System for Flaky {
         counters().checkers(config)
     }
 
-    fn check_machine(&self) -> Result<(), String> {
-        let run = self.runs.fetch_add(1, Ordering::Relaxed);
-        if run == self.failing_run { Err(ERROR.to_owned()) } else { Ok(()) }
+    fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
+        if self.runs.fetch_add(1, Ordering::Relaxed) == self.failing_run {
+            return Err(RunError::of_machine(ERROR.to_owned()));
+        }
+        counters().around_run(planned, run)
     }
 }
 
