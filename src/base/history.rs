@@ -17,7 +17,7 @@ use std::time::Duration;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-pub use crate::history::function::{Fails, Function, FunctionName, ValueShape};
+pub use crate::history::function::{CallPart, Fails, Function, FunctionName, ValueShape};
 pub use crate::history::phrases::Phrases;
 use crate::primitives::ids::{ClientId, RequestId};
 use crate::primitives::time::{Instant, nanos};

@@ -51,9 +51,8 @@ pub fn write_disks(
         for (machine, mut disk) in disks {
             let to = folder.join(run.overview.endpoint_name(machine.into()));
             // Only a crash test has a real folder whose untouched files must be copied too.
-            let real_folder = None;
             let exported =
-                export(&mut disk, real_folder, &to).map_err(|error| cannot_export(&to, &error))?;
+                export(&mut disk, None, &to).map_err(|error| cannot_export(&to, &error))?;
             for notice in &exported.notices() {
                 terminal.notice(notice);
             }

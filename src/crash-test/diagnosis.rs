@@ -20,7 +20,7 @@ use elara_base::node::unsynced::{
 use crate::diagnosis::earliest::earliest_failure;
 use crate::finding::{CrashFinding, Mistake};
 use crate::sentences::{Evidence, ProvedSync, acknowledged_write};
-use crate::states::StateSequence;
+use crate::states::{SectorWrites, StateSequence};
 use crate::step::{DiskStep, DiskStepKind};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
 
@@ -356,8 +356,7 @@ impl FailingState<'_> {
             let files: Vec<_> = unaligned.iter().filter_map(|loss| other.file_of(loss)).collect();
             let is_same_file = |loss| other.file_of(loss).is_some_and(|file| files.contains(&file));
             let steps = &self.subject.steps()[..point.steps];
-            let tears_sectors = false;
-            let states = StateSequence::new(&other, steps, tears_sectors).first();
+            let states = StateSequence::new(&other, steps, SectorWrites::Atomic).first();
             let same =
                 states.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
             candidates = same.map(|shape| [&aligned[..], shape].concat()).collect();

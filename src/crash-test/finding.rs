@@ -123,13 +123,21 @@ impl CrashFinding {
         self.mistake == other.mistake && ours.shape == theirs.shape && is_same_code
     }
 
-    /// All of it as sentences, with or without the complaint.
+    /// All of it as sentences.
     #[must_use]
-    pub fn lines(&self, has_complaint: bool) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
+        self.lines_with(Some(&self.complaint))
+    }
+
+    /// The sentences for a text that has stated the complaint already.
+    #[must_use]
+    pub fn lines_without_complaint(&self) -> Vec<String> {
+        self.lines_with(None)
+    }
+
+    fn lines_with(&self, complaint: Option<&Complaint>) -> Vec<String> {
         let mut lines = self.explanation.clone();
-        if has_complaint {
-            lines.push(self.complaint.message.clone());
-        }
+        lines.extend(complaint.map(|complaint| complaint.message.clone()));
         lines.push(self.conclusion.clone());
         lines.extend(self.places.iter().cloned());
 

@@ -23,17 +23,26 @@ pub struct ListedLoss {
 /// Returns the index of the first of these lists of losses with which the subject fails.
 pub type FirstFailing<'a> = &'a mut dyn FnMut(&[Vec<ListedLoss>]) -> Option<usize>;
 
+/// How finely [`reduce`] tries the losses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Granularity {
+    /// Each loss is tried by itself.
+    SingleLosses,
+    /// Many losses are only reduced by whole files, for subjects whose runs are slow. Replicas have
+    /// the same files, so all disks lose a file or none does.
+    WholeFiles,
+}
+
 /// The fewest and simplest of these losses that fail; `None` if not even all of them do. The last
 /// call that finds a failing list is the one with the result.
-///
-/// With `has_slow_start`, many losses are only reduced by whole files. Replicas have the same
-/// files, so all disks lose a file or none does.
 pub fn reduce(
     losses: Vec<ListedLoss>,
-    has_slow_start: bool,
+    granularity: Granularity,
     first_failing: FirstFailing<'_>,
 ) -> Option<Vec<ListedLoss>> {
-    let are_too_many = |losses: &[ListedLoss]| has_slow_start && are_too_many_for_servers(losses);
+    let are_too_many = |losses: &[ListedLoss]| {
+        granularity == Granularity::WholeFiles && are_too_many_for_servers(losses)
+    };
 
     let mut guesses = vec![Vec::new()];
     // Most failures need only the loss of data.
@@ -136,7 +145,7 @@ mod tests {
         let mut first_failing =
             |lists: &[Vec<ListedLoss>]| lists.iter().position(|list| fails(list));
 
-        reduce(losses.iter().map(listed).collect(), false, &mut first_failing)
+        reduce(losses.iter().map(listed).collect(), Granularity::SingleLosses, &mut first_failing)
             .map(|losses| texts(&losses))
     }
 
@@ -168,7 +177,7 @@ mod tests {
         needed.retain(|listed| ["writes 12", "writes 14"].contains(&&*listed.loss.to_string()));
 
         let mut runs = 0;
-        let kept = reduce(all, true, &mut |lists| {
+        let kept = reduce(all, Granularity::WholeFiles, &mut |lists| {
             lists
                 .iter()
                 .inspect(|_| runs += 1)

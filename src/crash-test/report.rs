@@ -208,7 +208,7 @@ impl CrashReport {
 
         for group @ FailureGroup { finding, states, replay, .. } in &self.groups {
             lines.push(String::new());
-            lines.extend(finding.lines(true));
+            lines.extend(finding.lines());
             lines.extend(finding.complaint.output.iter().map(|line| format!("  | {line}")));
             lines.extend(group.spread());
             lines.push(format!("It fails {}.", count_of(*states, "state")));

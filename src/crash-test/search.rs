@@ -25,6 +25,7 @@ use elara_run::shard::Shard;
 use crate::report::{ChosenCrash, CrashCase, CrashReport, SeenState};
 pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
 pub use crate::search::groups::{DiagnosedFailure, KnownMistake};
+use crate::states::SectorWrites;
 use crate::step::DiskStep;
 use crate::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
@@ -82,6 +83,10 @@ impl Default for CrashOptions<'_> {
 }
 
 impl CrashOptions<'_> {
+    const fn sector_writes(&self) -> SectorWrites {
+        if self.tears_sectors { SectorWrites::MayTear } else { SectorWrites::Atomic }
+    }
+
     /// The report of a test that has found nothing yet.
     #[must_use]
     pub fn empty_report(&self, subject: String) -> CrashReport {

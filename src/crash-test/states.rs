@@ -45,6 +45,15 @@ const ENUMERATED_MAX: u64 = 1 << 20;
 
 type Lists<'a> = Box<dyn Iterator<Item = Vec<Loss>> + 'a>;
 
+/// Whether a device writes each sector as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SectorWrites {
+    /// A sector has its old or its new content.
+    Atomic,
+    /// A sector may be written in part.
+    MayTear,
+}
+
 /// The sequence of the states of one crash point, each as a list of losses.
 pub(crate) struct StateSequence<'a> {
     space: StateSpace<'a>,
@@ -59,9 +68,9 @@ pub(crate) struct FurtherStates {
 }
 
 impl<'a> StateSequence<'a> {
-    /// The states after these steps. With `tears_sectors`, a sector may be written in part.
-    pub fn new(unsynced: &'a Unsynced, steps: &'a [DiskStep], tears_sectors: bool) -> Self {
-        Self { space: StateSpace::new(unsynced, tears_sectors), steps }
+    /// The states after these steps.
+    pub fn new(unsynced: &'a Unsynced, steps: &'a [DiskStep], sectors: SectorWrites) -> Self {
+        Self { space: StateSpace::new(unsynced, sectors == SectorWrites::MayTear), steps }
     }
 
     /// The states that every crash point gets, the simplest first. The first one has no loss.

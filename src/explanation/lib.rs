@@ -38,6 +38,7 @@ use elara_workloads::proof::{TracedHistory, prove};
 
 pub use crate::comparison::side_by_side;
 use crate::render::Renderer;
+use crate::selection::FaultList;
 use crate::selection::Selection;
 pub use crate::step::{ExplanationStep, Relevance, StepSource};
 
@@ -86,16 +87,16 @@ impl Explanation {
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let record = scenario.failure.as_ref();
         let is_reduced = record.is_some_and(|record| record.shrunk && record.digest == run.digest);
-        Self::explain(scenario, run, found, is_reduced)
+        let faults = if is_reduced { FaultList::Reduced } else { FaultList::Original };
+        Self::explain(scenario, run, found, faults)
     }
 
-    /// Selects the events of a run that lead to a violation, and puts them into words. `is_reduced`
-    /// says that reruns have removed needless faults, so all remaining ones are shown.
+    /// Selects the events of a run that lead to a violation, and puts them into words.
     fn explain(
         scenario: &Scenario,
         run: &RunReport,
         reported: &ViolationReport,
-        is_reduced: bool,
+        faults: FaultList,
     ) -> Self {
         let violation = worst_violation(run, reported);
         let found = &violation.found;
@@ -115,8 +116,8 @@ impl Explanation {
         // Find the operations that show the violation, and all invariants that the run has broken.
         let proof = prove(&history, violation.property, found);
         let rules = broken_rules(scenario, run);
-        selection.pick_for_violation(violation, &proof, &rules, is_reduced);
-        if is_reduced && scenario.workload.script.is_some() {
+        selection.pick_for_violation(violation, &proof, &rules, faults);
+        if faults == FaultList::Reduced && scenario.workload.script.is_some() {
             selection.pick_all_operations_if_few(violation);
         }
 

@@ -35,6 +35,7 @@ use elara_run::report::{RunReport, ViolationReport};
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
+pub(crate) use crate::selection::faults::FaultList;
 use crate::selection::operations::WithNote;
 pub(crate) use crate::selection::replicas::is_election;
 
@@ -100,14 +101,13 @@ impl<'a> Selection<'a> {
     }
 
     /// Picks all that may explain a violation. `proof` has the client operations that show it, and
-    /// `rules` the invariants that the run has broken, in order. `is_reduced` says that reruns have
-    /// removed needless faults, so all remaining ones are picked.
+    /// `rules` the invariants that the run has broken, in order.
     pub fn pick_for_violation(
         &mut self,
         violation: &'a ViolationReport,
         proof: &HistoryProof<'a>,
         rules: &'a [(Property, Violation)],
-        is_reduced: bool,
+        faults: FaultList,
     ) {
         self.pick_proof(violation, proof);
         self.pick_evidence(violation, proof.operations.first().copied());
@@ -122,7 +122,7 @@ impl<'a> Selection<'a> {
         // Complaints are the log lines with signs of trouble.
         let mut complaints = self.complaints();
         self.pick_log_lines(violation, proof, &mut complaints);
-        self.pick_faults(is_reduced, &complaints);
+        self.pick_faults(faults, &complaints);
         self.pick_input_of_panic(violation);
     }
 
@@ -150,8 +150,7 @@ impl<'a> Selection<'a> {
         }
         self.pick_changes_of_role();
 
-        let is_reduced = false;
-        self.pick_faults(is_reduced, &[]);
+        self.pick_faults(FaultList::Original, &[]);
     }
 
     /// Adds events to the selection. An event that is picked twice keeps its higher relevance.

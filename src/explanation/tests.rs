@@ -246,9 +246,12 @@ fn many_faults_are_all_shown_only_after_a_reduction() {
     assert_eq!(fake.sentences(), ["n1 crashes", "n2 crashes", "n3 crashes", READ]);
     assert!(fake.explanation().remarks().unwrap().starts_with("Not shown: 4 other faults"));
 
-    let is_reduced = true;
-    let reduced =
-        Explanation::explain(&fake.scenario, &fake.run, &fake.run.violations[0], is_reduced);
+    let reduced = Explanation::explain(
+        &fake.scenario,
+        &fake.run,
+        &fake.run.violations[0],
+        FaultList::Reduced,
+    );
     assert_eq!((reduced.steps.len(), reduced.remarks()), (8, None));
 }
 

@@ -35,6 +35,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 use crate::failure_text::FailureText;
+use crate::seeds::Shard;
 
 /// The number of failures of each cause that are shrunk.
 pub const SAMPLE_SIZE: usize = 5;
@@ -292,9 +293,9 @@ pub fn group_of<'a>(
 }
 
 /// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
-/// worst group first. The groups have no text yet. With `is_shard`, failures with different needs
+/// worst group first. The groups have no text yet. In a `shard`, failures with different needs
 /// stay apart, because the merge of the shards may need their examples.
-pub(super) fn group(failures: &mut [Failure], is_shard: bool) -> Vec<CauseReport> {
+pub(super) fn group(failures: &mut [Failure], shard: Option<Shard>) -> Vec<CauseReport> {
     let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
     ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
 
@@ -308,7 +309,7 @@ pub(super) fn group(failures: &mut [Failure], is_shard: bool) -> Vec<CauseReport
         }
 
         for failure in of_cause.iter().filter(|failure| failure.needs.is_some()) {
-            if !of_cause.iter().any(|other| represents(other, failure, is_shard)) {
+            if !of_cause.iter().any(|other| represents(other, failure, shard)) {
                 examples.push(Failure::clone(failure));
             }
         }
@@ -330,14 +331,14 @@ pub(super) fn group(failures: &mut [Failure], is_shard: bool) -> Vec<CauseReport
 
 /// Whether `example` can stand for another shrunk failure of the same cause, so that this needs no
 /// group of its own.
-fn represents(example: &Failure, failure: &Failure, is_shard: bool) -> bool {
+fn represents(example: &Failure, failure: &Failure, shard: Option<Shard>) -> bool {
     let Some(example_needs) = &example.needs else { return false };
     let Some(needs) = &failure.needs else { return false };
 
     if example_needs == needs {
         return rank(example) < rank(failure);
     }
-    !is_shard && example.severity <= failure.severity && may_be_same_bug(needs, example_needs)
+    shard.is_none() && example.severity <= failure.severity && may_be_same_bug(needs, example_needs)
 }
 
 /// The cause of a failure whose first broken rule is this one.
@@ -395,9 +396,9 @@ mod tests {
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
 
-        let reports = group(&mut failures, false);
+        let reports = group(&mut failures, None);
         failures.reverse();
-        assert_eq!(group(&mut failures, false), reports);
+        assert_eq!(group(&mut failures, None), reports);
         reports.iter().map(|report| (report.example.seed, report.runs)).collect()
     }
 
@@ -432,13 +433,13 @@ mod tests {
             failure(2, Severity::DataLoss, &["restart", "pause"]),
         ];
 
-        assert_eq!(group(&mut failures, false)[0].example.seed, 2);
+        assert_eq!(group(&mut failures, None)[0].example.seed, 2);
     }
 
     #[test]
     fn the_example_is_a_failure_that_clients_notice() {
         let failure = |seed, severity| Failure { seed, severity, ..Failure::default() };
         let mut failures = [failure(1, Severity::InternalRule), failure(2, Severity::WrongAnswer)];
-        assert_eq!(group(&mut failures, false)[0].example.seed, 2);
+        assert_eq!(group(&mut failures, None)[0].example.seed, 2);
     }
 }

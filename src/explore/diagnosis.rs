@@ -29,7 +29,7 @@ use elara_base::words::format_duration;
 use elara_base::words::losses::loss_clauses;
 use elara_crash_test::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash_test::finding::{CrashFinding, Mistake};
-use elara_crash_test::reduction::{ListedLoss, are_too_many_for_servers, reduce};
+use elara_crash_test::reduction::{Granularity, ListedLoss, are_too_many_for_servers, reduce};
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
 use elara_explanation::Explanation;
@@ -194,9 +194,8 @@ fn add_experiments(
     }
 
     let finding = diagnosis.map(|diagnosis| diagnosis.finding);
-    let has_complaint = false;
     match &finding {
-        Some(finding) => sentences.extend(finding.lines(has_complaint)),
+        Some(finding) => sentences.extend(finding.lines_without_complaint()),
         None => sentences.extend(cause.describe_losses(None)),
     }
     finding
@@ -248,8 +247,7 @@ impl<'a> LossCause<'a> {
         scenario: &Scenario,
         lost: Vec<ListedLoss>,
     ) -> Option<Self> {
-        let has_slow_start = false;
-        let losses = reduce(lost, has_slow_start, &mut |lists| {
+        let losses = reduce(lost, Granularity::SingleLosses, &mut |lists| {
             lists.iter().position(|list| trials.fails(&losses::with_only(scenario, list)))
         })?;
 

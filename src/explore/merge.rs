@@ -43,8 +43,7 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     }
 
     // The groups are formed anew. Each takes its explanation from the shard that ran its example.
-    let is_shard = false;
-    merged.causes = group(&mut merged.failures, is_shard);
+    merged.causes = group(&mut merged.failures, merged.shard);
     for cause in &mut merged.causes {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // The example is missing only if somebody has edited a report.

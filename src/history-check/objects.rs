@@ -2,7 +2,8 @@
 //! the types of the values.
 
 use elara_base::history::{
-    EndedBy, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase, Value, ValueShape,
+    CallPart, EndedBy, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase, Value,
+    ValueShape,
 };
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
@@ -110,9 +111,8 @@ impl<'a> Operations<'a> {
         }
 
         let (key, value) = self.split_key(entry)?;
-        let is_result = false;
         // `import` converts a value from the forms that other tools record.
-        let value = import(&value, is_result);
+        let value = import(&value, CallPart::Argument);
         if shape.fits(&value) {
             return Ok((Operation { function, key, value }, Value::Nil));
         }
@@ -156,8 +156,7 @@ impl<'a> Operations<'a> {
             ));
         }
 
-        let is_result = true;
-        let value = import(&value, is_result);
+        let value = import(&value, CallPart::Result);
         if !shape.fits(&value) {
             return Err(self.shape_error(entry, "answered", shape));
         }

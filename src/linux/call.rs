@@ -18,7 +18,7 @@ use elara_base::primitives::time::LocalTime;
 
 use crate::arguments::Fd;
 use crate::clock::ClockKind;
-use crate::descriptors::{Description, File};
+use crate::descriptors::{Description, File, OnExec};
 use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Errno, Result};
 use crate::kernel::Kernel;
 use crate::memory::{Memory, Pointer};
@@ -225,7 +225,8 @@ impl Call<'_> {
     /// Opens a file under the lowest free descriptor. `flags` are those of `open`, with the access
     /// mode and `O_CLOEXEC`.
     pub fn install(&mut self, file: impl File, flags: i32) -> Result<Fd> {
-        self.install_description(Description::new(file, flags), flags & nix::libc::O_CLOEXEC != 0)
+        let on_exec = OnExec::of(flags, nix::libc::O_CLOEXEC);
+        self.install_description(Description::new(file, flags), on_exec)
     }
 
     /// Gives a description the lowest free descriptor. `EMFILE` if the process has reached its
@@ -233,11 +234,11 @@ impl Call<'_> {
     pub fn install_description(
         &mut self,
         description: Rc<Description>,
-        close_on_exec: bool,
+        on_exec: OnExec,
     ) -> Result<Fd> {
         let process = self.process_mut();
         let fd = process.descriptors.lowest_free(0, process.limits.descriptors())?;
-        process.descriptors.insert(fd, description, close_on_exec);
+        process.descriptors.insert(fd, description, on_exec);
         Ok(fd)
     }
 }

@@ -185,7 +185,22 @@ impl Description {
 #[derive(Clone, Debug)]
 pub(crate) struct Descriptor {
     pub description: Rc<Description>,
-    pub close_on_exec: bool,
+    pub on_exec: OnExec,
+}
+
+/// The effect of `execve` on a descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnExec {
+    Keep,
+    /// `FD_CLOEXEC`.
+    Close,
+}
+
+impl OnExec {
+    /// `Close` if `flags` have this bit, such as `O_CLOEXEC`.
+    pub const fn of(flags: i32, bit: i32) -> Self {
+        if flags & bit == 0 { Self::Keep } else { Self::Close }
+    }
 }
 
 /// The descriptors of a process.
@@ -227,13 +242,13 @@ impl Descriptors {
     }
 
     /// The descriptor must be free, and below the limit of the process.
-    pub fn insert(&mut self, fd: Fd, description: Rc<Description>, close_on_exec: bool) {
+    pub fn insert(&mut self, fd: Fd, description: Rc<Description>, on_exec: OnExec) {
         assert!(fd.0 >= 0, "the caller has checked the descriptor");
         assert!(self.get(fd).is_err(), "the caller has closed the descriptor");
 
         let index = fd.0 as usize;
         self.slots.resize(self.slots.len().max(index + 1), None);
-        self.slots[index] = Some(Descriptor { description, close_on_exec });
+        self.slots[index] = Some(Descriptor { description, on_exec });
     }
 
     pub fn close(&mut self, fd: Fd) -> Result {

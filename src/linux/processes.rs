@@ -14,7 +14,7 @@ use crate::arguments::Fd;
 use crate::call::{Progress, Wait};
 use crate::calls::aio::AioContext;
 use crate::calls::resources::Limits;
-use crate::descriptors::{Description, Descriptors};
+use crate::descriptors::{Description, Descriptors, OnExec};
 use crate::files::Directories;
 use crate::kernel::Kernel;
 use crate::memory::{Memory, Pointer};
@@ -147,9 +147,8 @@ impl Process {
         directories: Directories,
     ) -> Self {
         let mut descriptors = Descriptors::new(id);
-        let close_on_exec = false;
         for (fd, stream) in (0..).map(Fd).zip(streams) {
-            descriptors.insert(fd, stream, close_on_exec);
+            descriptors.insert(fd, stream, OnExec::Keep);
         }
         Self::new(id, memory, descriptors, directories)
     }

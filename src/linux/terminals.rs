@@ -14,7 +14,9 @@ use std::rc::{Rc, Weak};
 use nix::libc;
 
 use crate::call::{Call, OnSignal};
-use crate::descriptors::{Description, Events, File, Queues, READABLE, Status, Transfer, WRITABLE};
+use crate::descriptors::{
+    Description, Events, File, OnExec, Queues, READABLE, Status, Transfer, WRITABLE,
+};
 use crate::errno::{EAGAIN, EINVAL, EIO, ENOENT, ENOSPC, ENOTTY, EPERM, Result, ensure};
 use crate::memory::{Pointer, Structure};
 use crate::processes::Pid;
@@ -407,7 +409,7 @@ impl File for TerminalEnd {
                 let flags = argument.0 as i32;
                 let slave = call.kernel.terminals.open_slave(terminal.number, flags)?;
                 drop(discipline);
-                let fd = call.install_description(slave, flags & libc::O_CLOEXEC != 0)?;
+                let fd = call.install_description(slave, OnExec::of(flags, libc::O_CLOEXEC))?;
                 return Ok(fd.0.into());
             }
             _ => return Err(ENOTTY),

@@ -240,8 +240,7 @@ impl Guest {
     ) -> Option<Activity> {
         let mut activity = self.step(ctx)?;
         if activity.end.is_some() {
-            let is_last = true;
-            activity.lines.extend(self.output_lines.add(&[], is_last));
+            activity.lines.extend(self.output_lines.finish());
         }
 
         for (stream, line) in activity.in_order() {
@@ -321,14 +320,20 @@ impl Guest {
         self.kernel.take().map(Kernel::detach)
     }
 
-    /// The program's state for a report, with its last errors. It includes where the threads wait
-    /// if the program runs and `is_silent`, and otherwise the backtraces of its crash, if any.
-    pub fn symptoms(&self, state: String, hint: String, is_silent: bool) -> Symptoms {
-        let threads = match &self.kernel {
-            Some(kernel) if is_silent => kernel.thread_backtraces(),
-            _ => self.crash_backtraces.clone(),
-        };
+    /// The program's state for a report, with its last errors. It has the backtraces of its
+    /// crash, if any.
+    pub fn symptoms(&self, state: String, hint: String) -> Symptoms {
+        let threads = self.crash_backtraces.clone();
         let standard_error = self.output.last_errors();
         Symptoms { state, standard_error, hint, threads, has_ended: self.has_ended }
+    }
+
+    /// The same for a program that does not answer. If it runs, they show where its threads wait.
+    pub fn symptoms_of_silence(&self, state: String, hint: String) -> Symptoms {
+        let mut symptoms = self.symptoms(state, hint);
+        if let Some(kernel) = &self.kernel {
+            symptoms.threads = kernel.thread_backtraces();
+        }
+        symptoms
     }
 }

@@ -23,6 +23,11 @@ impl LineBuffer {
         lines
     }
 
+    /// Ends the stream, and returns its unfinished line, if it has one.
+    pub fn finish(&mut self) -> Vec<String> {
+        self.add(&[], true)
+    }
+
     /// The start of the next line.
     pub fn partial_line(&self) -> String {
         String::from_utf8_lossy(&self.0).into_owned()

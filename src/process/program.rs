@@ -452,6 +452,9 @@ impl KernelHooks<Self> for Program {
         };
 
         let is_silent = unanswered.is_some() || self.stage.get().unanswered().is_some();
-        Some(self.guest.symptoms(state, hint, is_silent))
+        if is_silent {
+            return Some(self.guest.symptoms_of_silence(state, hint));
+        }
+        Some(self.guest.symptoms(state, hint))
     }
 }

@@ -136,7 +136,7 @@ pub(crate) fn known(report: &CrashReport) -> Vec<String> {
 /// The sentences about a mistake: those before the output of the check, and those after it. The
 /// latter begin with the conclusion.
 pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
-    let mut before: Vec<String> = group.finding.lines(true).iter().map(|line| safe(line)).collect();
+    let mut before: Vec<String> = group.finding.lines().iter().map(|line| safe(line)).collect();
     before.extend(group.spread().map(|spread| safe(&spread)));
     let after = before.split_off(group.finding.explanation.len() + 1);
     (before, after)

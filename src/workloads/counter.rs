@@ -2,7 +2,7 @@
 //!
 //! Source: Maelstrom's workloads `pn-counter` and `g-counter`.
 
-use elara_base::history::{Function, Operation, Phrases, Value, ValueShape, functions};
+use elara_base::history::{CallPart, Function, Operation, Phrases, Value, ValueShape, functions};
 use elara_checkers::histories::eventual::Sum;
 use elara_checkers::models::Counter;
 
@@ -52,8 +52,8 @@ static INCREMENT: Function = Function {
     example: [r#"{"type": "increment", "delta": 1}"#, r#"{"value": 4}"#],
     argument: ValueShape::NumberOrNil,
     // In a recorded history, an increment without an argument adds 1.
-    import: |value, is_result| {
-        if !is_result && *value == Value::Nil { 1.into() } else { value.clone() }
+    import: |value, part| {
+        if part == CallPart::Argument && *value == Value::Nil { 1.into() } else { value.clone() }
     },
     final_reads: ADD.final_reads,
     ..key_value::INCREMENT

@@ -3,7 +3,7 @@
 //! Sources: Jepsen's checker `set-full`, and Maelstrom's workloads `g-set` and `broadcast`.
 
 use elara_base::history::{
-    Function, FunctionName, Operation, Phrases, Value, ValueShape, functions,
+    CallPart, Function, FunctionName, Operation, Phrases, Value, ValueShape, functions,
 };
 use elara_checkers::VisibilityDeadline;
 use elara_checkers::histories::eventual::Union;
@@ -83,8 +83,12 @@ static READ: Function = Function {
     example: [r#"{"type": "read"}"#, r#"{"value": [2, 7]}"#],
     ignores_error_codes: true,
     // Go writes an empty list as `null`, and Maelstrom records that.
-    import: |value, is_result| {
-        if is_result && *value == Value::Nil { Value::list([]) } else { value.clone() }
+    import: |value, part| {
+        if part == CallPart::Result && *value == Value::Nil {
+            Value::list([])
+        } else {
+            value.clone()
+        }
     },
     words: |call| Phrases::new(call, "read[ of key $key]", "reads the set[ $key]"),
     ..Function::read(functions::READ, "Returns all elements, in any order.")

@@ -63,9 +63,9 @@ pub struct Function {
     /// Whether every Maelstrom error code leaves the outcome unknown, as in Maelstrom's own client.
     #[doc(hidden)]
     pub ignores_error_codes: bool,
-    /// Converts an argument, or a result (`true`), from the forms that other tools record.
+    /// Converts an argument or a result from the forms that other tools record.
     #[doc(hidden)]
-    pub import: fn(&Value, bool) -> Value,
+    pub import: fn(&Value, CallPart) -> Value,
     /// The argument of this call in a script; `None` if the call is a follow-up of another one.
     #[doc(hidden)]
     pub scripted: fn(&Operation) -> Option<Value>,
@@ -128,6 +128,15 @@ impl Function {
     pub fn is_called(&self, name: &str) -> bool {
         self.name == name || self.aliases.contains(&name)
     }
+}
+
+/// One of the two values of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallPart {
+    /// The value that the client sends.
+    Argument,
+    /// The value that it gets back.
+    Result,
 }
 
 /// When a healthy system may answer a call with `fail`.

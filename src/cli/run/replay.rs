@@ -37,8 +37,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         names.extend(paths.iter().map(|path| path.display().to_string()));
     }
 
-    let drawn_file = None;
-    check_writable(names.len() as u64, output, drawn_file)?;
+    check_writable(names.len() as u64, output, None)?;
     let jobs = names.iter().map(|name| replay_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
 

@@ -4,7 +4,7 @@ use elara_base::node::unsynced::{Loss, LostPart, SECTOR};
 use elara_base::primitives::ids::NodeId;
 
 use crate::diagnosis::{FailingState, SINGLE_STEPS, complaint, is_aligned, translate};
-use crate::reduction::{ListedLoss, reduce};
+use crate::reduction::{Granularity, ListedLoss, reduce};
 use crate::subject::{CrashPoint, Subject};
 
 /// `None` if the subject does not fail with these losses.
@@ -55,8 +55,7 @@ impl FailingState<'_> {
         let all = self.subject.unsynced(&self.point).effective(&self.losses);
         let listed = all.iter().cloned().map(|loss| ListedLoss { fault: 0, node: NodeId(0), loss });
 
-        let has_slow_start = false;
-        reduce(listed.collect(), has_slow_start, &mut |lists| {
+        reduce(listed.collect(), Granularity::SingleLosses, &mut |lists| {
             lists.iter().position(|list| {
                 let losses: Vec<Loss> = list.iter().map(|listed| listed.loss.clone()).collect();
                 // A wider loss may also include the cause of an earlier failure.

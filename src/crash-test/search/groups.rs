@@ -69,7 +69,7 @@ impl KnownMistake {
     }
 
     fn matches(&self, finding: &CrashFinding) -> bool {
-        let mut lines = finding.lines(true);
+        let mut lines = finding.lines();
         let after_complaint = finding.explanation.len() + 1;
         lines.splice(after_complaint..after_complaint, finding.complaint.output.clone());
         self.0.is_match(&format!("{} {}", finding.mistake.name(), lines.join(" ")))

@@ -104,7 +104,7 @@ impl Tally<'_> {
             let OpenPoint { at, wanted, .. } = open[index as usize];
             let unsynced = subject.unsynced(&options.point(at));
             let states =
-                StateSequence::new(&unsynced, &subject.steps()[..at], options.tears_sectors);
+                StateSequence::new(&unsynced, &subject.steps()[..at], options.sector_writes());
             ControlFlow::Continue(states.further(wanted))
         };
 
@@ -155,7 +155,7 @@ pub(super) fn test_point(
     case: &dyn Fn(ChosenCrash) -> CrashCase,
 ) -> Option<Vec<Trial>> {
     let unsynced = subject.unsynced(&options.point(at));
-    let states = StateSequence::new(&unsynced, &subject.steps()[..at], options.tears_sectors);
+    let states = StateSequence::new(&unsynced, &subject.steps()[..at], options.sector_writes());
     let test = |loses| try_case(subject, case(ChosenCrash { at, loses }), options);
     states.first().into_iter().map(test).collect()
 }

@@ -58,11 +58,20 @@ fn synced_path(event: &Event) -> Option<&str> {
     Some(&file.get()?.path)
 }
 
+/// Whether a run is known to need its faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FaultList {
+    /// Any of them may be harmless.
+    Original,
+    /// Reruns have removed the needless ones, so all are shown.
+    Reduced,
+}
+
 impl<'a> Selection<'a> {
-    /// Picks the faults that seem to matter, each with its effects, and counts the others. With
-    /// `is_reduced`, reruns have removed needless faults, so all are picked. `complaints` are the
-    /// log lines with signs of trouble.
-    pub(super) fn pick_faults(&mut self, is_reduced: bool, complaints: &[LoggedComplaint<'a>]) {
+    /// Picks the faults that seem to matter, each with its effects, and counts the others.
+    /// `complaints` are the log lines with signs of trouble.
+    pub(super) fn pick_faults(&mut self, list: FaultList, complaints: &[LoggedComplaint<'a>]) {
+        let is_reduced = list == FaultList::Reduced;
         let overview = &self.run.overview;
         let mut events = self.index.select(Interest::FAULTS.and(Interest::DISK), self.last);
         events.retain(|event| {

@@ -299,8 +299,7 @@ fn explain(
     let message =
         if explanation.checker == found.checker { &explanation.violation } else { &found.message };
     diagnosis.finding.complaint = complaint(&run, found, message);
-    let has_complaint = true;
-    scenario.about = diagnosis.finding.lines(has_complaint).join(" ");
+    scenario.about = diagnosis.finding.lines().join(" ");
 
     let name = format!("{}-crash-{:.6}.json", file_stem(&run), run.digest);
     let known = match &found.status {

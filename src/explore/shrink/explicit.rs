@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_crash_test::reduction::reduce;
+use elara_crash_test::reduction::{Granularity, reduce};
 use elara_run::options::RunOptions;
 use elara_run::run_valid;
 use elara_scenario::Scenario;
@@ -167,7 +167,12 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
 
     // `reduce` proposes shorter lists of losses, and asks for the first one that still fails.
     let lost = losses::of_run(&before, shrinker.report());
-    reduce(lost, before.host().has_slow_start(), &mut |lists| {
+    let granularity = if before.host().has_slow_start() {
+        Granularity::WholeFiles
+    } else {
+        Granularity::SingleLosses
+    };
+    reduce(lost, granularity, &mut |lists| {
         let all: Vec<Scenario> =
             lists.iter().map(|list| losses::with_only(&before, list)).collect();
         // The best scenario is known to fail, so only the candidates before it need a run.

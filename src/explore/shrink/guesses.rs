@@ -33,7 +33,7 @@ pub(super) fn keep_suspects(shrinker: &mut Shrinker<'_>) -> bool {
     }
 
     let calls = Call::all(&history, script);
-    let mut scripts = guesses(&calls, &shrinker.violation().found, best.faults.is_empty());
+    let mut scripts = guesses(&calls, &shrinker.violation().found, best.faults.len());
     scripts.retain(|guess| guess.len() < script.len());
 
     shrinker.keep_first(scripts.into_iter().map(|guess| {
@@ -130,7 +130,7 @@ type CallIndexes = SortedSet<usize>;
 
 /// Shorter scripts that may still cause the violation, the shortest first. Each keeps the
 /// operations that the violation is about, and more or less around them. Empty if it names none.
-fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Vec<Script> {
+fn guesses(calls: &[Call<'_>], violation: &Violation, fault_count: usize) -> Vec<Script> {
     let position =
         |request: &RequestId| calls.iter().position(|call| call.invocation.request == *request);
     let in_evidence = violation.evidence.iter().filter_map(|evidence| evidence.request.as_ref());
@@ -173,7 +173,7 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Ve
     let mut scripts: Vec<Script> = simplified.chain(literal.iter().map(script)).collect();
 
     // Without a fault, the failure is probably a race.
-    if has_no_faults {
+    if fault_count == 0 {
         scripts.push(with_simultaneous_start(script(&named)));
     }
     scripts.sort_by_key(Vec::len);
@@ -254,8 +254,7 @@ mod tests {
 
         let last = history.last().unwrap();
         let violation = Violation::new(last.at, "it is wrong").about(last.request);
-        let has_no_faults = false;
-        let scripts = guesses(&Call::all(&history, &script), &violation, has_no_faults);
+        let scripts = guesses(&Call::all(&history, &script), &violation, 1);
         let format =
             |script: &Script| script.iter().map(|entry| entry.operation.to_string()).collect();
         scripts.iter().map(format).collect()

@@ -97,15 +97,13 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
 /// Lowers the system's limits, so that two operations may be enough to reach one, instead of a
 /// thousand. Returns whether it lowered any.
 pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
-    let include_defaults = true;
-    lower_limits(shrinker, include_defaults)
+    lower_limits(shrinker, Limits::All)
 }
 
 /// Lowers only the limits that differ from their default, because fewer operations may reach an
 /// even lower one. Returns whether it lowered any.
 pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
-    let include_defaults = false;
-    lower_limits(shrinker, include_defaults)
+    lower_limits(shrinker, Limits::Custom)
 }
 
 /// Gives each limit its original value again, unless the failure needs the lower one.
@@ -122,10 +120,17 @@ pub(super) fn restore_limits(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(edits.collect());
 }
 
-/// Sets each limit among the system's options to the lowest power of two with which the scenario
-/// still fails. A limit at its default is tried only with `include_defaults`. Returns whether it
-/// lowered any.
-fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
+/// Some of the limits among a system's options.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Limits {
+    All,
+    /// Those that differ from their default.
+    Custom,
+}
+
+/// Sets each of these limits to the lowest power of two with which the scenario still fails.
+/// Returns whether it lowered any.
+fn lower_limits(shrinker: &mut Shrinker<'_>, limits: Limits) -> bool {
     let mut changed = false;
     for option in shrinker.best().system.description.options {
         let (OptionKind::Limit(default) | OptionKind::Size(default)) = option.kind else {
@@ -135,7 +140,7 @@ fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
         let config =
             shrinker.best().system.config(&[]).expect("only an unknown pattern is an error");
         let current = config.number(option.name);
-        if current == default && !include_defaults {
+        if current == default && limits == Limits::Custom {
             continue;
         }
 

@@ -102,7 +102,7 @@ impl Findings<'_> {
         shown: Shown,
         options: &ShrinkOptions<'_>,
     ) -> Result<SweepReport, AbortedSweep> {
-        let groups = group(&mut self.report.failures, self.report.shard.is_some());
+        let groups = group(&mut self.report.failures, self.report.shard);
         let shown_seeds = shown.seeds_among(&groups);
 
         for CauseReport { runs, example, .. } in groups {

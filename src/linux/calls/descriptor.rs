@@ -7,7 +7,7 @@ use nix::libc;
 use crate::arguments::Fd;
 use crate::call::Call;
 use crate::calls::lock::{fcntl_lock, fcntl_seals};
-use crate::descriptors::Description;
+use crate::descriptors::{Description, OnExec};
 use crate::errno::{EBADF, EINVAL, ESRCH, Result, ensure};
 use crate::files::{self, OpenFile};
 use crate::memory::{Pointer, Structure};
@@ -62,15 +62,14 @@ pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32
 
     let fds: Vec<Fd> = descriptors.iter().map(|(fd, _)| fd).filter(|&fd| is_in_range(fd)).collect();
     for fd in fds {
-        descriptors.descriptor_mut(fd)?.close_on_exec = true;
+        descriptors.descriptor_mut(fd)?.on_exec = OnExec::Close;
     }
     Ok(())
 }
 
 pub(crate) fn dup(call: &mut Call<'_>, old: Fd) -> Result<Fd> {
     let description = call.description(old)?;
-    let close_on_exec = false;
-    call.install_description(description, close_on_exec)
+    call.install_description(description, OnExec::Keep)
 }
 
 pub(crate) fn dup2(call: &mut Call<'_>, old: Fd, new: Fd) -> Result<Fd> {
@@ -84,7 +83,7 @@ pub(crate) fn dup3(call: &mut Call<'_>, old: Fd, new: Fd, flags: i32) -> Result<
 
     let descriptors = &mut call.process_mut().descriptors;
     _ = descriptors.close(new);
-    descriptors.insert(new, description, flags & libc::O_CLOEXEC != 0);
+    descriptors.insert(new, description, OnExec::of(flags, libc::O_CLOEXEC));
     Ok(new)
 }
 
@@ -123,13 +122,15 @@ pub(crate) fn fcntl(call: &mut Call<'_>, fd: Fd, command: i32, argument: Pointer
 
     match command {
         libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => {
-            let close_on_exec = command == libc::F_DUPFD_CLOEXEC;
-            duplicate_from(call, description, number, close_on_exec)
+            let on_exec =
+                if command == libc::F_DUPFD_CLOEXEC { OnExec::Close } else { OnExec::Keep };
+            duplicate_from(call, description, number, on_exec)
         }
         libc::F_GETFD => {
-            Ok(call.process_mut().descriptors.descriptor_mut(fd)?.close_on_exec.into())
+            let on_exec = call.process_mut().descriptors.descriptor_mut(fd)?.on_exec;
+            Ok((on_exec == OnExec::Close).into())
         }
-        libc::F_SETFD => set_close_on_exec(call, fd, number & libc::FD_CLOEXEC != 0),
+        libc::F_SETFD => set_on_exec(call, fd, OnExec::of(number, libc::FD_CLOEXEC)),
         libc::F_GETFL => Ok(description.flags.get().into()),
         _ if description.is_path_only() => Err(EBADF),
         libc::F_SETFL => set_flags(call, &description, SETTABLE, number),
@@ -175,8 +176,8 @@ pub(crate) fn ioctl(call: &mut Call<'_>, fd: Fd, request: u32, argument: Pointer
     ensure(!description.is_path_only(), EBADF)?;
 
     let flag = match libc::Ioctl::from(request) {
-        libc::FIOCLEX => return set_close_on_exec(call, fd, true),
-        libc::FIONCLEX => return set_close_on_exec(call, fd, false),
+        libc::FIOCLEX => return set_on_exec(call, fd, OnExec::Close),
+        libc::FIONCLEX => return set_on_exec(call, fd, OnExec::Keep),
         libc::FIONBIO => libc::O_NONBLOCK,
         libc::FIOASYNC => libc::O_ASYNC,
         _ => return description.file.ioctl(call, request, argument),
@@ -191,19 +192,19 @@ fn duplicate_from(
     call: &mut Call<'_>,
     description: Rc<Description>,
     first: i32,
-    close_on_exec: bool,
+    on_exec: OnExec,
 ) -> Result<i64> {
     let process = call.process_mut();
     let limit = process.limits.descriptors();
     ensure((first as usize) < limit, EINVAL)?;
 
     let fd = process.descriptors.lowest_free(first as usize, limit)?;
-    process.descriptors.insert(fd, description, close_on_exec);
+    process.descriptors.insert(fd, description, on_exec);
     Ok(fd.0.into())
 }
 
-fn set_close_on_exec(call: &mut Call<'_>, fd: Fd, close_on_exec: bool) -> Result<i64> {
-    call.process_mut().descriptors.descriptor_mut(fd)?.close_on_exec = close_on_exec;
+fn set_on_exec(call: &mut Call<'_>, fd: Fd, on_exec: OnExec) -> Result<i64> {
+    call.process_mut().descriptors.descriptor_mut(fd)?.on_exec = on_exec;
     Ok(0)
 }
 

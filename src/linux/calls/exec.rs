@@ -14,6 +14,7 @@ use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
 use crate::call::Call;
+use crate::descriptors::OnExec;
 use crate::errno::{E2BIG, EINVAL, ELOOP, ENAMETOOLONG, ENOEXEC, Result, ensure};
 use crate::files::{self, Executable};
 use crate::inputs::follow_program_link;
@@ -210,7 +211,7 @@ fn begin_program(call: &mut Call<'_>, name: Vec<u8>, program: ProgramImage) {
     let process = kernel.process_mut(pid);
     process.program = Rc::new(program);
     process.has_executed = true;
-    process.descriptors.close_where(|_, descriptor| descriptor.close_on_exec);
+    process.descriptors.close_where(|_, descriptor| descriptor.on_exec == OnExec::Close);
     // The timers of `setitimer` survive `execve`; those of `timer_create` do not.
     process.timers.retain(|id, _| matches!(id, TimerId::Interval(_)));
     process.aio_contexts.clear();

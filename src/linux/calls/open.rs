@@ -6,7 +6,7 @@ use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
 use crate::call::Call;
-use crate::descriptors::Description;
+use crate::descriptors::{Description, OnExec};
 use crate::errno::{EEXIST, EINVAL, EISDIR, ELOOP, ENAMETOOLONG, ENXIO, Result, ensure};
 use crate::files::{self, Body, Device, Follow, Generated, Inode, OpenFile, Volume, names};
 use crate::pipes::{self, PipeEnd};
@@ -80,7 +80,7 @@ pub(crate) fn openat(
     {
         file.notify_opened(flags);
     }
-    call.install_description(description, has(libc::O_CLOEXEC))
+    call.install_description(description, OnExec::of(flags, libc::O_CLOEXEC))
 }
 
 /// Checks the flags and the permissions, and opens an inode according to its type. Applies

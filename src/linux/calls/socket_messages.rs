@@ -12,6 +12,7 @@ use super::sockets::{ADDRESS_MAX, OpenSocket, read_address, write_address};
 use crate::arguments::{DataPointer, Fd, MessagePointer, MessagesPointer, OUT};
 use crate::buffers::Buffers;
 use crate::call::Call;
+use crate::descriptors::OnExec;
 use crate::errno::{EINVAL, EMSGSIZE, ENOBUFS, Result, ensure};
 use crate::memory::{Integer, Memory, Pointer, Structure};
 use crate::network::{Control, Outgoing, Received, Socket};
@@ -254,10 +255,10 @@ fn receive_message(
 
     // Install the passed descriptors that fit. The others are closed.
     let offered = envelope.rights.len();
-    let close_on_exec = flags & libc::MSG_CMSG_CLOEXEC != 0;
+    let on_exec = OnExec::of(flags, libc::MSG_CMSG_CLOEXEC);
     let mut data = Vec::new();
     for description in envelope.rights.into_iter().take(control.data_room() / i32::SIZE) {
-        let Ok(Fd(number)) = call.install_description(description, close_on_exec) else { break };
+        let Ok(Fd(number)) = call.install_description(description, on_exec) else { break };
         data.extend(number.to_le_bytes());
     }
     control.is_truncated |= data.len() / i32::SIZE < offered;

@@ -79,7 +79,7 @@ pub(crate) fn map_file(
     if !is_writable {
         let file = read_only(call, inode)?;
         if is_shared {
-            call.kernel.files.page_cache.add_mapped(inode, is_writable);
+            call.kernel.files.page_cache.add_mapped(inode);
         }
         return call.map(file.as_fd(), mapping);
     }
@@ -87,7 +87,7 @@ pub(crate) fn map_file(
     inode.load_cache(call)?;
     // No crash undoes a store, so the earlier disk operations must complete first.
     disk::wait_for_operations(call)?;
-    call.kernel.files.page_cache.add_mapped(inode, is_writable);
+    call.kernel.files.page_cache.add_mapped_for_writing(inode);
 
     let mut content = content.borrow_mut();
     let cache = content.cache.as_mut().expect("it was just loaded");

@@ -98,11 +98,16 @@ impl PageCache {
     }
 
     /// Records that a file has a shared mapping.
-    pub(super) fn add_mapped(&self, inode: &Rc<Inode>, is_writable: bool) {
+    pub(super) fn add_mapped(&self, inode: &Rc<Inode>) {
         if inode.volume == Volume::Disk {
             self.0.mapped.borrow_mut().insert(inode.number, Rc::clone(inode));
         }
-        if is_writable && inode.is_linked() {
+    }
+
+    /// Records that a file has a shared mapping through which it may be written.
+    pub(super) fn add_mapped_for_writing(&self, inode: &Rc<Inode>) {
+        self.add_mapped(inode);
+        if inode.is_linked() {
             self.0.is_written_by_stores.set(true);
         }
     }
@@ -172,8 +177,7 @@ impl PageCache {
                 reload_clean_copy(machine, &mut cache, inode)?;
                 content.borrow_mut().cache = Some(cache);
                 // A crash must not undo a write that this cache has seen.
-                let is_writable = true;
-                self.add_mapped(inode, is_writable);
+                self.add_mapped_for_writing(inode);
             }
         }
         Ok(())

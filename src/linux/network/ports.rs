@@ -91,14 +91,19 @@ impl Binding<'_> {
         (!self.ip.is_unspecified(), self.ip.is_ipv4())
     }
 
-    /// Whether the two cannot have the same port. `SO_REUSEADDR` does not help against a listener.
-    pub fn excludes(self, other: Self, is_other_listening: bool) -> bool {
-        let both_have =
-            |name| [self, other].iter().all(|binding| binding.common.is_on(libc::SOL_SOCKET, name));
-        let may_share =
-            both_have(libc::SO_REUSEPORT) || (both_have(libc::SO_REUSEADDR) && !is_other_listening);
+    /// Whether the two cannot have the same port, if `other` does not listen.
+    pub fn excludes(self, other: Self) -> bool {
+        self.excludes_listener(other) && !self.shares_option(other, libc::SO_REUSEADDR)
+    }
+
+    /// The same if `other` listens. `SO_REUSEADDR` does not help then.
+    pub fn excludes_listener(self, other: Self) -> bool {
         let overlaps = self.covers(other.ip) || other.covers(self.ip);
-        overlaps && !may_share
+        overlaps && !self.shares_option(other, libc::SO_REUSEPORT)
+    }
+
+    fn shares_option(self, other: Self, name: i32) -> bool {
+        [self, other].iter().all(|binding| binding.common.is_on(libc::SOL_SOCKET, name))
     }
 }
 

@@ -102,8 +102,7 @@ impl Udp {
         }
 
         let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
-        let is_listening = false;
-        let excludes = |other| own.excludes(self.endpoints[&other].binding(), is_listening);
+        let excludes = |other| own.excludes(self.endpoints[&other].binding());
         ensure(!self.ports.holders(address.port()).any(excludes), EADDRINUSE)?;
 
         self.ports.hold(address.port(), id);

@@ -121,8 +121,7 @@ impl CheckCommand {
     }
 
     fn last_lines(&self) -> Symptoms {
-        let is_silent = false;
-        self.guest.symptoms("has run the check without success".into(), String::new(), is_silent)
+        self.guest.symptoms("has run the check without success".into(), String::new())
     }
 
     /// Reports that the check has not succeeded in time. The deadline may cut an attempt short by

@@ -305,6 +305,9 @@ impl ClientProgram {
             },
         };
 
-        Some(self.guest.symptoms(state, hint.into(), self.pending.is_some()))
+        if self.pending.is_some() {
+            return Some(self.guest.symptoms_of_silence(state, hint.into()));
+        }
+        Some(self.guest.symptoms(state, hint.into()))
     }
 }

@@ -258,7 +258,6 @@ impl Server {
         };
 
         let hint = if self.end.is_some() { hint.into() } else { self.describe_silence(now) };
-        let is_silent = false;
-        Some(self.guest.symptoms(state, hint, is_silent))
+        Some(self.guest.symptoms(state, hint))
     }
 }

@@ -34,25 +34,23 @@ impl Circumstances<'_> {
     /// An earlier fault that has lost or corrupted this node's data, and so may explain its failure
     /// at `at`. One that the node has had no time to repair is preferred.
     pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
-        // Each candidate has its time, its name, and whether it is latent: corruption that the node
-        // may detect at any later time.
+        // Each candidate has its time, its name, and its effect.
         let mut candidates = Vec::new();
         for span in self.faults_of(node) {
             let effect = span.fault.traits().data;
             if effect != DataEffect::Kept {
-                let is_latent = effect == DataEffect::Corrupted;
-                candidates.push((span.from, span.fault.kind().name(), is_latent));
+                candidates.push((span.from, span.fault.kind().name(), effect));
             }
         }
         for loss in self.outcome.silent_losses.iter().filter(|loss| loss.node == node) {
-            let is_latent = true;
-            candidates.push((loss.at, "lying-sync", is_latent));
+            candidates.push((loss.at, "lying-sync", DataEffect::Corrupted));
         }
 
         let mut damages = Vec::new();
-        for (from, name, is_latent) in candidates.into_iter().filter(|&(from, ..)| from <= at) {
+        for (from, name, effect) in candidates.into_iter().filter(|&(from, ..)| from <= at) {
             let has_recovered = self.has_recovered(node, from, at);
-            if is_latent || !has_recovered {
+            // A node may detect corruption at any later time.
+            if effect == DataEffect::Corrupted || !has_recovered {
                 damages.push(Damage { cause: format!("the fault `{name}`"), has_recovered });
             }
         }

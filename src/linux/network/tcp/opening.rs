@@ -23,9 +23,11 @@ impl Tcp {
 
         let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
         let others = self.ports.holders(address.port()).filter(|&other| other != id);
-        let is_taken = others
-            .map(|other| &self.endpoints[&other])
-            .any(|other| own.excludes(other.binding(), other.backlog.is_some()));
+        let is_taken =
+            others.map(|other| &self.endpoints[&other]).any(|other| match other.backlog {
+                Some(_) => own.excludes_listener(other.binding()),
+                None => own.excludes(other.binding()),
+            });
         ensure(!is_taken, EADDRINUSE)?;
 
         self.ports.hold(address.port(), id);

@@ -5,6 +5,7 @@
 //! have no default. So a new fault does not compile until every question has an answer.
 
 use elara_base::node::intervention::Intervention;
+use elara_base::primitives::distribution::Distribution;
 use serde::{Deserialize, Serialize};
 
 use crate::world::fault::{
@@ -211,18 +212,17 @@ impl ConcreteFault {
             }
 
             Self::Crash { restart, .. } | Self::Stop { restart, .. } => {
-                outage(Class::Restart, Kept, restart.is_some())
+                outage(Class::Restart, Kept, end_of(*restart))
             }
             Self::Upgrade(_) => {
-                let restarts = true;
-                FaultTraits { may_miss: false, ..outage(Class::Restart, Kept, restarts) }
+                FaultTraits { may_miss: false, ..outage(Class::Restart, Kept, FaultEnd::ByItself) }
             }
             Self::PowerFailure(failure) => {
-                outage(Class::PowerFailure, Kept, failure.restart.is_some())
+                outage(Class::PowerFailure, Kept, end_of(failure.restart))
             }
-            Self::Wipe { restart, .. } => outage(Class::Wipe, Emptied, restart.is_some()),
-            Self::Restore { restart, .. } => outage(Class::Restore, Reverted, restart.is_some()),
-            Self::Damage(damage) => outage(Class::Damage, Corrupted, damage.restart.is_some()),
+            Self::Wipe { restart, .. } => outage(Class::Wipe, Emptied, end_of(*restart)),
+            Self::Restore { restart, .. } => outage(Class::Restore, Reverted, end_of(*restart)),
+            Self::Damage(damage) => outage(Class::Damage, Corrupted, end_of(damage.restart)),
 
             Self::Machine { effect, .. } => effect.traits(),
 
@@ -326,9 +326,13 @@ const fn partition_harm(partition: &Partition) -> LinkHarm {
     }
 }
 
-/// The traits of a fault that takes nodes down. `data` is its effect on their disks, and `restarts`
-/// is whether they come back by themselves.
-fn outage(class: FaultClass, data: DataEffect, restarts: bool) -> FaultTraits {
+/// How an outage with this downtime ends.
+const fn end_of(restart: Option<Distribution>) -> FaultEnd {
+    if restart.is_some() { FaultEnd::ByItself } else { FaultEnd::WhenUndone }
+}
+
+/// The traits of a fault that takes nodes down. `data` is its effect on their disks.
+fn outage(class: FaultClass, data: DataEffect, ends: FaultEnd) -> FaultTraits {
     // A node may refuse to start with a damaged file.
     let may_stay_down = data == DataEffect::Corrupted;
     FaultTraits {
@@ -338,7 +342,7 @@ fn outage(class: FaultClass, data: DataEffect, restarts: bool) -> FaultTraits {
         data,
         clock: ClockEffect::None,
         links: LinkHarm::None,
-        ends: if restarts { FaultEnd::ByItself } else { FaultEnd::WhenUndone },
+        ends,
         blocks_repair: if may_stay_down {
             RepairDelay::Unbounded
         } else {
