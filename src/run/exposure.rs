@@ -269,11 +269,15 @@ impl Exposure {
             parts.push(format!("{timed} with timed faults{bad}"));
         }
 
-        let all = join_list(parts);
-        match runs(Search::LostNodes) {
-            Some(lost) => format!("{all}; in {lost}, nodes could stay down for good"),
-            None => all,
+        // Only a swarm chooses among searches, so there may be none.
+        let mut clauses = Vec::new();
+        if !parts.is_empty() {
+            clauses.push(join_list(parts));
         }
+        if let Some(lost) = runs(Search::LostNodes) {
+            clauses.push(format!("in {lost}, nodes could stay down for good"));
+        }
+        clauses.join("; ")
     }
 
     /// A list such as `pre-vote: 26 on, 24 off`, with numbers of runs.

@@ -18,6 +18,13 @@ fn metrics_are_shown_unless_they_would_measure_the_faults_of_a_swarm() {
 }
 
 #[test]
+fn a_sweep_without_a_swarm_names_no_search() {
+    let sweep = "sweep calm.json --seeds 1 --set duration=1s --set nemesis=[]";
+    let report = out(&TestFolder::new().elara(sweep));
+    assert!(report.contains("\nFaults ") && !report.contains("Searches"), "{report}");
+}
+
+#[test]
 fn bad_usage_is_reported_before_anything_runs() {
     let place = TestFolder::new();
     place.refused("sweep calm.json --seeds 9..3", "the range is empty");
