@@ -1,4 +1,4 @@
-//! The command line. Only this crate uses the terminal, the environment and the wall clock.
+//! The command line.
 //!
 //! Results go to standard output, everything else to standard error. Scripts can rely on the exit
 //! code: 0 as expected, 1 an unexpected violation, 2 bad usage or input, 3 unknown, 4 not

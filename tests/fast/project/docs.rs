@@ -247,13 +247,13 @@ Unlike your own invariants, the built-in checkers cannot read a node's fields. T
 the history of client operations. [`src/base/claim.rs`](../../src/base/claim.rs) documents each
 claim, and [this example](../examples/replicated-log/src/main.rs) shows them in a replicated log.
 
-A system's `Description` can name checkers in its fields `promises` and `invariants`. In the table
-below, the column *runs* says when a checker is on by default:
+A cluster can name its checkers with `Cluster::promises`. In the table below, the column *runs* says
+when a checker is on by default:
 
 - *always*: for every simulated system. Of these checkers, real servers get only `panic`.
-- *if promised*: only if one of those two fields names the checker.
-- *unless others are promised*: on by default. If the system sets `promises`, the checker runs only
-  if one of the two fields names it.
+- *if promised*: only if the cluster promises it.
+- *unless others are promised*: on by default. If the cluster calls `promises`, the checker runs
+  only if it is among those.
 - *if the scenario asks*: if the scenario has the key that configures the checker.
 
 A scenario can turn on any other checker with its key `checks`.
