@@ -101,13 +101,16 @@ pub struct Cases(Arc<SharedByCases>);
 struct SharedByCases {
     file: Option<ScenarioFile>,
     tally: Mutex<CaseTally>,
-    /// The default scenarios that are derived already, by [`System::default_scenario_digest`].
-    /// Deriving one costs as much as a run.
-    defaults: Mutex<BTreeMap<u64, ScenarioFile>>,
+    /// The scenarios that are derived already. Deriving one costs half as much as a run.
+    scenarios: Mutex<BTreeMap<ScenarioKey, Scenario>>,
 }
 
-/// A test that builds another cluster for each case keeps at most this many default scenarios.
-const DEFAULTS_MAX: usize = 64;
+/// All on which the scenario of a case depends: [`System::default_scenario_digest`], and the
+/// changes of [`Case::set`].
+type ScenarioKey = (u64, Vec<String>);
+
+/// A test that builds another cluster for each case keeps at most this many scenarios.
+const SCENARIOS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
 struct ScenarioFile {
@@ -141,32 +144,14 @@ impl SharedByCases {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The default scenario of a system. It is that of an earlier case only if the systems cannot
-    /// differ in it, so that a seed gives the same run whichever cases have come before.
-    fn default_scenario(&self, system: &dyn System) -> Result<ScenarioFile, TestCaseError> {
-        let defaults = || self.defaults.lock().unwrap_or_else(PoisonError::into_inner);
-        let digest = system.default_scenario_digest();
-        if let Some(digest) = digest
-            && let Some(file) = defaults().get(&digest)
-        {
-            return Ok(file.clone());
-        }
-
-        let problem = "this system has no default scenario; use `cases_of(FILE)`";
-        let scenario = system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
-        let file = ScenarioFile { text: scenario.to_json().into_bytes(), path: scenario.name };
-        if let Some(digest) = digest
-            && defaults().len() < DEFAULTS_MAX
-        {
-            defaults().insert(digest, file.clone());
-        }
-        Ok(file)
+    fn scenarios(&self) -> MutexGuard<'_, BTreeMap<ScenarioKey, Scenario>> {
+        self.scenarios.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Cases {
     fn new(file: Option<ScenarioFile>) -> Self {
-        Self(Arc::new(SharedByCases { file, tally: Mutex::default(), defaults: Mutex::default() }))
+        Self(Arc::new(SharedByCases { file, tally: Mutex::default(), scenarios: Mutex::default() }))
     }
 }
 
@@ -298,16 +283,39 @@ impl Case {
         Ok(run)
     }
 
+    /// The scenario of this case, with its seed. It reuses that of an earlier case only if the two
+    /// cannot differ, so that a seed gives the same run whichever cases have come before.
     fn scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
-        let ScenarioFile { path, text } = match &self.shared.file {
-            Some(file) => file.clone(),
-            None => self.shared.default_scenario(system)?,
+        let key = system.default_scenario_digest().map(|digest| (digest, self.set.clone()));
+        let known = key.as_ref().and_then(|key| self.shared.scenarios().get(key).cloned());
+        let scenario = match known {
+            Some(scenario) => scenario,
+            None => self.derive_scenario(system)?,
+        };
+
+        let mut scenarios = self.shared.scenarios();
+        if let Some(key) = key
+            && scenarios.len() < SCENARIOS_MAX
+        {
+            scenarios.entry(key).or_insert_with(|| scenario.clone());
+        }
+
+        let without = scenario.patterns_off_with(&self.without);
+        Ok(Scenario { seed: self.seed, without, ..scenario })
+    }
+
+    fn derive_scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
+        let ScenarioFile { path, text } = if let Some(file) = &self.shared.file {
+            file.clone()
+        } else {
+            let problem = "this system has no default scenario; use `cases_of(FILE)`";
+            let default =
+                system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
+            ScenarioFile { text: default.to_json().into_bytes(), path: default.name }
         };
 
         let mut scenario = Scenario::parse_with(&[system.description()], &path, &text, &self.set)?;
         scenario.mark_as_fixed(&self.set);
-        scenario.seed = self.seed;
-        scenario.without = scenario.patterns_off_with(&self.without);
         Ok(scenario)
     }
 }
