@@ -23,7 +23,8 @@ use elara_explore::seeds::Seeds;
 use elara_explore::shrink::ShrinkOptions;
 use elara_explore::summary::{Stopped, SweepReport};
 use elara_explore::sweep::{
-    AbortedSweep, EndedRun, FailureRecord, Findings, SweepObserver, SweepOptions, search,
+    AbortedSweep, EndedRun, FailingRuns, FailureRecord, Findings, SweepObserver, SweepOptions,
+    search,
 };
 use elara_explore::testing::FOLDER;
 use elara_report::page::{RunPage, SweepPage};
@@ -233,8 +234,10 @@ fn new_job<'a>(
         command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
         repeats_first: false,
         shrinks: !arguments.no_shrink,
-        stops_runs_early: arguments.keep.is_none(),
-        records_failures: arguments.keep.is_some(),
+        failing_runs: match arguments.keep {
+            Some(_) => FailingRuns::Recorded,
+            None => FailingRuns::StoppedEarly,
+        },
     };
 
     let mut folder = arguments.keep.clone().unwrap_or_else(|| FOLDER.into());
@@ -322,7 +325,7 @@ pub fn open_outputs(
 
 /// Creates the folders of `--keep`, unless two jobs would overwrite each other's files.
 fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
-    let keeping = jobs.iter().filter(|job| job.options.records_failures);
+    let keeping = jobs.iter().filter(|job| job.options.failing_runs == FailingRuns::Recorded);
     let destinations = keeping.map(|job| (&*job.folder, sanitize_file_name(&job.scenario.name)));
     let destinations: SortedSet<(&Path, String)> = destinations.collect();
     // `--keep` applies to all jobs or to none, so fewer destinations than jobs means a duplicate.

@@ -14,9 +14,8 @@ pub fn describe(workload: &Workload, program: &str, width: usize) -> String {
         let weight = workload.functions.iter().find(|(drawn, _)| drawn.name == function.name);
         let weight = weight.map(|(_, weight)| format!(" (weight {weight})")).unwrap_or_default();
         text += &row(format!("{}{weight}", function.name), function.about);
-        if let [request, result] = function.example
-            && !request.is_empty()
-        {
+        let [request, result] = function.example;
+        if !request.is_empty() {
             text += &format!("      {request} -> {result}\n");
         }
     }

@@ -75,12 +75,21 @@ pub struct SweepOptions {
     /// Each takes about a second with Rust nodes, and 10 to 40 runs with programs, so the default
     /// is off.
     pub shrinks: bool,
-    /// Whether a long run ends at its first wrong answer. It then cannot be saved as a record.
+    /// How far a failing run goes, and what is made of it.
     #[doc(hidden)]
-    pub stops_runs_early: bool,
-    /// Whether each failure gets its [record](EndedRun::record).
-    #[doc(hidden)]
-    pub records_failures: bool,
+    pub failing_runs: FailingRuns,
+}
+
+/// The treatment of the runs of a sweep that fail.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FailingRuns {
+    /// They run to their end.
+    #[default]
+    Whole,
+    /// A long one ends at its first wrong answer. It then cannot be saved as a record.
+    StoppedEarly,
+    /// They run to their end, and each gets its [record](EndedRun::record).
+    Recorded,
 }
 
 /// Callbacks during a sweep.
@@ -344,7 +353,7 @@ fn run_queued(
     let run_options = RunOptions {
         seed: Some(seed),
         without: options.without.clone(),
-        stops_at_wrong_answer: options.stops_runs_early,
+        stops_at_wrong_answer: options.failing_runs == FailingRuns::StoppedEarly,
         measures_usage: true,
         ..RunOptions::default()
     };
@@ -362,7 +371,8 @@ fn run_queued(
         let was_compared = is_repeated
             && !matches!(repeater.repeat(&mut run, &run_options)?, Repetition::CutShort(_));
 
-        let record = if options.records_failures { failure_scenario(scenario, &run) } else { None };
+        let is_recorded = options.failing_runs == FailingRuns::Recorded;
+        let record = if is_recorded { failure_scenario(scenario, &run) } else { None };
         let record = record.map(|scenario| FailureRecord { json: scenario.to_json(), scenario });
         Ok(FinishedRun { queued, run, was_compared, record, usage })
     };
