@@ -101,7 +101,7 @@ pub struct Cases(Arc<SharedByCases>);
 struct SharedByCases {
     file: Option<ScenarioFile>,
     tally: Mutex<CaseTally>,
-    /// The scenarios that are derived already. Deriving one costs half as much as a run.
+    /// The scenarios that are derived already. Deriving one takes two runs of the nodes.
     scenarios: Mutex<BTreeMap<ScenarioKey, Scenario>>,
 }
 

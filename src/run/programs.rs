@@ -56,7 +56,7 @@ impl System for ProgramHost {
             return Err(error);
         }
 
-        let usage = usage.filter(|_| planned.options.measures_usage);
+        let usage = if planned.options.measures_usage { usage } else { None };
         Ok(HostRecord { inputs: Some(inputs), usage })
     }
 

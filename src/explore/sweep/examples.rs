@@ -226,6 +226,12 @@ fn needed_faults(
         sample.is_shrunk = !stop();
     }
 
-    let smallest = sample.smallest.as_ref().filter(|_| sample.is_shrunk);
-    Ok(fault_free.into_inner().or_else(|| smallest.map(|smallest| fault_classes(smallest.run()))))
+    if let Some(classes) = fault_free.into_inner() {
+        return Ok(Some(classes));
+    }
+    // The faults of a run that is only partly shrunk may be needless.
+    if !sample.is_shrunk {
+        return Ok(None);
+    }
+    Ok(sample.smallest.as_ref().map(|smallest| fault_classes(smallest.run())))
 }
